@@ -81,7 +81,8 @@ func matches(pkg string, patterns []string) bool {
 
 // forTests reports whether a package is a fake or a harness, which the product must not import.
 func forTests(pkg string) bool {
-	return strings.HasSuffix(pkg, "test") || matches(pkg, []string{"integration/...", "bench/...", "internal/testutil/..."})
+	return strings.HasSuffix(pkg, "test") ||
+		matches(pkg, []string{"integration/...", "bench/...", "internal/testutil/..."})
 }
 
 func floor(pkg string) int {

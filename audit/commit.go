@@ -8,70 +8,74 @@ import (
 )
 
 const (
-	keepLines   = 1 << 20 // bytes; the lines of a larger batch are not kept for another
-	keepBatches = 4
+	maxReusedBatchBytes = 1 << 20 // bytes; the buffer of a larger batch is not reused
+	maxFreeBatches      = 4
 )
 
-// group is what callers wait for together: it becomes one batch. Callers wait for settled and then read err and signed.
+// group is a set of callers whose records are committed together as one batch. Callers wait until settled is closed,
+// and then read err and signed.
 type group struct {
-	lines []*[]byte // guarded by Log.mu while pending, then owned by the committer: records without their links
-	head  bool      // as lines: AuditHead comes behind them
-	stop  bool      // as lines: AuditStopped comes behind that
-	note  bool      // as lines: somebody waits for the notices
-	asks  []ask     // as lines
+	// lines holds the records, without their chain links. It is guarded by Log.mu while the group is pending, and then
+	// owned by the committer.
+	lines       []*[]byte
+	head        bool         // guarded like lines: append AuditHead after the records
+	stop        bool         // guarded like lines: append AuditStopped last
+	wantNotices bool         // guarded like lines: write a batch for the notices, even without records
+	waiters     []sinkWaiter // guarded like lines
 
 	settled chan struct{} // closed under Log.mu, once
 	err     error         // written before settled is closed
-	signed  *chain.Head   // written before settled is closed: what AuditHead covers
+	signed  *chain.Head   // written before settled is closed: the head that AuditHead signs
 }
 
-// ask is somebody who waits until a sink has taken the batch, or has missed it.
-type ask struct {
-	by    *sinkQueue
+// sinkWaiter waits until one particular sink has accepted or missed a batch.
+type sinkWaiter struct {
+	sink  *sinkQueue
 	taken chan error // buffered 1
 }
 
-func (g *group) empty() bool { return len(g.lines) == 0 && !g.head && !g.stop && !g.note }
+func (g *group) empty() bool { return len(g.lines) == 0 && !g.head && !g.stop && !g.wantNotices }
 
 // batch is a Batch on its way to the sinks.
 type batch struct {
 	Batch
-	group   *group // nil once settled
-	last    mark
-	about   []notice // what it begins with
-	asks    []ask    // answered under Log.mu
-	notices int      // how many of the log's notices that has
-	late    int      // how many of the log's late records that has
-	block   *block   // what it ends when enough sinks have it; nil: nothing
-	dropped int64    // how many of the log's dropped records it tells of
-	at      time.Time
-	due     time.Time  // when callers have waited long enough
-	signer  Signer     // nil: none
-	head    chain.Head // what AuditHead covers; the zero Head: there is none
+	group    *group // nil once settled
+	last     chainPos
+	preamble []notice       // the notices at the start of the batch
+	waiters  []sinkWaiter   // notified under Log.mu
+	notices  int            // number of entries from Log.notices in this batch
+	late     int            // number of entries from Log.late in this batch
+	block    *blockedPeriod // the blocked period that ends when enough sinks have this batch, or nil
+	dropped  int64          // number of dropped records that this batch reports
+	at       time.Time
+	due      time.Time  // the deadline for the waiting callers
+	signer   Signer     // nil if heads are not signed
+	head     chain.Head // the head that AuditHead signs; zero if the batch has no AuditHead
 
-	open    int   // guarded by Log.mu: who may still read it: the committer, sinks
-	taken   int   // guarded by Log.mu: sinks that have it
-	failed  int   // guarded by Log.mu: sinks that will not have it in time
-	failure error // guarded by Log.mu: why, joined
+	refs    int   // guarded by Log.mu: references held by the committer and the sinks
+	taken   int   // guarded by Log.mu: number of sinks that have the batch
+	failed  int   // guarded by Log.mu: number of sinks that will not have it in time
+	failure error // guarded by Log.mu: the joined errors of those sinks
 }
 
-// mark is a place in the chain.
-type mark struct {
+// chainPos is a position in the hash chain.
+type chainPos struct {
 	seq  uint64
 	hash chain.Hash
 }
 
-// notice makes a record of the trail about itself, at the place in the chain that it gets. It is repeated until enough sinks
-// have it.
+// notice builds a record about the trail itself, given the record's position in the chain. A notice is written again
+// until enough sinks have it.
 type notice func(seq uint64, prev chain.Hash) Record
 
-// renewPending begins an empty group; mu is held, or nobody else has l.
+// renewPending starts a new, empty pending group. The caller must hold mu or have exclusive access to l.
 func (l *Log) renewPending() {
 	l.pending = &group{lines: l.spare[:0], settled: make(chan struct{})}
 	l.spare, l.waiting = nil, 0
 }
 
-// enqueue adds a record without its link, which must stay as it is until the group is settled.
+// enqueue adds a record, without its chain link, to the pending group. The caller must not modify line until the group
+// is settled.
 func (l *Log) enqueue(line *[]byte) (*group, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -89,8 +93,8 @@ func (l *Log) enqueue(line *[]byte) (*group, error) {
 	return l.pending, nil
 }
 
-// request changes the pending group otherwise than by a record.
-func (l *Log) request(change func(*group)) (*group, error) {
+// updatePending applies change to the pending group, without adding a record, and wakes the committer.
+func (l *Log) updatePending(change func(*group)) (*group, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -104,9 +108,9 @@ func (l *Log) request(change func(*group)) (*group, error) {
 	return l.pending, nil
 }
 
-// note adds notices and waits until enough sinks have them. With an error they stay, for the next batch.
-func (l *Log) note(n ...notice) error {
-	g, err := l.post(n...)
+// writeNotices queues notices and waits until enough sinks have them. On error, they stay queued for the next batch.
+func (l *Log) writeNotices(n ...notice) error {
+	g, err := l.postNotices(n...)
 	if err != nil {
 		return err
 	}
@@ -114,13 +118,13 @@ func (l *Log) note(n ...notice) error {
 	return g.err
 }
 
-// post adds notices. With any error but ErrClosed they stay, for the next batch.
-func (l *Log) post(n ...notice) (*group, error) {
-	return l.postWith(func(*group) {}, n...)
+// postNotices queues notices without waiting. On any error except ErrClosed, they stay queued for the next batch.
+func (l *Log) postNotices(n ...notice) (*group, error) {
+	return l.postNoticesWith(func(*group) {}, n...)
 }
 
-// postWith does so and changes the group that they become a part of.
-func (l *Log) postWith(change func(*group), n ...notice) (*group, error) {
+// postNoticesWith is like postNotices, and also applies change to the group that will carry the notices.
+func (l *Log) postNoticesWith(change func(*group), n ...notice) (*group, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -130,137 +134,140 @@ func (l *Log) postWith(change func(*group), n ...notice) (*group, error) {
 	if l.down != nil {
 		return nil, l.down
 	}
-	l.pending.note = true
+	l.pending.wantNotices = true
 	change(l.pending)
 	l.wake()
 	return l.pending, nil
 }
 
-// wake sees to it that the committer takes the pending group; mu is held.
+// wake makes sure that the committer picks up the pending group. The caller must hold mu.
 func (l *Log) wake() {
 	if l.busy {
 		return
 	}
 	select {
 	case l.work <- struct{}{}:
-	default: // it is awake, or will be
+	default: // A wakeup is already pending.
 	}
 }
 
-// commit is the goroutine that makes batches, one after the other: the next begins when the last is settled.
+// commit is the committer goroutine. It builds one batch at a time, and starts the next only after the previous batch
+// is settled.
 func (l *Log) commit() {
-	defer l.endMembers()
+	defer l.stopSinks()
 	for range l.work {
-		// Whoever else is ready to run goes first: under load their records share this batch, which
-		// is several times cheaper than a write and a switch for each.
+		// Yield to other runnable goroutines first. Under load their records then share this batch, which is several
+		// times cheaper than a write and a context switch for each record.
 		runtime.Gosched()
-		for g, b := l.take(); g != nil; g, b = l.take() {
+		for g, b := l.takePending(); g != nil; g, b = l.takePending() {
 			if b == nil {
-				continue // it failed
+				continue // The group has already failed.
 			}
 			l.compose(g, b)
 			l.deliver(b)
-			if l.single() {
-				l.pump(l.members[0])
+			if l.hasSingleSink() {
+				l.drainQueue(l.sinks[0])
 			}
 			<-g.settled
 			if g.err == nil && b.block != nil {
 				l.logger.Info("audit records are written again", "blocked_since", b.block.since)
 			}
 			if l.reuse(g, b); len(l.work) > 0 {
-				runtime.Gosched() // likewise
+				runtime.Gosched() // Yield again, for the same reason as above.
 			}
 		}
 	}
 }
 
-// take takes the pending group, and decides which sinks get it; nil when there is nothing to do. Without a batch the group
-// has failed already: too few sinks are left for it, so it gets no place in the chain.
-func (l *Log) take() (*group, *batch) {
+// takePending takes the pending group and chooses the sinks for its batch. It returns nil if there is nothing to do. It
+// returns a group without a batch if too few sinks are available; that group has already failed and gets no position in
+// the chain.
+func (l *Log) takePending() (*group, *batch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.place()
+	l.placeLateSinks()
 	g := l.pending
 	if l.busy = !g.empty(); !l.busy {
 		return nil, nil
 	}
 	l.renewPending()
 	now := l.options.Now()
-	if g.err = l.choose(now); g.err != nil {
+	if g.err = l.chooseSinks(now); g.err != nil {
 		close(g.settled)
 		return g, nil
 	}
-	l.begin()
+	l.beginChain()
 	b := l.newBatch(g, now)
 	g.head = g.head || g.stop || b.Rotate
 	return g, b
 }
 
-// newBatch makes the batch that begins with what the trail says of itself: first which records the chosen sinks have missed,
-// so that what explains a gap stands right behind it. mu is held.
+// newBatch creates a batch that starts with the trail's notices. Notices of records that the chosen sinks have missed
+// come first, so that the explanation of a gap directly follows the gap. The caller must hold mu.
 func (l *Log) newBatch(g *group, now time.Time) *batch {
 	var b *batch
 	if n := len(l.batches); n > 0 {
 		b, l.batches = l.batches[n-1], l.batches[:n-1]
-		clear(b.about)
-		*b = batch{Batch: Batch{Lines: b.Lines[:0], Ends: b.Ends[:0]}, about: b.about[:0]}
+		clear(b.preamble)
+		*b = batch{Batch: Batch{Lines: b.Lines[:0], Ends: b.Ends[:0]}, preamble: b.preamble[:0]}
 	} else {
 		b = new(batch)
 	}
-	b.group, b.asks, b.at, b.signer, b.open = g, g.asks, now, l.signer, 1
+	b.group, b.waiters, b.at, b.signer, b.refs = g, g.waiters, now, l.signer, 1
 	b.First = l.seq + 1
-	for _, m := range l.members {
+	for _, m := range l.sinks {
 		if !m.chosen {
 			continue
 		}
-		if m.gap != 0 && m.telling == nil {
-			m.telling = b
-			b.about = append(b.about, l.missed(m, l.seq))
+		if m.gap != 0 && m.gapReport == nil {
+			m.gapReport = b
+			b.preamble = append(b.preamble, l.missedNotice(m, l.seq))
 		}
 		if r, ok := m.sink.(rotator); ok && r.WantsRotation(now) {
 			b.Rotate = true
 		}
 	}
 	b.notices, b.late, b.block = len(l.notices), 0, l.blocked.Load()
-	b.about = append(b.about, l.notices...)
-	if b.block == nil || g.stop { // each attempt to end that time would write them into the sinks that work
+	b.preamble = append(b.preamble, l.notices...)
+	// Hold back late records while blocked, or every retry would write them again to the working sinks.
+	if b.block == nil || g.stop {
 		b.late = len(l.late)
-		b.about = append(b.about, l.late...)
+		b.preamble = append(b.preamble, l.late...)
 	}
 	if b.dropped = l.dropped; b.dropped > 0 {
-		b.about = append(b.about, l.lost(b.dropped))
+		b.preamble = append(b.preamble, l.droppedNotice(b.dropped))
 	}
 	return b
 }
 
-// compose makes the lines of a batch.
+// compose renders the lines of a batch.
 func (l *Log) compose(g *group, b *batch) {
-	for _, n := range b.about {
-		l.tell(b, n)
+	for _, n := range b.preamble {
+		l.appendNotice(b, n)
 	}
 	for _, line := range g.lines {
-		l.chain(b, *line)
+		l.appendChained(b, *line)
 	}
 	if g.head && b.signer != nil {
 		l.sign(b)
 	}
 	if g.stop {
-		l.tell(b, l.stopped)
+		l.appendNotice(b, l.stoppedRecord)
 	}
-	b.last = mark{l.seq, l.hash}
+	b.last = chainPos{l.seq, l.hash}
 }
 
-func (l *Log) tell(b *batch, n notice) {
+func (l *Log) appendNotice(b *batch, n notice) {
 	r := n(l.seq+1, l.hash)
 	if r.EventID == ([16]byte{}) {
 		r.EventID = l.nextID()
 	}
 	l.text = r.appendOpen(l.text[:0])
-	l.chain(b, l.text)
+	l.appendChained(b, l.text)
 }
 
-// chain ends a record with its place in the chain.
-func (l *Log) chain(b *batch, record []byte) {
+// appendChained appends a record to the batch and completes it with its link in the chain.
+func (l *Log) appendChained(b *batch, record []byte) {
 	start := len(b.Lines)
 	b.Lines = append(b.Lines, record...)
 	l.seq++
@@ -269,14 +276,14 @@ func (l *Log) chain(b *batch, record []byte) {
 	b.Ends = append(b.Ends, len(b.Lines))
 }
 
-// settle lets the callers of a batch go as soon as its outcome is certain; mu is held.
+// settle releases the callers of a batch once its outcome is certain. The caller must hold mu.
 func (l *Log) settle(b *batch) {
 	g := b.group
 	switch {
 	case g == nil:
 		return
 	case b.taken >= l.options.Require || len(b.Ends) == 0:
-		if len(b.Ends) > 0 { // else earlier records, which may have failed, are the last
+		if len(b.Ends) > 0 { // An empty batch acknowledges nothing, because the records before it may have failed.
 			l.acked = b.last.seq
 			l.blocked.CompareAndSwap(b.block, nil)
 		}
@@ -288,15 +295,15 @@ func (l *Log) settle(b *batch) {
 		}
 		if len(l.late) == 0 {
 			l.late = nil
-		} else if !l.closed { // the batch behind this one has them
-			l.pending.note = true
+		} else if !l.closed { // The next batch carries the remaining late records.
+			l.pending.wantNotices = true
 			l.wake()
 		}
 		if b.head.Seq != 0 {
 			head := b.head
 			g.signed, l.headSeq, l.headTime = &head, head.Seq, b.at
 		}
-	case b.failed > len(l.members)-l.options.Require:
+	case b.failed > len(l.sinks)-l.options.Require:
 		g.err = b.failure
 	default:
 		return
@@ -305,19 +312,19 @@ func (l *Log) settle(b *batch) {
 	close(g.settled)
 }
 
-// answer tells who asks for m how that ended; Log.mu is held.
-func (b *batch) answer(m *sinkQueue, err error) {
-	for _, a := range b.asks {
-		if a.by == m {
+// notifyWaiters sends the outcome of the batch to the waiters for sink m. The caller must hold Log.mu.
+func (b *batch) notifyWaiters(m *sinkQueue, err error) {
+	for _, a := range b.waiters {
+		if a.sink == m {
 			select {
 			case a.taken <- err:
-			default: // of a batch that was given up and written late the first answer counts
+			default: // If a batch timed out and was written later, the first outcome stands.
 			}
 		}
 	}
 }
 
-// reuse keeps what the next group can use.
+// reuse recycles the buffers of a settled group and its batch.
 func (l *Log) reuse(g *group, b *batch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -329,9 +336,9 @@ func (l *Log) reuse(g *group, b *batch) {
 	g.lines = nil
 }
 
-// release gives a batch back when no sink reads it any more; mu is held.
+// release drops one reference to a batch, and recycles the batch after the last reference. The caller must hold mu.
 func (l *Log) release(b *batch) {
-	if b.open--; b.open == 0 && cap(b.Lines) <= keepLines && len(l.batches) < keepBatches {
+	if b.refs--; b.refs == 0 && cap(b.Lines) <= maxReusedBatchBytes && len(l.batches) < maxFreeBatches {
 		l.batches = append(l.batches, b)
 	}
 }

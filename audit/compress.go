@@ -18,32 +18,34 @@ import (
 )
 
 const (
-	underWay   = ".tmp" // ends the name of a file that is not whole yet
-	shippedEnd = ".shipped"
+	tempSuffix    = ".tmp" // suffix of a file that is still being written
+	shippedSuffix = ".shipped"
 
-	// After each block, for which it works a third of a millisecond, the compression rests. So it has a quarter of one processor at most,
-	// holds up nobody for long, and is still faster on a busy machine than records come.
-	rest = time.Millisecond
-	// syncEvery is how many bytes are written between syncs: a larger one would hold up those of records.
+	// compressPause is the sleep after each block, which takes a third of a millisecond to compress. Compression
+	// therefore uses at most a quarter of one CPU and never delays other work for long, yet still outpaces new records
+	// on a busy machine.
+	compressPause = time.Millisecond
+	// syncEvery is the number of bytes written between syncs. A larger sync would delay the syncs of records.
 	syncEvery = 1 << 20
 )
 
 var (
-	errNoRoom  = errors.New("there is no room; removing old files may free some")
-	errAnother = errors.New("it differs from the original file")
+	errNoRoom         = errors.New("there is no room; removing old files may free some")
+	errContentDiffers = errors.New("it differs from the original file")
 )
 
-// compress makes compressed files of the rotated ones, from the oldest on. The newest one stays plain: who follows the records in the
-// files may still be reading it, and a node of a release that reads plain files only finds there where the chain ends.
+// compress compresses the rotated files, oldest first. The newest rotated file stays uncompressed, because a program
+// that tails the files may still be reading it, and because a release that reads only plain files finds the end of the
+// chain there.
 //
-// Until the compressed file has its name, is on the disk, and says when it is read there what the plain one says, that stays. So a crash
-// leaves one of them or both; of both the next sweep removes the plain one.
+// A plain file is removed only after the compressed file has its final name, is on disk, and has been read back and
+// compared. A crash therefore leaves one file or both. If both remain, the next sweep removes the plain file.
 func (s *FileSink) compress() {
 	all, err := s.rotatedFiles()
 	if err == nil {
-		err = s.clean()
+		err = s.removeTempFiles()
 	}
-	var plain []old
+	var plain []rotatedFile
 	have := map[string]bool{}
 	for _, f := range all {
 		have[f.path] = true
@@ -53,8 +55,8 @@ func (s *FileSink) compress() {
 	}
 	for _, f := range plain[:max(0, len(plain)-1)] {
 		to := f.path + chain.Compressed
-		if have[to] && !s.compressed(to) {
-			continue // somebody else compresses it
+		if have[to] && !s.compressedByUs(to) {
+			continue // Another program is compressing this file.
 		}
 		one := s.compressFile(f, to, have[to])
 		if errors.Is(one, ErrClosed) || errors.Is(one, errNoRoom) {
@@ -65,18 +67,18 @@ func (s *FileSink) compress() {
 		}
 	}
 	if err != nil {
-		s.report(&s.packing, "an old audit file cannot be compressed; it stays as it is", err)
+		s.report(&s.compressErr, "an old audit file cannot be compressed; it stays as it is", err)
 		return
 	}
-	s.packing.Store(nil)
+	s.compressErr.Store(nil)
 }
 
-// clean removes what an end of the process left of a compression.
-func (s *FileSink) clean() error {
+// removeTempFiles removes the temporary files of a compression that was interrupted by a process exit.
+func (s *FileSink) removeTempFiles() error {
 	dir := filepath.Dir(s.path)
 	entries, err := s.options.files.list(dir)
 	for _, e := range entries {
-		name, found := strings.CutSuffix(e.Name(), chain.Compressed+underWay)
+		name, found := strings.CutSuffix(e.Name(), chain.Compressed+tempSuffix)
 		if _, ours, _ := chain.Rotated(s.path, name); found && ours {
 			err = errors.Join(err, s.options.files.remove(filepath.Join(dir, e.Name())))
 		}
@@ -84,24 +86,25 @@ func (s *FileSink) clean() error {
 	return err
 }
 
-// compressFile puts the content of a file, compressed, at another path, unless it is there already, and removes the file.
-func (s *FileSink) compressFile(f old, to string, there bool) error {
+// compressFile writes a compressed copy of f to the path to, unless exists says that the copy is already there, and
+// then removes f.
+func (s *FileSink) compressFile(f rotatedFile, to string, exists bool) error {
 	plain, err := s.options.files.read(f.path)
 	if err != nil {
 		return err
 	}
 	defer plain.Close()
-	if !there {
-		if err := s.pack(plain, f.size, to+underWay); err != nil {
-			if removed := s.options.files.remove(to + underWay); !errors.Is(removed, fs.ErrNotExist) {
+	if !exists {
+		if err := s.pack(plain, f.size, to+tempSuffix); err != nil {
+			if removed := s.options.files.remove(to + tempSuffix); !errors.Is(removed, fs.ErrNotExist) {
 				err = errors.Join(err, removed)
 			}
 			return err
 		}
-		if _, err := os.Lstat(to); err == nil { // by somebody else, meanwhile
-			return s.options.files.remove(to + underWay)
+		if _, err := os.Lstat(to); err == nil { // Another program created the file in the meantime.
+			return s.options.files.remove(to + tempSuffix)
 		}
-		if err := s.options.files.replace(to+underWay, to); err != nil {
+		if err := s.options.files.replace(to+tempSuffix, to); err != nil {
 			return err
 		}
 	} else if err := s.compare(plain, f.size, to); err != nil {
@@ -114,13 +117,13 @@ func (s *FileSink) compressFile(f old, to string, there bool) error {
 	return s.options.files.remove(f.path)
 }
 
-// pack writes a compressed file, and reads it.
+// pack writes a compressed file and verifies it by reading it back.
 func (s *FileSink) pack(plain file, size int64, to string) error {
 	out, err := s.options.files.open(to)
 	if err != nil {
 		return err
 	}
-	written := &synced{file: out}
+	written := &syncingFile{file: out}
 	err = seekgzip.Write(written, io.NewSectionReader(plain, 0, size), size, s.pause)
 	if err == nil {
 		err = out.Sync()
@@ -131,13 +134,13 @@ func (s *FileSink) pack(plain file, size int64, to string) error {
 	return s.compare(plain, size, to)
 }
 
-// synced is a file that is synced as it grows.
-type synced struct {
+// syncingFile is a file that is synced periodically as it grows.
+type syncingFile struct {
 	file
 	dirty int
 }
 
-func (f *synced) Write(b []byte) (int, error) {
+func (f *syncingFile) Write(b []byte) (int, error) {
 	n, err := f.file.Write(b)
 	if f.dirty += n; err == nil && f.dirty >= syncEvery {
 		f.dirty = 0
@@ -146,15 +149,15 @@ func (f *synced) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// compare returns nil when the compressed file at a path has what the plain one has. It is read from the disk, not from memory, where
-// the system knows how.
+// compare returns nil if the compressed file at path has the same content as the plain file. Where the operating system
+// allows it, the compressed file is read from disk rather than from the page cache.
 func (s *FileSink) compare(plain file, size int64, path string) error {
 	f, err := s.options.files.read(path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	leaveMemory(f)
+	dropPageCache(f)
 	info, err := f.Stat()
 	if err != nil {
 		return err
@@ -164,10 +167,10 @@ func (s *FileSink) compare(plain file, size int64, path string) error {
 		return err
 	}
 	if _, ours := text.Compressed(); !ours {
-		return errAnother
+		return errContentDiffers
 	}
 	if has, err := text.Size(); err != nil || has != size {
-		return errors.Join(errAnother, err)
+		return errors.Join(errContentDiffers, err)
 	}
 	want, got := make([]byte, 128<<10), make([]byte, 128<<10)
 	for at := int64(0); at < size; at += int64(len(want)) {
@@ -179,7 +182,7 @@ func (s *FileSink) compare(plain file, size int64, path string) error {
 			return err
 		}
 		if !bytes.Equal(want[:n], got[:n]) {
-			return errAnother
+			return errContentDiffers
 		}
 		if err := s.pause(); err != nil {
 			return err
@@ -188,17 +191,17 @@ func (s *FileSink) compare(plain file, size int64, path string) error {
 	return nil
 }
 
-// leaveMemory has the system read a file, which was synced, from the disk the next time. It is no error when it does not.
-func leaveMemory(f file) {
+// dropPageCache asks the operating system to evict a synced file from the page cache. It is best effort.
+func dropPageCache(f file) {
 	if f, ok := f.(interface{ Fd() uintptr }); ok {
-		platform.Forget(f.Fd())
+		platform.DropCache(f.Fd())
 	}
 }
 
-// pause stands between blocks of work. It rests, and ends the work when the sink is closed, or when room is wanted that the next sweep may
-// make.
+// pause sleeps between blocks of work. It returns an error to abort the work if the sink is closing, or if the disk is
+// full and the next sweep may free space.
 func (s *FileSink) pause() error {
-	time.Sleep(rest)
+	time.Sleep(compressPause)
 	switch {
 	case s.closing.Load():
 		return ErrClosed
@@ -208,8 +211,9 @@ func (s *FileSink) pause() error {
 	return nil
 }
 
-// compressed reports whether this node compressed the file at a path. What somebody else did is his, and stays.
-func (s *FileSink) compressed(path string) bool {
+// compressedByUs reports whether this node compressed the file at path. Files that another program compressed are left
+// alone.
+func (s *FileSink) compressedByUs(path string) bool {
 	if s.packed[path] {
 		return true
 	}
@@ -233,11 +237,12 @@ func (s *FileSink) compressed(path string) bool {
 	return ours
 }
 
-// shippedMarks are the files of which one says that the receiver has the file at a path, by the name that this had or has.
+// shippedMarks returns the names of the marker files that show that the file at path was shipped to a receiver. A
+// marker may use the file's current name or its name before compression.
 func shippedMarks(path string) []string {
-	marks := []string{path + shippedEnd}
+	marks := []string{path + shippedSuffix}
 	if plain, zipped := strings.CutSuffix(path, chain.Compressed); zipped {
-		marks = append(marks, plain+shippedEnd)
+		marks = append(marks, plain+shippedSuffix)
 	}
 	return marks
 }

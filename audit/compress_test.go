@@ -19,34 +19,34 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/verify"
 )
 
-// failing is a disk on which a process dies before step number left, or in the middle of it when that is a write. It knows what loss of
-// power would take.
-type failing struct {
+// crashingDisk is a disk on which the process dies before step number left, or in the middle of that step if it is a
+// write. It tracks what a power loss would lose.
+type crashingDisk struct {
 	osFiles
 	t       *testing.T
 	left    int
-	dirty   map[string]bool // files with something that was not synced
-	unnamed bool            // a rename that was not synced
+	dirty   map[string]bool // files with unsynced data
+	unnamed bool            // a rename has not been synced
 }
 
 var errDead = errors.New("the process is dead")
 
-func (d *failing) step() error {
+func (d *crashingDisk) step() error {
 	if d.left--; d.left < 0 {
 		return errDead
 	}
 	return nil
 }
 
-func (d *failing) open(path string) (file, error) {
+func (d *crashingDisk) open(path string) (file, error) {
 	if err := d.step(); err != nil {
 		return nil, err
 	}
 	f, err := d.osFiles.open(path)
-	return failingFile{f, d, path}, err
+	return crashingFile{f, d, path}, err
 }
 
-func (d *failing) replace(from, to string) error {
+func (d *crashingDisk) replace(from, to string) error {
 	if err := d.step(); err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (d *failing) replace(from, to string) error {
 	return d.osFiles.replace(from, to)
 }
 
-func (d *failing) syncDir(dir string) error {
+func (d *crashingDisk) syncDir(dir string) error {
 	if err := d.step(); err != nil {
 		return err
 	}
@@ -65,23 +65,23 @@ func (d *failing) syncDir(dir string) error {
 	return d.osFiles.syncDir(dir)
 }
 
-func (d *failing) remove(path string) error {
+func (d *crashingDisk) remove(path string) error {
 	if err := d.step(); err != nil {
 		return err
 	}
-	if !strings.HasSuffix(path, underWay) && d.unnamed {
+	if !strings.HasSuffix(path, tempSuffix) && d.unnamed {
 		d.t.Errorf("%s is removed before the name of the compressed file is on the disk", path)
 	}
 	return d.osFiles.remove(path)
 }
 
-type failingFile struct {
+type crashingFile struct {
 	file
-	disk *failing
+	disk *crashingDisk
 	path string
 }
 
-func (f failingFile) Write(b []byte) (int, error) {
+func (f crashingFile) Write(b []byte) (int, error) {
 	if err := f.disk.step(); err != nil {
 		n, _ := f.file.Write(b[:len(b)/2])
 		return n, err
@@ -90,7 +90,7 @@ func (f failingFile) Write(b []byte) (int, error) {
 	return f.file.Write(b)
 }
 
-func (f failingFile) Sync() error {
+func (f crashingFile) Sync() error {
 	if err := f.disk.step(); err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (f failingFile) Sync() error {
 	return f.file.Sync()
 }
 
-// unzipped returns what a file holds, as every program reads it.
+// unzipped returns the contents of a file, as an ordinary gzip reader sees them.
 func unzipped(t testing.TB, path string) string {
 	t.Helper()
 	f, err := os.Open(path)
@@ -111,25 +111,27 @@ func unzipped(t testing.TB, path string) string {
 	return string(text)
 }
 
-// rotated writes n rotated files, an hour apart, with a chained record each, and returns their paths, oldest first, and their texts.
-func rotated(t testing.TB, path string, n int) (paths []string, texts map[string]string) {
+// writeRotatedFiles writes n rotated files, an hour apart, each with one chained record. It returns their paths, oldest
+// first, and their contents.
+func writeRotatedFiles(t testing.TB, path string, n int) (paths []string, texts map[string]string) {
 	t.Helper()
 	texts = map[string]string{}
 	for i := range n {
 		to := chain.RotatedName(path, time.Now().Add(time.Duration(i-n)*time.Hour))
-		texts[to] = chained(uint64(i+1), 200<<10) // two blocks
+		texts[to] = chainedLine(uint64(i+1), 200<<10) // two blocks
 		must(t, os.WriteFile(to, []byte(texts[to]), 0o600))
 		paths = append(paths, to)
 	}
 	return paths, texts
 }
 
-// A process that dies at any step of the compression leaves every file, plain or compressed, and the next one ends what it began.
+// TestCompressionDies checks that a crash at any step of the compression leaves every file either plain or compressed,
+// and that the next process finishes the work.
 func TestCompressionDies(t *testing.T) {
 	for step, died := 0, true; died; step++ {
 		path := filepath.Join(t.TempDir(), "audit.jsonl")
-		paths, texts := rotated(t, path, 3)
-		d := &failing{t: t, left: 1 << 30, dirty: map[string]bool{}}
+		paths, texts := writeRotatedFiles(t, path, 3)
+		d := &crashingDisk{t: t, left: 1 << 30, dirty: map[string]bool{}}
 		s, err := OpenFile(path, FileOptions{Compress: true, files: d})
 		must(t, err)
 		d.left = step
@@ -163,10 +165,11 @@ func TestCompressionDies(t *testing.T) {
 	}
 }
 
-// What does not read back as it was written never takes the place of the file, and what others compressed is theirs.
+// TestCompressedFileIsCompared checks that a compressed file replaces the original only if it reads back correctly, and
+// that files compressed by other programs are left alone.
 func TestCompressedFileIsCompared(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
-	paths, texts := rotated(t, path, 5)
+	paths, texts := writeRotatedFiles(t, path, 5)
 	packed := func(text string) []byte {
 		var b bytes.Buffer
 		must(t, seekgzip.Write(&b, strings.NewReader(text), int64(len(text)), func() error { return nil }))
@@ -181,7 +184,8 @@ func TestCompressedFileIsCompared(t *testing.T) {
 	must(t, err)
 	defer s.Close()
 	s.compress()
-	if err := s.Trouble(); !errors.Is(err, errAnother) || !strings.Contains(err.Error(), filepath.Base(paths[0])) {
+	if err := s.Trouble(); !errors.Is(err, errContentDiffers) ||
+		!strings.Contains(err.Error(), filepath.Base(paths[0])) {
 		t.Errorf("the trouble is %v", err)
 	}
 	for _, path := range append(paths[:3:3], paths[4]) {
@@ -197,7 +201,8 @@ func TestCompressedFileIsCompared(t *testing.T) {
 	}
 }
 
-// A node that rotates and compresses files by itself has a trail that is whole, and goes on from it when only compressed files are left.
+// TestCompressedTrail checks that a trail stays intact through rotation and compression, and that the chain continues
+// even if only compressed files remain.
 func TestCompressedTrail(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
 	o := FileOptions{MaxSize: 100 << 10, Compress: true}
@@ -242,26 +247,27 @@ func TestCompressedTrail(t *testing.T) {
 	must(t, s.Close())
 }
 
-// Retention counts compressed files by what they take and removes them as it does plain ones. A file that was shipped goes, and so does
-// what said that; one that somebody else compressed stays.
+// TestRetentionOfCompressedFiles checks that retention counts compressed files by their size on disk and removes them
+// like plain files. A shipped file is removed together with its marker. A file that another program compressed is kept.
 func TestRetentionOfCompressedFiles(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		options FileOptions
-		shipped []int // of the files, from the oldest
+		shipped []int // indexes of the shipped files, counted from the oldest
 		kept    int
 	}{
-		{"as many as there are", FileOptions{RetainSize: 100 << 10}, nil, 4}, // beside the plain files; each had 200 KiB
+		// in addition to the plain files; each file had 200 KiB
+		{"as many as there are", FileOptions{RetainSize: 100 << 10}, nil, 4},
 		{"the plain one only", FileOptions{RetainSize: 1}, nil, 1},
 		{"two hours and a half", FileOptions{Retain: 150 * time.Minute}, nil, 2},
 		{"two were shipped", FileOptions{}, []int{0, 1}, 2},
-		{"a later one was shipped", FileOptions{}, []int{1}, 4}, // the trail would have a hole
+		{"a later one was shipped", FileOptions{}, []int{1}, 4}, // Removing that file would leave a gap in the trail.
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "audit.jsonl")
 			s, l := startSigned(t, path, FileOptions{Compress: true})
 			defer l.Close()
-			paths, _ := rotated(t, path, 4)
+			paths, _ := writeRotatedFiles(t, path, 4)
 			theirs := filepath.Join(filepath.Dir(path), "audit-20000101T000000.000Z.jsonl.gz")
 			must(t, os.WriteFile(theirs, bytes.Repeat([]byte{0x1f, 0x8b}, 200<<10), 0o600))
 			s.compress()
@@ -292,10 +298,11 @@ func TestRetentionOfCompressedFiles(t *testing.T) {
 	}
 }
 
-// A closed sink does not wait until a large file is compressed, and a disk without room has files removed before.
+// TestCompressionEnds checks that closing a sink does not wait for the compression of a large file, and that on a full
+// disk files are removed before compressing.
 func TestCompressionEnds(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
-	paths, texts := rotated(t, path, 2)
+	paths, texts := writeRotatedFiles(t, path, 2)
 	s, err := OpenFile(path, FileOptions{Compress: true, Retain: time.Hour})
 	must(t, err)
 	s.full.Store(true)
@@ -309,7 +316,8 @@ func TestCompressionEnds(t *testing.T) {
 	must(t, s.Trouble(), s.Close())
 }
 
-// What docs/operations/audit.md has a timer do lets the node remove what is in the archive, and what is left verifies together with that.
+// TestShippedFilesGo runs the shipping script from docs/operations/audit.md. The node then removes the archived files,
+// and the remaining files verify together with the archive.
 func TestShippedFilesGo(t *testing.T) {
 	page, err := os.ReadFile("../docs/operations/audit.md")
 	must(t, err)
@@ -367,7 +375,7 @@ func TestShippedFilesGo(t *testing.T) {
 	check(files)
 }
 
-// asFile has the verification read a file, which may be compressed.
+// asFile returns a verify.File for a path, which may be compressed.
 func asFile(path string) verify.File {
 	return verify.File{Name: path, Open: func() (io.ReadCloser, error) {
 		f, err := seekgzip.Open(path)

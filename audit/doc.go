@@ -1,32 +1,34 @@
-// Package audit is a node's audit trail. It renders one JSON line for each call, with CloudTrail's field names, chains the lines with
-// hashes, and lets an answer leave only after enough sinks took its line.
+// Package audit writes a node's audit trail. It renders each call as one JSON line with CloudTrail's field names and
+// links the lines in a hash chain. A response may be sent only after enough sinks have accepted its line.
 //
-// It promises that Log.Append returns nil only when as many sinks as required have the record, or when it is one of the refusals that are
-// counted (see fold). Every line is valid JSON without a newline in it, whatever bytes a caller sent. All sinks get the same lines in the
-// same order; when a sink missed some, the first record that it takes again says so. A sink that fails or hangs is reported within the
-// timeout, holds up nobody who does not need it, and is used again once it works.
+// Log.Append returns nil only if the required number of sinks have the record, or if the record is an unauthenticated
+// refusal that is merely counted (see fold). Every line is valid JSON and contains no newline, whatever bytes a caller
+// sent. All sinks get the same lines in the same order. If a sink misses records, the next record that it accepts
+// reports the gap. A sink that fails or hangs is reported within the timeout, delays only the callers that need it, and
+// is used again once it recovers.
 //
-// The opposite is not promised: a record whose Append failed may be in a sink all the same, perhaps for an answer that never left. If the
-// change was made in spite of the failure, Later writes its record once it can. What a sink has can be read by anybody who may read the
-// sink. The packages of the use cases decide which parameters of an operation are recorded; plaintext, ciphertext, secrets and shares never
-// are.
+// The converse is not guaranteed: a record whose Append failed may still be in a sink, even though its response was
+// never sent. If the change was made despite the failure, Later writes its record as soon as possible. Anyone with
+// access to a sink can read its records. The packages that implement the operations decide which parameters are
+// recorded; plaintext, ciphertext, secrets and shares never are.
 //
-// What a file has after a fault, when its sink is needed. If it is not needed, Append returns nil, and the file has a gap that is
-// explained:
+// The table shows the effect of a fault on a file sink that is required. If the sink is not required, Append returns
+// nil, and a later record in the file explains the gap.
 //
 //	fault                              in the file             Append
 //	write or sync fails                none, some or all       error, to every waiter of the batch
 //	write is short                     a torn line             error; the next batch begins a new line
-//	write hangs beyond the timeout     unknown                 error, at the timeout; later at once
-//	the hung write ends well           all                     (the error has left already)
-//	write is slow                      all, later              nil, as late as the write
-//	rotating, compressing, removing    all, the same one       nil; told in Stats, tried again later
+//	write hangs beyond the timeout     unknown                 error at the timeout; later calls fail at once
+//	the hung write succeeds            all                     (the error was already returned)
+//	write is slow                      all, later              nil, once the write completes
+//	rotating, compressing or removing  all, in the same file   nil; reported in Stats and retried later
 //	  a file fails
-//	process dies                       a prefix, a torn line   the answer has not left; counts of a second, and what Later keeps, are lost
-//	power fails, durability write      a prefix                records of answers that left may be lost
-//	file moved, deleted or replaced    all, in the new one     nil; error while the path cannot be opened
+//	process dies                       a prefix, a torn line   no response was sent; one second of counts and
+//	                                                           the records queued by Later are lost
+//	power fails, durability "write"    a prefix                records of sent responses may be lost
+//	file moved, deleted or replaced    all, in the new file    nil; error while the path cannot be opened
 //
-// The invariant that matters most: nothing leaves unaudited.
+// The most important invariant is that no response is sent without an audit record.
 //
-// DESIGN.md has the decisions and the formats.
+// DESIGN.md describes the design decisions and the formats.
 package audit

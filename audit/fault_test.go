@@ -19,8 +19,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// rig is a log over files on disks that fail as told, and what it acknowledged. It lives in a synctest bubble: waiting for a
-// timeout takes no time.
+// rig is a Log on disks that fail on demand, together with the records that the log acknowledged. It runs in a synctest
+// bubble, so waiting for a timeout takes no real time.
 type rig struct {
 	t       testing.TB
 	options FileOptions
@@ -30,7 +30,7 @@ type rig struct {
 	paths   []string
 	log     *Log
 	calls   int
-	acked   []string // request ids
+	acked   []string // request ids of the acknowledged records
 	lost    map[string]bool
 }
 
@@ -75,10 +75,10 @@ func (r *rig) call() error {
 	return err
 }
 
-// trail is what sink i has.
+// trail returns the records in sink i.
 func (r *rig) trail(i int) []entry { return readTrail(r.t, trailFiles(r.t, r.paths[i])...) }
 
-// crash leaves the files as they are now, and what more as the end of each; then the node starts again.
+// crash simulates a crash and restarts the node. The files keep their current contents, as modified by more.
 func (r *rig) crash(more func(i int, text string) string) {
 	r.t.Helper()
 	texts := map[string]string{}
@@ -90,7 +90,7 @@ func (r *rig) crash(more func(i int, text string) string) {
 			texts[path] = more(i, text)
 		}
 	}
-	r.mendAll()
+	r.repairAll()
 	must(r.t, r.log.Close())
 	for _, path := range r.paths {
 		for _, f := range trailFiles(r.t, path) {
@@ -103,21 +103,21 @@ func (r *rig) crash(more func(i int, text string) string) {
 	r.start()
 }
 
-// sound fails the test for each of the problems.
-func (r *rig) sound(t *testing.T) {
+// checkSound fails the test for each result of problems.
+func (r *rig) checkSound(t *testing.T) {
 	t.Helper()
 	for _, problem := range r.problems() {
 		t.Error(problem)
 	}
 }
 
-// problems says what is wrong with the files: an acknowledged record is in too few, or a gap is not explained.
+// problems returns the faults in the files: an acknowledged record that is in too few sinks, or an unexplained gap.
 func (r *rig) problems() (found []string) {
 	in := map[string]int{}
 	for i := range r.paths {
 		all := r.trail(i)
 		found = append(found, faults(r.sinks[i].Name(), all)...)
-		found = append(found, r.unverified(i)...)
+		found = append(found, r.verifyFaults(i)...)
 		seen := map[string]bool{}
 		for _, e := range all {
 			if e.request != "" && !seen[e.request] {
@@ -134,15 +134,16 @@ func (r *rig) problems() (found []string) {
 	return found
 }
 
-// unverified says what the offline check finds in the files of a sink.
-func (r *rig) unverified(i int) (found []string) {
+// verifyFaults returns the faults that offline verification finds in the files of a sink.
+func (r *rig) verifyFaults(i int) (found []string) {
 	var files []verify.File
 	for _, path := range trailFiles(r.t, r.paths[i]) {
 		if content(r.t, path) != "" {
 			files = append(files, verify.File{Name: filepath.Base(path), Open: func() (io.ReadCloser, error) { return os.Open(path) }})
 		}
 	}
-	report, err := verify.Files(files, verify.Options{Sink: r.sinks[i].Name(), Partial: true}) // what was deleted, or missed from the start, is remarked
+	// Records that were deleted, or missed from the start, give only a remark.
+	report, err := verify.Files(files, verify.Options{Sink: r.sinks[i].Name(), Partial: true})
 	if err != nil {
 		return []string{err.Error()}
 	}
@@ -152,7 +153,7 @@ func (r *rig) unverified(i int) (found []string) {
 	return found
 }
 
-// tail is the trail of sink i in short.
+// tail returns a short summary of the trail of sink i.
 func (r *rig) tail(i int) string {
 	var b strings.Builder
 	for _, path := range trailFiles(r.t, r.paths[i]) {
@@ -169,8 +170,9 @@ func (r *rig) tail(i int) string {
 	return b.String()
 }
 
-// TestFaults is the table of doc.go: what fails, for which sink, with how many of how many sinks required; whether calls are
-// refused meanwhile. Always: no acknowledged record is lost, gaps explain themselves, it goes on by itself.
+// TestFaults tests the table in doc.go. Each case says what fails in which sink, how many sinks are required, and
+// whether calls are refused meanwhile. In every case no acknowledged record is lost, gaps are explained, and the log
+// recovers on its own.
 func TestFaults(t *testing.T) {
 	set := func(change func(*disk)) func(*rig, int) {
 		return func(r *rig, i int) { r.disks[i].set(func() { change(r.disks[i]) }) }
@@ -181,7 +183,7 @@ func TestFaults(t *testing.T) {
 		name       string
 		options    FileOptions
 		fail, mend func(r *rig, i int)
-		takes      bool // the sink takes records nevertheless
+		takes      bool // the sink accepts records despite the fault
 	}{
 		{name: "disk full", fail: set(func(d *disk) { d.fail = syscall.ENOSPC }), mend: well},
 		{name: "disk full in the middle of a record", fail: set(func(d *disk) { d.fail, d.torn = syscall.ENOSPC, 100 }), mend: well},
@@ -202,7 +204,7 @@ func TestFaults(t *testing.T) {
 		}, mend: nothing, takes: true},
 		{name: "file deleted", fail: func(r *rig, i int) {
 			must(r.t, os.Remove(r.paths[i]))
-			for _, id := range r.acked { // they were deleted, not lost
+			for _, id := range r.acked { // The test deleted these records, so they do not count as lost by the log.
 				r.lost[id] = true
 			}
 		}, mend: nothing, takes: true},
@@ -231,14 +233,15 @@ func TestFaults(t *testing.T) {
 						}
 					}
 					must(t, r.log.Close())
-					r.sound(t)
+					r.checkSound(t)
 				})
 			})
 		}
 	}
 }
 
-// A node that dies in the middle of a batch leaves a torn line; the chain goes on behind it.
+// TestRestartInTheMiddleOfABatch checks that the chain continues after the incomplete line left by a node that died in
+// the middle of a batch.
 func TestRestartInTheMiddleOfABatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 1, 1, FileOptions{})
@@ -257,12 +260,13 @@ func TestRestartInTheMiddleOfABatch(t *testing.T) {
 			}
 		}
 		must(t, r.log.Close())
-		r.sound(t)
+		r.checkSound(t)
 	})
 }
 
-// When power fails, what was not synchronized is gone: a file ends earlier. If another sink has more, the chain goes on from
-// there and the first is told what it misses; otherwise from what is left.
+// TestPowerCut simulates a power loss, which truncates a file to its synced part. If another sink has more records, the
+// chain continues from there and the truncated sink gets a record of what it missed. Otherwise the chain continues from
+// the remaining records.
 func TestPowerCut(t *testing.T) {
 	for _, sinks := range []int{1, 2} {
 		t.Run(fmt.Sprint(sinks, " sinks"), func(t *testing.T) {
@@ -270,7 +274,7 @@ func TestPowerCut(t *testing.T) {
 				r := newRig(t, sinks, sinks, FileOptions{})
 				must(t, r.call(), r.call(), r.call())
 				before := r.trail(0)
-				cut := before[1] // of 4: AuditStarted and three calls
+				cut := before[1] // There are 4 records: AuditStarted and three calls.
 				r.crash(func(i int, text string) string {
 					if i > 0 {
 						return text
@@ -289,21 +293,21 @@ func TestPowerCut(t *testing.T) {
 						t.Errorf("%s: %v after %v", got, all[2], cut)
 					}
 				} else {
-					r.require = 1 // what was cut is in the other
+					r.require = 1 // The truncated records are in the other sink.
 					m := all[2]
 					if got != "[AuditStarted Call AuditRecordsMissed AuditStarted Call AuditStopped]" || m.Prev != before[3].Hash || m.number("afterSeq") != 2 ||
 						m.details["afterHash"] != cut.Hash.String() || m.number("fromSeq") != 3 || m.number("toSeq") != 4 || m.details["sink"] != r.sinks[0].Name() {
 						t.Errorf("%s: %v after %v", got, m, cut)
 					}
 				}
-				r.sound(t)
+				r.checkSound(t)
 			})
 		})
 	}
 }
 
-// A node starts on a disk that takes nothing, also when that has torn its last record: it refuses everything, removes what it does not
-// keep if it lacks room, and goes on by itself.
+// TestStartOnAFullDisk checks that a node starts on a disk that accepts no writes, even if its last record is
+// incomplete. The node refuses all calls, applies retention if it lacks space, and recovers on its own.
 func TestStartOnAFullDisk(t *testing.T) {
 	for name, full := range map[string]func(*disk){
 		"no room":             func(d *disk) { d.noRoom = syscall.ENOSPC },
@@ -334,7 +338,7 @@ func TestStartOnAFullDisk(t *testing.T) {
 				}
 				r.disks[0].set(func() { r.disks[0].fail, r.disks[0].noRoom, r.disks[0].torn = nil, nil, 0 })
 				must(t, r.log.Healthy(), r.call(), r.log.Close())
-				r.sound(t)
+				r.checkSound(t)
 			})
 		})
 	}

@@ -14,24 +14,24 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/platform"
 )
 
-// FileOptions configures OpenFile. The zero value means durability `write`, and one file for ever.
+// FileOptions configures OpenFile. The zero value means durability `write` and no rotation.
 type FileOptions struct {
-	Fsync      bool          // Write returns after fsync: the records survive loss of power
-	MaxSize    int64         // bytes from which on the file is rotated; 0: never
-	MaxAge     time.Duration // length of the periods, aligned to UTC, that have a file each; 0: no periods
+	Fsync      bool          // Write returns after fsync, so records survive a power loss
+	MaxSize    int64         // size in bytes at which the file is rotated; 0: never
+	MaxAge     time.Duration // start a new file for each UTC-aligned period of this length; 0: never
 	Retain     time.Duration // rotated files older than this are removed; 0: never
-	RetainSize int64         // bytes that the files take together; the oldest rotated ones are removed; 0: any number
-	Compress   bool          // rotated files are compressed, the newest aside
+	RetainSize int64         // limit on the total size of the files; the oldest are removed; 0: no limit
+	Compress   bool          // compress all rotated files except the newest
 	Now        func() time.Time
 	Logger     *slog.Logger
 
-	files files // for tests; default osFiles
+	files fileSystem // for tests; default osFiles
 }
 
-// lookEvery is for how long a busy sink may go on writing to a file that somebody has deleted.
-const lookEvery = time.Millisecond
+// pathCheckInterval is how long a busy sink may keep writing to a file that has been moved or deleted.
+const pathCheckInterval = time.Millisecond
 
-// file is what a FileSink needs of *os.File.
+// file is the subset of *os.File that a FileSink uses.
 type file interface {
 	io.Writer
 	io.ReaderAt
@@ -40,51 +40,51 @@ type file interface {
 	Stat() (os.FileInfo, error)
 }
 
-// FileSink is a Sink that appends to a file, one write a batch.
+// FileSink is a Sink that appends to a file, with one write per batch.
 //
-// After an error the file is opened again for the next batch, so the sink recovers by itself; what
-// a failed write may have torn is ended with a newline before the next one's lines. A regular file that is no longer what
-// the path names (moved away, deleted, replaced) is left for the one that the path names now.
-// What it does with its files besides, see rotate, leave and sweep, rarely keeps a record waiting for longer
-// than a rename, and never fails one.
+// After an error, the file is reopened for the next batch, so the sink recovers by itself. If a failed write left a
+// torn line, the next write first ends that line with a newline. If a regular file has been moved, deleted or replaced,
+// the sink switches to the file that is now at the path. File maintenance, such as rotation and sweeping, rarely delays
+// a record by more than a rename, and never makes a record fail.
 type FileSink struct {
 	path    string      // immutable
 	options FileOptions // immutable, with defaults filled in
 	found   Found       // immutable after OpenFile
 	record  announce
 
-	out     file          // owned by Write; nil: to be opened
-	regular bool          // owned by Write: out is a regular file, which is
-	inode   platform.File // owned by Write
-	torn    bool          // owned by Write: out ends in a line without its newline
-	looked  time.Time     // owned by Write: when the path was last looked up
-	sweepAt time.Time     // owned by Write
-	swept   time.Time     // owned by Write: when the last sweep began
-	sweeps  sync.WaitGroup
+	out         file          // owned by Write; nil if the file must be opened
+	regular     bool          // owned by Write: out is a regular file
+	inode       platform.File // owned by Write: identity of out, if it is a regular file
+	torn        bool          // owned by Write: out ends in a line without its newline
+	pathChecked time.Time     // owned by Write: when the path was last checked
+	sweepAt     time.Time     // owned by Write
+	swept       time.Time     // owned by Write: when the last sweep began
+	sweeps      sync.WaitGroup
 
 	packed map[string]bool // owned by the sweep: files that this node compressed
 
-	reopen   atomic.Bool
-	size     atomic.Int64 // of a regular file, after the last write
-	ends     atomic.Int64 // the period of the file, ns since 1970; 0: never
-	patience atomic.Int64 // no rotation before this, ns since 1970
-	sweeping atomic.Bool
-	closing  atomic.Bool
-	full     atomic.Bool           // the last write failed for want of room
-	rotation atomic.Pointer[error] // why the last one failed; nil: it did not
-	removal  atomic.Pointer[error] // why the last sweep left a file; nil: it did not
-	packing  atomic.Pointer[error] // why a file could not be compressed the last time; nil: none
-	doubted  atomic.Pointer[error] // see doubt; nil: nothing
+	reopen          atomic.Bool
+	size            atomic.Int64 // size of a regular file after the last write
+	periodEnd       atomic.Int64 // end of the file's period, in Unix ns; 0: never
+	rotateNotBefore atomic.Int64 // do not rotate before this time, in Unix ns
+	sweeping        atomic.Bool
+	closing         atomic.Bool
+	full            atomic.Bool           // the last write failed because the disk was full
+	rotateErr       atomic.Pointer[error] // error of the last rotation, or nil
+	removeErr       atomic.Pointer[error] // why the last sweep could not remove a file, or nil
+	compressErr     atomic.Pointer[error] // error of the last compression, or nil
+	syncErr         atomic.Pointer[error] // error that leaves the durability of written records in doubt, or nil
 
-	syncing sync.Mutex // one Sync at a time
+	syncing sync.Mutex // serializes calls of Sync
 
-	mu   sync.Mutex
-	left []file // guarded by mu: files that were left, with what may not be on the disk yet
+	mu       sync.Mutex
+	unsynced []file // guarded by mu: previous files that may still have unsynced data
 }
 
-// OpenFile opens path for appending. A file that does not exist is created with mode 0600. A regular file of this process's
-// user is given that mode; one of another user that is open to more than its owner is refused. A disk that takes nothing now is no
-// error: the sink fails then, and is tried again. But where the chain ends has to be read.
+// OpenFile opens path for appending, and creates it with mode 0600 if it does not exist. An existing regular file is
+// changed to that mode if this process's user owns it, and is rejected if another user owns it and it is accessible to
+// others. A disk that cannot be written to right now is not an error; the sink fails and is retried later. OpenFile
+// does fail if it cannot read the end of the chain.
 func OpenFile(path string, o FileOptions) (*FileSink, error) {
 	if o.files == nil {
 		o.files = osFiles{}
@@ -103,7 +103,7 @@ func OpenFile(path string, o FileOptions) (*FileSink, error) {
 	if err != nil {
 		s.options.Logger.Error("the audit file cannot be opened for writing; it is tried again", "file", path, "error", err)
 	}
-	if s.found, err = s.find(); err != nil {
+	if s.found, err = s.findChainEnd(); err != nil {
 		if s.out != nil {
 			s.out.Close()
 		}
@@ -115,7 +115,7 @@ func OpenFile(path string, o FileOptions) (*FileSink, error) {
 // Name implements Sink.
 func (s *FileSink) Name() string { return "file:" + s.path }
 
-// Last returns the end of the chain that the files had when the sink was opened.
+// Last returns the end of the chain as it was found in the files when the sink was opened.
 func (s *FileSink) Last() Found { return s.found }
 
 // Announce sets the callback that records file removals. Without one, removals are not recorded.
@@ -126,17 +126,17 @@ func (s *FileSink) Write(b *Batch) error {
 	err := s.write(b.Lines, len(b.Ends) > 1)
 	switch {
 	case err != nil:
-		s.retainSoon(err)
+		s.sweepAfterFailure(err)
 	case s.regular:
 		s.size.Add(int64(len(b.Lines)))
-		s.tidy(b.Rotate)
+		s.maintainFiles(b.Rotate)
 	}
 	return err
 }
 
 func (s *FileSink) write(lines []byte, busy bool) error {
 	if s.out != nil && (s.reopen.Swap(false) || s.moved(busy)) {
-		s.leave()
+		s.releaseFile()
 	}
 	if s.out == nil {
 		if err := s.open(); err != nil {
@@ -159,23 +159,23 @@ func (s *FileSink) write(lines []byte, busy bool) error {
 	return nil
 }
 
-// moved reports whether the path names something else than the open file: what would be written to
-// that, nobody would find. Asking costs nearly as much as writing, so a busy sink asks only every lookEvery.
+// moved reports whether the path no longer names the open file, in which case further records would be lost. The check
+// costs nearly as much as a write, so a busy sink does it only once per pathCheckInterval.
 func (s *FileSink) moved(busy bool) bool {
-	if !s.regular || busy && time.Since(s.looked) < lookEvery {
+	if !s.regular || busy && time.Since(s.pathChecked) < pathCheckInterval {
 		return false
 	}
-	s.looked = time.Now()
-	now, err := platform.Look(s.path)
+	s.pathChecked = time.Now()
+	now, err := platform.StatFile(s.path)
 	if err != nil || !now.Same(s.inode) {
 		return true
 	}
-	s.size.Store(now.Size) // somebody may have truncated it
+	s.size.Store(now.Size) // The file may have been truncated.
 	return false
 }
 
-// open opens the file, and looks whether a failed write, or a dying process, left a torn line at its end. The next write ends that:
-// a disk that is full is no reason not to open, since what removes old files then has to run.
+// open opens the file and checks whether a failed write or a crash left a torn line at its end. The line is terminated
+// by the next write, not here, because open must succeed on a full disk so that old files can be removed.
 func (s *FileSink) open() error {
 	f, err := s.options.files.open(s.path)
 	if err != nil {
@@ -185,10 +185,10 @@ func (s *FileSink) open() error {
 	info, err := f.Stat()
 	if err == nil && info.Mode().IsRegular() {
 		s.inode, s.regular = platform.FileOf(info)
-		s.begin(info.Size(), info.ModTime())
+		s.beginFile(info.Size(), info.ModTime())
 		s.torn, err = endsTorn(f, info.Size())
 		if err == nil && s.options.Fsync {
-			err = s.options.files.syncDir(filepath.Dir(s.path)) // the file may be new
+			err = s.options.files.syncDir(filepath.Dir(s.path)) // The file may be new.
 		}
 	}
 	if err != nil {
@@ -209,13 +209,13 @@ func endsTorn(f io.ReaderAt, size int64) (bool, error) {
 	return last[0] != '\n', err
 }
 
-// Reopen makes the next batch open the path again, whatever it names (log rotation by somebody else).
+// Reopen makes the sink reopen its path before the next batch. It supports external log rotation.
 func (s *FileSink) Reopen() { s.reopen.Store(true) }
 
-// Trouble returns what keeps the sink from syncing, rotating, compressing or removing files; nil: nothing.
+// Trouble returns the errors that prevent the sink from syncing, rotating, compressing or removing files, or nil.
 func (s *FileSink) Trouble() error {
 	var all error
-	for _, err := range []*error{s.doubted.Load(), s.rotation.Load(), s.removal.Load(), s.packing.Load()} {
+	for _, err := range []*error{s.syncErr.Load(), s.rotateErr.Load(), s.removeErr.Load(), s.compressErr.Load()} {
 		if err != nil {
 			all = errors.Join(all, *err)
 		}
@@ -229,10 +229,10 @@ func (s *FileSink) Close() error {
 	s.sweeps.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, f := range s.left {
+	for _, f := range s.unsynced {
 		f.Close()
 	}
-	s.left = nil
+	s.unsynced = nil
 	if s.out == nil {
 		return nil
 	}
@@ -241,15 +241,15 @@ func (s *FileSink) Close() error {
 	return err
 }
 
-// files are what a FileSink needs of the file system besides looking.
-type files interface {
-	open(path string) (file, error) // for appending and reading; made when it is not there
-	move(from, to string) error     // fails when something is at to
+// fileSystem holds the file system operations that a FileSink uses, other than stat calls.
+type fileSystem interface {
+	open(path string) (file, error) // opens for appending and reading, creating the file if needed
+	move(from, to string) error     // fails if the destination exists
 	replace(from, to string) error
 	remove(path string) error
 	list(dir string) ([]os.DirEntry, error)
 	syncDir(dir string) error
-	read(path string) (file, error) // for reading and syncing
+	read(path string) (file, error) // opens for reading and syncing
 }
 
 type osFiles struct{}
@@ -257,18 +257,18 @@ type osFiles struct{}
 func (osFiles) open(path string) (file, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_APPEND|os.O_CREATE, 0o600)
 	if err == nil {
-		if err = closeToOthers(f); err == nil {
+		if err = restrictToOwner(f); err == nil {
 			return osFile{f}, nil
 		}
 		f.Close()
 	}
-	return nil, err // not a typed nil
+	return nil, err // Avoid returning a typed nil.
 }
 
 func (osFiles) read(path string) (file, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, err // not a typed nil
+		return nil, err // Avoid returning a typed nil.
 	}
 	return osFile{f}, nil
 }
@@ -277,19 +277,19 @@ type osFile struct{ *os.File }
 
 func (f osFile) Sync() error { return platform.Sync(f.File) }
 
-// closeToOthers takes from a regular file what others than its owner may do with it.
-func closeToOthers(f *os.File) error {
+// restrictToOwner removes group and other permissions from a regular file.
+func restrictToOwner(f *os.File) error {
 	info, err := f.Stat()
 	if err != nil || !info.Mode().IsRegular() || !platform.PrivateModes || info.Mode().Perm()&0o077 == 0 {
 		return err
 	}
-	if platform.Mine(info) {
+	if platform.OwnedByUser(info) {
 		return f.Chmod(0o600)
 	}
 	return fmt.Errorf("%s has mode %v and belongs to another user: let nobody but its owner read or write it (chmod 600)", f.Name(), info.Mode().Perm())
 }
 
-// move reserves the name first, since a rename replaces what is there.
+// move creates the destination exclusively first, because a rename would silently replace an existing file.
 func (osFiles) move(from, to string) error {
 	f, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

@@ -12,28 +12,28 @@ import (
 	"time"
 )
 
-// disk makes files that fail as a test tells them to.
+// disk opens files that fail on demand.
 type disk struct {
 	osFiles
 	mu     sync.Mutex
-	hang   chan struct{} // guarded by mu: writes wait until it is closed
-	fail   error         // guarded by mu: writes and opens return it
-	torn   int           // guarded by mu: bytes a failing write writes nevertheless
-	noSync error         // guarded by mu: Sync returns it
-	noMove error         // guarded by mu: a rename returns it
+	hang   chan struct{} // guarded by mu; writes block until it is closed
+	fail   error         // guarded by mu; returned by writes and opens
+	torn   int           // guarded by mu; bytes that a failing write still writes
+	noSync error         // guarded by mu; returned by Sync
+	noMove error         // guarded by mu; returned by a rename
 
-	slow      time.Duration // guarded by mu: writes take this long
-	failOnce  bool          // guarded by mu: the next write fails
-	failOpens bool          // guarded by mu: only opens fail
-	noRoom    error         // guarded by mu: writes return it, opens do not
-	noRead    error         // guarded by mu: opening for reading returns it
-	noRemove  error         // guarded by mu: a removal returns it
+	slow      time.Duration // guarded by mu; duration of each write
+	failOnce  bool          // guarded by mu; the next write fails
+	failOpens bool          // guarded by mu; only opens fail
+	noRoom    error         // guarded by mu; returned by writes, but not by opens
+	noRead    error         // guarded by mu; returned when opening for reading
+	noRemove  error         // guarded by mu; returned by a removal
 
 	writes int      // guarded by mu
 	opens  int      // guarded by mu
-	synced []string // guarded by mu: files that were synced
+	synced []string // guarded by mu; files that were synced
 
-	stuck chan struct{} // guarded by mu: syncs wait until it is closed
+	stuck chan struct{} // guarded by mu; syncs block until it is closed
 }
 
 var errDisk = errors.New("the test's disk fails")
@@ -225,8 +225,8 @@ func TestFileIsOpenedAgainAfterAnError(t *testing.T) {
 	}
 }
 
-// A record goes where the path leads when it is written, whether or not anybody says that the file
-// was rotated.
+// TestFileIsRotatedByOthers checks that a record goes to the file that the path refers to at the time of writing,
+// whether or not the sink is told about a rotation.
 func TestFileIsRotatedByOthers(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -269,14 +269,15 @@ func TestBusySinkNoticesThatItsFileIsGone(t *testing.T) {
 		s, path := openSink(t, nil, FileOptions{})
 		two := &Batch{Lines: []byte("a\nb\n"), Ends: []int{2, 4}}
 		must(t, s.Write(two), os.Remove(path))
-		time.Sleep(lookEvery)
+		time.Sleep(pathCheckInterval)
 		if must(t, s.Write(two)); content(t, path) != "a\nb\n" {
 			t.Errorf("the path has %q", content(t, path))
 		}
 	})
 }
 
-// With nowhere to write, nothing is acknowledged; it goes on by itself.
+// TestDirectoryIsGone checks that no record is acknowledged while the directory is missing, and that the sink recovers
+// on its own.
 func TestDirectoryIsGone(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit", "audit.jsonl")
 	must(t, os.Mkdir(filepath.Dir(path), 0o700))
@@ -316,7 +317,8 @@ func TestMode(t *testing.T) {
 	must(t, err, s.Close())
 }
 
-// A pipe or a terminal is what it was when it was opened, and has no end to find, no size and no age.
+// TestPathIsNoRegularFile checks that a pipe or terminal is used as it was opened. The sink does not look for its last
+// record, and does not rotate it by size or age.
 func TestPathIsNoRegularFile(t *testing.T) {
 	s, err := OpenFile(os.DevNull, FileOptions{MaxSize: 1, MaxAge: time.Minute})
 	must(t, err)
@@ -326,7 +328,8 @@ func TestPathIsNoRegularFile(t *testing.T) {
 	}
 }
 
-// What the disk does not do now is no reason not to start, as long as the end of the chain can be read; what was configured wrongly is.
+// TestOpenFileRefuses checks that a temporary disk error does not prevent the start, as long as the end of the chain
+// can be read. A configuration error does prevent it.
 func TestOpenFileRefuses(t *testing.T) {
 	for _, c := range []struct {
 		fail, noRead error
@@ -336,7 +339,7 @@ func TestOpenFileRefuses(t *testing.T) {
 		{syscall.EACCES, nil, false}, {syscall.ENOENT, nil, false}, {syscall.EISDIR, nil, false}, {errDisk, nil, false}, {syscall.EIO, syscall.EIO, false},
 	} {
 		path := filepath.Join(t.TempDir(), "audit.jsonl")
-		must(t, os.WriteFile(path, []byte(chained(4, 0)+chained(5, 0)+`{"torn`), 0o600))
+		must(t, os.WriteFile(path, []byte(chainedLine(4, 0)+chainedLine(5, 0)+`{"torn`), 0o600))
 		s, err := OpenFile(path, FileOptions{files: &disk{fail: c.fail, noRead: c.noRead}})
 		if (err == nil) != c.starts {
 			t.Errorf("%v, %v: %v", c.fail, c.noRead, err)

@@ -9,45 +9,48 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// Bounds of a fold. A flood from everywhere writes foldOwn records of refusals a second, and foldSources + 1 counted ones.
+// These limits bound the records of refusals. Even a flood from many sources writes at most foldOwn individual records
+// and foldSources + 1 summary records per second.
 const (
 	foldWindow  = time.Second
 	foldAfter   = 10  // see Options.FoldAfter
 	foldOwn     = 100 // see Options.FoldOwn
-	foldSources = 256 // sources told apart in a window; those beyond are one, foldOthers
-	foldNames   = 16  // event names, and error codes, told apart in a record; those beyond are one, foldOther
+	foldSources = 256 // distinct sources per window; the rest are grouped as foldOthers
+	foldNames   = 16  // distinct event names or error codes per record; the rest are grouped as foldOther
 	foldOthers  = "others"
 	foldOther   = "other"
 )
 
-// fold counts refusals of callers that nobody authenticated: of each source, ten a second have records of their own, of
-// all sources together a hundred; the others become one record with their number, which is written when the second is over. A second begins with the first
-// refusal after the last one ended. An IPv6 source is its /64.
+// fold summarizes the refusals of unauthenticated callers. In each one-second window, ten refusals per source and a
+// hundred in total get individual records. The rest are counted, and written as one summary record per source when the
+// window ends. A window starts with the first refusal after the previous window has ended. An IPv6 source is its /64
+// network.
 //
-// What is counted is answered before its record is written: a node that dies takes the counts of at most a second, and of
-// the time until the next record is written, with it. While records cannot be written, nothing is counted but refused.
+// A counted refusal gets its response before its record is written. A crash therefore loses the counts of the current
+// window and any summaries that are not written yet. While records cannot be written, refusals are not counted but fail
+// as audit-blocked.
 type fold struct {
 	log   *Log
-	timer *time.Timer // rings at the end of the second, and only then
+	timer *time.Timer // fires only at the end of a window
 
-	posting sync.Mutex // held while counted records are handed on: close waits for those of the second before
+	posting sync.Mutex // held while summaries are posted, so that close waits for the previous window
 
 	mu      sync.Mutex
-	sources map[string]*tally // guarded by mu: of this second; nil: nothing was refused in it
-	own     int               // guarded by mu: of this second, that have records of their own
+	sources map[string]*tally // guarded by mu: tallies of this window; nil if no window is open
+	own     int               // guarded by mu: individual records in this window
 	folded  uint64            // guarded by mu: refusals counted since the start
 	closed  bool              // guarded by mu
 }
 
-// tally is what one source was refused in a second.
+// tally counts the refusals of one source in one window.
 type tally struct {
 	source       string
-	own          int // have records of their own
+	own          int // refusals that got individual records
 	count        uint64
 	first, last  time.Time
 	events       map[string]uint64
 	codes        map[string]uint64 // by errorCode
-	epoch, index uint64            // of the last
+	epoch, index uint64            // of the latest refusal
 }
 
 func (f *fold) init(l *Log) {
@@ -56,8 +59,9 @@ func (f *fold) init(l *Log) {
 	f.timer.Stop()
 }
 
-// take reports whether the refusal r is counted, and so has no record of its own; the error is what to answer instead.
-func (f *fold) take(r *Record) (bool, error) {
+// tryCount reports whether the refusal r was counted and so needs no record of its own. If it returns an error, the
+// caller gets that error instead of the refusal.
+func (f *fold) tryCount(r *Record) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed {
@@ -85,14 +89,14 @@ func (f *fold) take(r *Record) (bool, error) {
 		return false, nil
 	}
 	if f.log.blocked.Load() != nil {
-		return false, refusal(errBlocked)
+		return false, blockedError(errBlocked)
 	}
 	f.folded++
 	t.add(r)
 	return true, nil
 }
 
-func (f *fold) number() uint64 {
+func (f *fold) foldedCount() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.folded
@@ -108,7 +112,7 @@ func (t *tally) add(r *Record) {
 	countName(t.codes, r.ErrorCode)
 }
 
-// countName counts a name, or as one those beyond the first foldNames.
+// countName increments the count for name. Names beyond the first foldNames are counted together as foldOther.
 func countName(all map[string]uint64, name string) {
 	if _, known := all[name]; !known && len(all) >= foldNames {
 		name = foldOther
@@ -116,8 +120,8 @@ func countName(all map[string]uint64, name string) {
 	all[name]++
 }
 
-// numbers are counts as texts.
-func numbers(all map[string]uint64) map[string]string {
+// formatCounts converts counts to decimal strings.
+func formatCounts(all map[string]uint64) map[string]string {
 	texts := make(map[string]string, len(all))
 	for name, n := range all {
 		texts[name] = strconv.FormatUint(n, 10)
@@ -125,7 +129,7 @@ func numbers(all map[string]uint64) map[string]string {
 	return texts
 }
 
-// write hands the counted records of the second that is over to the log, which repeats them until enough sinks have them.
+// write passes the summary records of the finished window to the log, which retries them until enough sinks have them.
 func (f *fold) write() {
 	f.posting.Lock()
 	defer f.posting.Unlock()
@@ -140,11 +144,11 @@ func (f *fold) write() {
 		}
 	}
 	if counted != nil {
-		_, _ = f.log.post(counted...) // it is closed behind the last ones only
+		_, _ = f.log.postNotices(counted...) // The log is closed only after the last summaries are posted.
 	}
 }
 
-// close writes what is counted, before the log's last batch. Refusals after that have records of their own.
+// close posts the remaining summaries before the log's last batch. Later refusals get individual records.
 func (f *fold) close() {
 	f.mu.Lock()
 	f.closed = true
@@ -154,21 +158,22 @@ func (f *fold) close() {
 }
 
 func (t *tally) notice(node string) notice {
-	r := Record{Time: t.last, Source: sourceOwn, Name: eventFold, SourceIP: t.source,
+	r := Record{Time: t.last, Source: serviceEventSource, Name: eventFold, SourceIP: t.source,
 		Parameters: []Pair{Int("count", int64(t.count)), {Key: "firstTime", Value: string(appendTime(nil, t.first))},
-			{Key: "lastTime", Value: string(appendTime(nil, t.last))}, {Key: "events", Object: numbers(t.events)}},
+			{Key: "lastTime", Value: string(appendTime(nil, t.last))}, {Key: "events", Object: formatCounts(t.events)}},
 		Node: node, Epoch: t.epoch, Index: t.index}
 	if len(t.codes) > 1 {
-		r.Parameters = append(r.Parameters, Pair{Key: "errorCodes", Object: numbers(t.codes)})
+		r.Parameters = append(r.Parameters, Pair{Key: "errorCodes", Object: formatCounts(t.codes)})
 	} else {
-		for code := range t.codes { // the one that all had
+		for code := range t.codes { // All refusals had this code.
 			r.ErrorCode = code
 		}
 	}
 	return func(uint64, chain.Hash) Record { return r }
 }
 
-// NetworkOf returns what refusals are counted by: an IPv4 address, an IPv6 network of 64 bits, else the text.
+// NetworkOf returns the source by which refusals are counted: an IPv4 address, an IPv6 /64 network, or the truncated
+// text if addr is not an IP address.
 func NetworkOf(addr string) string {
 	a, err := netip.ParseAddr(addr)
 	if err != nil {
@@ -177,8 +182,8 @@ func NetworkOf(addr string) string {
 	if a = a.Unmap().WithZone(""); a.Is4() {
 		return a.String()
 	}
-	p, _ := a.Prefix(64) // of 128
+	p, _ := a.Prefix(64) // Prefix cannot fail for an IPv6 address.
 	return p.String()
 }
 
-const maxSource = 64 // bytes of a source that is no address
+const maxSource = 64 // bytes kept of a source that is not an IP address

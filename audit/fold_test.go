@@ -13,12 +13,12 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// refused is a refusal of somebody who has no identity.
-func refused(source, name string) *Record {
+// refusalRecord returns the record of a refusal of an unauthenticated caller.
+func refusalRecord(source, name string) *Record {
 	return &Record{Time: time.Now(), Source: "kms.amazonaws.com", Name: name, SourceIP: source, ErrorCode: string(kms.CodeUnauthenticated), Epoch: 1, Index: 9}
 }
 
-// folds are the counted records of a trail.
+// folds returns the summary records of a trail, which count refusals.
 func folds(all []entry) (found []entry) {
 	for _, e := range all {
 		if e.name == eventFold {
@@ -30,13 +30,13 @@ func folds(all []entry) (found []entry) {
 
 func TestRefusalsAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &memory{}
+		m := &memorySink{}
 		l := newLog(t, 1, m)
 		for i := range 25 {
-			must(t, l.Append(refused("192.0.2.1", []string{"Encrypt", "Decrypt"}[i%2])))
+			must(t, l.Append(refusalRecord("192.0.2.1", []string{"Encrypt", "Decrypt"}[i%2])))
 			time.Sleep(20 * time.Millisecond)
 		}
-		must(t, l.Append(refused("192.0.2.2", "Encrypt")))
+		must(t, l.Append(refusalRecord("192.0.2.2", "Encrypt")))
 		if all := entries(t, m.bytes()); len(all) != 1+foldAfter+1 || l.Stats().Folded != 15 {
 			t.Errorf("within the second: %v, %+v", names(all), l.Stats())
 		}
@@ -60,14 +60,16 @@ func TestRefusalsAreCounted(t *testing.T) {
 		if n := len(folds(entries(t, m.bytes()))); n != 1 {
 			t.Errorf("%d counted records of one second", n)
 		}
-		must(t, l.Append(refused("192.0.2.1", "Encrypt"))) // another second has ten again
+		// In the next second, ten refusals are again recorded individually.
+		must(t, l.Append(refusalRecord("192.0.2.1", "Encrypt")))
 		if all := entries(t, m.bytes()); all[len(all)-1].name != "Encrypt" {
 			t.Errorf("the first of another second: %v", all[len(all)-1])
 		}
 	})
 }
 
-// A counted record has the error code that all had; of several it says how many had which.
+// TestCountedCodes checks that a summary record has the refusals' error code if all had the same, and otherwise a count
+// for each code.
 func TestCountedCodes(t *testing.T) {
 	var many []kms.Code
 	for i := range foldNames + 4 {
@@ -83,13 +85,13 @@ func TestCountedCodes(t *testing.T) {
 		{[]kms.Code{kms.CodeUnauthenticated, kms.CodeThrottled, kms.CodeThrottled}, "", 2},
 		{many, "", foldNames + 1},
 	} {
-		m := &memory{}
+		m := &memorySink{}
 		l := newLog(t, 1, m)
 		for range foldAfter {
-			must(t, l.Append(refused("192.0.2.1", "Encrypt")))
+			must(t, l.Append(refusalRecord("192.0.2.1", "Encrypt")))
 		}
 		for _, code := range c.codes {
-			r := refused("192.0.2.1", "Encrypt")
+			r := refusalRecord("192.0.2.1", "Encrypt")
 			r.ErrorCode = string(code)
 			must(t, l.Append(r))
 		}
@@ -112,11 +114,12 @@ func TestCountedCodes(t *testing.T) {
 	}
 }
 
-// Only refusals of those who have no identity are counted.
+// TestWhatIsNotCounted checks that only refusals of unauthenticated callers are summarized.
 func TestWhatIsNotCounted(t *testing.T) {
-	m := &memory{}
+	m := &memorySink{}
 	l := newLog(t, 1, m)
-	ofRoot, done, event := refused("192.0.2.1", "Encrypt"), refused("192.0.2.1", "SubmitUnsealShare"), refused("192.0.2.1", "Event")
+	ofRoot, done, event := refusalRecord("192.0.2.1", "Encrypt"), refusalRecord("192.0.2.1", "SubmitUnsealShare"),
+		refusalRecord("192.0.2.1", "Event")
 	ofRoot.Identity.Type = "Root"
 	done.ErrorCode = ""
 	event.Identity, event.Service = Identity{Type: "Service"}, true
@@ -141,15 +144,16 @@ func TestSourcesOfRefusals(t *testing.T) {
 	}
 }
 
-// However many sources and names there are, what is kept and written is bounded, and everything is counted.
+// TestFloodFromEverywhere checks that memory and output stay bounded however many sources and event names there are,
+// and that every refusal is counted.
 func TestFloodFromEverywhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &memory{}
+		m := &memorySink{}
 		l := newLog(t, 1, m)
 		const sources, each = 1000, foldAfter + 20
 		for s := range sources {
 			for i := range each {
-				must(t, l.Append(refused(fmt.Sprintf("10.0.%d.%d", s/250, s%250), fmt.Sprint("Event", i))))
+				must(t, l.Append(refusalRecord(fmt.Sprintf("10.0.%d.%d", s/250, s%250), fmt.Sprint("Event", i))))
 			}
 		}
 		time.Sleep(foldWindow)
@@ -175,10 +179,10 @@ func TestFloodFromEverywhere(t *testing.T) {
 }
 
 func TestCloseWritesWhatIsCounted(t *testing.T) {
-	m := &memory{}
+	m := &memorySink{}
 	l := newLog(t, 1, m)
 	for range foldAfter + 5 {
-		must(t, l.Append(refused("192.0.2.1", "Encrypt")))
+		must(t, l.Append(refusalRecord("192.0.2.1", "Encrypt")))
 	}
 	must(t, l.Close())
 	all := entries(t, m.bytes())
@@ -187,21 +191,21 @@ func TestCloseWritesWhatIsCounted(t *testing.T) {
 	}
 }
 
-// While no record can be written, what would be counted is refused like everything else; what was counted before is written as
-// soon as something is.
+// TestNothingIsCountedWhileBlocked checks that while no record can be written, a refusal that would be summarized fails
+// like any other record. Earlier counts are written as soon as writing works again.
 func TestNothingIsCountedWhileBlocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &memory{}
+		m := &memorySink{}
 		l := newLog(t, 1, m)
 		for range foldAfter + 5 {
-			must(t, l.Append(refused("192.0.2.1", "Encrypt")))
+			must(t, l.Append(refusalRecord("192.0.2.1", "Encrypt")))
 		}
 		m.set(syscall.ENOSPC)
 		if err := l.Append(record("Call")); kms.CodeOf(err) != kms.CodeAuditBlocked {
 			t.Fatal(err)
 		}
 		for range 5 {
-			if err := l.Append(refused("192.0.2.1", "Encrypt")); kms.CodeOf(err) != kms.CodeAuditBlocked {
+			if err := l.Append(refusalRecord("192.0.2.1", "Encrypt")); kms.CodeOf(err) != kms.CodeAuditBlocked {
 				t.Errorf("while blocked: %v", err)
 			}
 		}
@@ -216,14 +220,14 @@ func TestNothingIsCountedWhileBlocked(t *testing.T) {
 	})
 }
 
-// Counts are not lost when the log is closed in the moment in which their second ends.
+// TestCloseAsTheSecondEnds checks that no counts are lost if the log is closed just as their second ends.
 func TestCloseAsTheSecondEnds(t *testing.T) {
 	for range 100 {
 		synctest.Test(t, func(t *testing.T) {
-			m := &memory{}
+			m := &memorySink{}
 			l := newLog(t, 1, m)
 			for range foldAfter + 5 {
-				must(t, l.Append(refused("192.0.2.1", "Encrypt")))
+				must(t, l.Append(refusalRecord("192.0.2.1", "Encrypt")))
 			}
 			time.Sleep(foldWindow)
 			must(t, l.Close())
@@ -234,17 +238,17 @@ func TestCloseAsTheSecondEnds(t *testing.T) {
 	}
 }
 
-// What is counted at the same time by several is counted once each.
+// TestCountingConcurrently checks that concurrent refusals are each counted once.
 func TestCountingConcurrently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &memory{}
+		m := &memorySink{}
 		l := newLog(t, 1, m)
 		const callers, each = 8, 200
 		var all sync.WaitGroup
 		for range callers {
 			all.Go(func() {
 				for i := range each {
-					must(t, l.Append(refused("192.0.2.1", "Encrypt")))
+					must(t, l.Append(refusalRecord("192.0.2.1", "Encrypt")))
 					if i%20 == 0 {
 						time.Sleep(foldWindow / 5)
 					}
@@ -268,7 +272,7 @@ func TestCountingConcurrently(t *testing.T) {
 }
 
 func TestHeads(t *testing.T) {
-	m := &memory{}
+	m := &memorySink{}
 	l := newLog(t, 1, m)
 	if _, signed, err := l.SignHead(); signed || err != nil || len(entries(t, m.bytes())) != 1 {
 		t.Errorf("with no signer: %v, %v", signed, err)
@@ -308,9 +312,10 @@ func TestHeads(t *testing.T) {
 	}
 }
 
-// The trail's own records are repeated until enough sinks have them, also that of the start.
+// TestStartIsRecordedOnceItCanBe checks that the trail's own records, including the start record, are retried until
+// enough sinks have them.
 func TestStartIsRecordedOnceItCanBe(t *testing.T) {
-	m := &memory{fail: syscall.ENOSPC}
+	m := &memorySink{fail: syscall.ENOSPC}
 	l := newLog(t, 1, m)
 	if err := l.Healthy(); kms.CodeOf(err) != kms.CodeAuditBlocked {
 		t.Errorf("from the start: %v", err)
@@ -328,7 +333,7 @@ func TestStartIsRecordedOnceItCanBe(t *testing.T) {
 }
 
 func TestEvent(t *testing.T) {
-	m := &memory{}
+	m := &memorySink{}
 	l := newLog(t, 1, m)
 	must(t, l.Event("AuditRecordsLost", Int("fromSeq", 7)), l.Event("Plain"))
 	all := entries(t, m.bytes())

@@ -14,16 +14,17 @@ import (
 )
 
 const (
-	firstLook  = 64 << 10 // bytes at the end of a file that are looked at first; then twice as many, and so on
-	searchable = 64 << 20 // bytes at an end of a file in which a record with a place in the chain is looked for
-	olderFiles = 8        // in which the end of the chain is looked for besides the file itself
+	initialScanBytes = 64 << 10 // bytes scanned first at one end of a file; doubled on each retry
+	maxScanBytes     = 64 << 20 // most bytes scanned at one end of a file for a chained record
+	olderFiles       = 8        // number of rotated files searched for the end of the chain
 )
 
-// stoppedMark is in the line of AuditStopped and in no other: quotes within a text are escaped.
-var stoppedMark = []byte(`,"eventSource":"` + sourceOwn + `","eventName":"` + eventStopped + `",`)
+// stoppedMark occurs only in the line of an AuditStopped record, because quotes inside strings are escaped.
+var stoppedMark = []byte(`,"eventSource":"` + serviceEventSource + `","eventName":"` + eventStopped + `",`)
 
-// find looks for the end of the chain: in the file, else, when that has just begun, in those before it.
-func (s *FileSink) find() (Found, error) {
+// findChainEnd looks for the end of the chain in the current file or, if that has no chained record yet, in the rotated
+// files.
+func (s *FileSink) findChainEnd() (Found, error) {
 	found, size, err := s.findInFile()
 	if err != nil || found.Seq != 0 || size < 0 {
 		return found, err
@@ -36,10 +37,13 @@ func (s *FileSink) find() (Found, error) {
 	for _, f := range older {
 		plain[f.path] = true
 	}
-	older = slices.DeleteFunc(older, func(f old) bool { return f.zipped && plain[strings.TrimSuffix(f.path, chain.Compressed)] }) // it may be half written
+	// A compressed file whose plain file still exists may be incomplete.
+	older = slices.DeleteFunc(older, func(f rotatedFile) bool {
+		return f.zipped && plain[strings.TrimSuffix(f.path, chain.Compressed)]
+	})
 	older = older[max(0, len(older)-olderFiles):]
 	begins, damaged := uint64(0), map[string]error{}
-	for _, f := range older { // their times may be those of copies
+	for _, f := range older { // Read them all, because copying may have changed their modification times.
 		first, last, err := rangeOf(f.path)
 		if err != nil {
 			damaged[f.path] = err
@@ -55,17 +59,18 @@ func (s *FileSink) find() (Found, error) {
 		if err == nil {
 			continue
 		}
-		if first := beginning(f.path); first == 0 || first >= begins { // else it ended before another one began
+		// Otherwise the damaged file precedes a readable file.
+		if first := firstReadableSeq(f.path); first == 0 || first >= begins {
 			return Found{}, fmt.Errorf("the end of the audit trail may be in %s, which cannot be read: put a whole copy of it there, or move it away, and what only it had counts as missing: %w", f.path, err)
 		}
 		s.options.Logger.Warn("a rotated audit file cannot be read; the trail goes on from a later one", "file", f.path, "error", err)
 	}
-	found.Clean = found.Clean && size == 0 // else what the file has came behind AuditStopped
+	found.Clean = found.Clean && size == 0 // Any content of the current file was written after AuditStopped.
 	return found, nil
 }
 
-// findInFile looks for the end of the chain in the file alone, which need not be open for writing, nor be there. size is -1 when it
-// is not a regular file, in which nothing is looked for.
+// findInFile looks for the end of the chain in the current file only. The file need not be open for writing, or even
+// exist. If it is not a regular file, it is not searched and size is -1.
 func (s *FileSink) findInFile() (found Found, size int64, err error) {
 	f := s.out
 	if f == nil {
@@ -88,21 +93,21 @@ func (s *FileSink) findInFile() (found Found, size int64, err error) {
 	if err != nil {
 		return Found{}, 0, err
 	}
-	if torn { // a record that lacks only its newline is whole: the next write begins with that
-		found, err = lastRecord(ended{f, size}, size+1)
+	if torn { // A record that lacks only its newline counts as complete, because the next write adds the newline.
+		found, err = lastRecord(newlineTerminated{f, size}, size+1)
 	} else {
 		found, err = lastRecord(f, size)
 	}
 	return found, size, err
 }
 
-// ended reads a file of size bytes as if a newline stood behind them.
-type ended struct {
+// newlineTerminated reads a file of the given size as if it were followed by a newline.
+type newlineTerminated struct {
 	io.ReaderAt
 	size int64
 }
 
-func (e ended) ReadAt(b []byte, off int64) (int, error) {
+func (e newlineTerminated) ReadAt(b []byte, off int64) (int, error) {
 	n, err := e.ReaderAt.ReadAt(b, off)
 	if n < len(b) && off+int64(n) == e.size {
 		b[n] = '\n'
@@ -111,7 +116,7 @@ func (e ended) ReadAt(b []byte, off int64) (int, error) {
 	return n, err
 }
 
-// rangeOf returns the first and the last place in the chain that a file has; zero values when it has none.
+// rangeOf returns the first and last chain positions in a file, or zero values if the file has no chained record.
 func rangeOf(path string) (first chain.Link, last Found, err error) {
 	f, err := seekgzip.Open(path)
 	if err != nil {
@@ -129,15 +134,15 @@ func rangeOf(path string) (first chain.Link, last Found, err error) {
 	return first, last, err
 }
 
-// beginning returns the first place in the chain that can be read of a damaged file; 0 when there is none.
-func beginning(path string) uint64 {
+// firstReadableSeq returns the first sequence number that can be read from a damaged file, or 0.
+func firstReadableSeq(path string) uint64 {
 	f, err := seekgzip.Open(path)
 	if err != nil {
 		return 0
 	}
 	defer f.Close()
-	text := make([]byte, firstLook)
-	n, _ := f.ReadAt(text, 0) // what stands before the damage
+	text := make([]byte, initialScanBytes)
+	n, _ := f.ReadAt(text, 0) // Use the bytes that precede the damage.
 	for line := range bytes.Lines(text[:n]) {
 		line, whole := bytes.CutSuffix(line, []byte("\n"))
 		if link, err := chain.ReadLink(line); whole && err == nil && link.Fits(line) {
@@ -147,21 +152,21 @@ func beginning(path string) uint64 {
 	return 0
 }
 
-// lastRecord returns the last whole line of a file of size bytes that has a place in the chain. Others, of older releases
-// or torn, are skipped. It is clean when it is AuditStopped and ends the file.
+// lastRecord returns the last complete, chained line in a file of the given size. Torn lines and unchained lines from
+// older releases are skipped. The result is Clean if the line is AuditStopped and ends the file.
 func lastRecord(f io.ReaderAt, size int64) (Found, error) {
-	for look := int64(firstLook); ; look *= 2 {
-		look = min(look, size, searchable)
+	for look := int64(initialScanBytes); ; look *= 2 {
+		look = min(look, size, maxScanBytes)
 		text, err := readAt(f, size-look, look)
 		if err != nil {
 			return Found{}, err
 		}
-		whole := bytes.LastIndexByte(text, '\n') // what comes behind is torn
+		whole := bytes.LastIndexByte(text, '\n') // Anything after the last newline is torn.
 		for whole >= 0 {
 			line := text[:whole]
 			whole = bytes.LastIndexByte(line, '\n')
 			if whole < 0 && look < size {
-				break // it may have begun before
+				break // The line may start before the scanned range.
 			}
 			if link, err := chain.ReadLink(line[whole+1:]); err == nil {
 				end := len(line) + len("\n")
@@ -169,16 +174,16 @@ func lastRecord(f io.ReaderAt, size int64) (Found, error) {
 				return Found{Seq: link.Seq, Hash: link.Hash, Clean: end == len(text) && bytes.Contains(line, stoppedMark)}, nil
 			}
 		}
-		if look >= min(size, searchable) {
+		if look >= min(size, maxScanBytes) {
 			return Found{}, nil
 		}
 	}
 }
 
-// firstRecord returns the place of the first line that has one; the zero Link when there is none.
+// firstRecord returns the link of the first chained line, or the zero Link if the file has no such line.
 func firstRecord(f io.ReaderAt, size int64) (chain.Link, error) {
-	for look := int64(firstLook); ; look *= 2 {
-		look = min(look, size, searchable)
+	for look := int64(initialScanBytes); ; look *= 2 {
+		look = min(look, size, maxScanBytes)
 		text, err := readAt(f, 0, look)
 		if err != nil {
 			return chain.Link{}, err
@@ -190,7 +195,7 @@ func firstRecord(f io.ReaderAt, size int64) (chain.Link, error) {
 				}
 			}
 		}
-		if look >= min(size, searchable) {
+		if look >= min(size, maxScanBytes) {
 			return chain.Link{}, nil
 		}
 	}

@@ -14,40 +14,40 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// chained is a line of record seq, n bytes long at least, with its newline.
-func chained(seq uint64, n int) string {
-	return linked(`{"x":"`+strings.Repeat("x", n)+`","a":{"node":"n"`, seq)
+// chainedLine returns the line of record seq, at least n bytes long, with its newline.
+func chainedLine(seq uint64, n int) string {
+	return linkedLine(`{"x":"`+strings.Repeat("x", n)+`","a":{"node":"n"`, seq)
 }
 
-// linked is a line that begins with record.
-func linked(record string, seq uint64) string {
+// linkedLine returns a line that begins with record and ends with the chain link for seq.
+func linkedLine(record string, seq uint64) string {
 	line, _ := chain.AppendLink([]byte(record), 0, seq, chain.Hash{})
 	return string(line) + "\n"
 }
 
 func TestLastRecord(t *testing.T) {
-	long := strings.Repeat("y", 3*firstLook)
+	long := strings.Repeat("y", 3*initialScanBytes)
 	for _, c := range []struct {
 		name, text  string
 		first, last uint64
 	}{
 		{"nothing", "", 0, 0},
 		{"only a torn line", `{"x":1`, 0, 0},
-		{"a record with no newline is torn", strings.TrimSuffix(chained(1, 0), "\n"), 0, 0},
-		{"one", chained(1, 0), 1, 1},
-		{"several", chained(4, 0) + chained(5, 0) + chained(6, 0), 4, 6},
-		{"a torn tail", chained(4, 0) + chained(5, 0) + `{"eventVersion`, 4, 5},
-		{"a torn line that was ended", chained(4, 0) + "{\"eventVersion\n", 4, 4},
-		{"lines of an older release", "{}\n{}\n" + chained(1, 0) + chained(2, 0), 1, 2},
-		{"lines of an older release behind", chained(1, 0) + "{}\n{}\n", 1, 1},
+		{"a record with no newline is torn", strings.TrimSuffix(chainedLine(1, 0), "\n"), 0, 0},
+		{"one", chainedLine(1, 0), 1, 1},
+		{"several", chainedLine(4, 0) + chainedLine(5, 0) + chainedLine(6, 0), 4, 6},
+		{"a torn tail", chainedLine(4, 0) + chainedLine(5, 0) + `{"eventVersion`, 4, 5},
+		{"a torn line that was ended", chainedLine(4, 0) + "{\"eventVersion\n", 4, 4},
+		{"lines of an older release", "{}\n{}\n" + chainedLine(1, 0) + chainedLine(2, 0), 1, 2},
+		{"lines of an older release behind", chainedLine(1, 0) + "{}\n{}\n", 1, 1},
 		{"only lines of an older release", "{}\n{}\n", 0, 0},
-		{"empty lines", "\n\n" + chained(1, 0) + "\n\n", 1, 1},
-		{"a long record", chained(1, 0) + chained(2, 5*firstLook), 1, 2},
-		{"a long torn tail", chained(1, 0) + chained(2, 100) + long, 1, 2},
-		{"long lines everywhere", long + "\n" + chained(3, 3*firstLook) + long + "\n" + long, 3, 3},
-		{"exactly what is looked at first", chained(1, firstLook-len(chained(1, 0))), 1, 1},
-		{"one byte more", "\n" + chained(1, firstLook-len(chained(1, 0))), 1, 1},
-		{"more than is looked at", "\n" + chained(1, firstLook+7-len(chained(1, 0))), 1, 1},
+		{"empty lines", "\n\n" + chainedLine(1, 0) + "\n\n", 1, 1},
+		{"a long record", chainedLine(1, 0) + chainedLine(2, 5*initialScanBytes), 1, 2},
+		{"a long torn tail", chainedLine(1, 0) + chainedLine(2, 100) + long, 1, 2},
+		{"long lines everywhere", long + "\n" + chainedLine(3, 3*initialScanBytes) + long + "\n" + long, 3, 3},
+		{"exactly what is looked at first", chainedLine(1, initialScanBytes-len(chainedLine(1, 0))), 1, 1},
+		{"one byte more", "\n" + chainedLine(1, initialScanBytes-len(chainedLine(1, 0))), 1, 1},
+		{"more than is looked at", "\n" + chainedLine(1, initialScanBytes+7-len(chainedLine(1, 0))), 1, 1},
 	} {
 		path := filepath.Join(t.TempDir(), "audit.jsonl")
 		must(t, os.WriteFile(path, []byte(c.text), 0o600))
@@ -55,14 +55,14 @@ func TestLastRecord(t *testing.T) {
 		if err != nil || first.Seq != c.first || last.Seq != c.last {
 			t.Errorf("%s: %d to %d, %v, want %d to %d", c.name, first.Seq, last.Seq, err, c.first, c.last)
 		}
-		if _, want := everyLine([]byte(c.text)); last != want {
+		if _, want := scanEveryLine([]byte(c.text)); last != want {
 			t.Errorf("%s: found %+v, want %+v", c.name, last, want)
 		}
 	}
 }
 
-// everyLine finds the first and the last record by reading every line.
-func everyLine(text []byte) (first uint64, last Found) {
+// scanEveryLine finds the first and the last record by reading every line.
+func scanEveryLine(text []byte) (first uint64, last Found) {
 	for line := range bytes.Lines(text) {
 		line, whole := bytes.CutSuffix(line, []byte("\n"))
 		if link, err := chain.ReadLink(line); whole && err == nil {
@@ -77,18 +77,18 @@ func everyLine(text []byte) (first uint64, last Found) {
 	return first, last
 }
 
-// FuzzLastRecord compares with reading every line.
+// FuzzLastRecord compares the search for the last record with scanEveryLine.
 func FuzzLastRecord(f *testing.F) {
-	f.Add([]byte(chained(1, 0)+"x"), 1)
-	f.Add([]byte(chained(1, 0)+chained(2, 3)+"\n"), firstLook)
-	f.Add([]byte("\n\n"), firstLook-1)
+	f.Add([]byte(chainedLine(1, 0)+"x"), 1)
+	f.Add([]byte(chainedLine(1, 0)+chainedLine(2, 3)+"\n"), initialScanBytes)
+	f.Add([]byte("\n\n"), initialScanBytes-1)
 	f.Fuzz(func(t *testing.T, text []byte, pad int) {
-		if pad < 0 || pad > 3*firstLook {
+		if pad < 0 || pad > 3*initialScanBytes {
 			return
 		}
 		text = append(text, strings.Repeat("z", pad)...)
 		text = append(text, text[:len(text)-pad]...)
-		first, last := everyLine(text)
+		first, last := scanEveryLine(text)
 		got, err := lastRecord(bytes.NewReader(text), int64(len(text)))
 		if err != nil || got != last {
 			t.Errorf("the last is %+v, %v, want %+v", got, err, last)
@@ -99,23 +99,32 @@ func FuzzLastRecord(f *testing.F) {
 	})
 }
 
-// When the file has just begun, the chain goes on from the newest file before it, whoever rotated that.
+// TestChainGoesOnFromTheFileBefore checks that if the active file is new, the chain continues from the newest earlier
+// file, whichever program rotated it.
 func TestChainGoesOnFromTheFileBefore(t *testing.T) {
 	now := time.Now()
 	for _, c := range []struct {
 		name  string
-		files map[string]string // by name; each is a second younger than the one with the next smaller seq
+		files map[string]string // contents by name; each file is a second newer than the file with the next smaller seq
 		want  uint64
 	}{
-		{"our own", map[string]string{"audit-20260101T000000.000Z.jsonl": chained(1, 0), "audit-20260102T000000.000Z.jsonl": chained(2, 0)}, 2},
-		{"an empty one in between", map[string]string{"audit-20260101T000000.000Z.jsonl": chained(1, 0), "audit-20260102T000000.000Z.jsonl": ""}, 1},
-		{"a torn line", map[string]string{"audit.jsonl": "{\"torn", "audit-20260102T000000.000Z.jsonl": chained(2, 0)}, 2},
-		{"logrotate", map[string]string{"audit.jsonl.1": chained(3, 0), "audit.jsonl.2": chained(2, 0)}, 3},
-		{"logrotate with dates", map[string]string{"audit.jsonl-20261126": chained(3, 0), "audit.jsonl-20261125": chained(2, 0)}, 3},
-		{"logrotate that keeps the extension", map[string]string{"audit.1.jsonl": chained(3, 0), "audit-20261125.jsonl": chained(2, 0)}, 3},
-		{"a copy of an older one is newer", map[string]string{"audit.jsonl.1": chained(2, 0), "audit-20000101T000000.000Z.jsonl": chained(3, 0)}, 3},
-		{"others", map[string]string{"audit-x.jsonl": chained(3, 0), "other.jsonl": chained(2, 0), "audit.jsonl.1.xz": chained(4, 0), "audit-20260102T000000.jsonl": chained(5, 0)}, 0},
-		{"the file itself comes first", map[string]string{"audit.jsonl": chained(3, 0), "audit.jsonl.1": chained(2, 0)}, 3},
+		{"our own", map[string]string{"audit-20260101T000000.000Z.jsonl": chainedLine(1, 0),
+			"audit-20260102T000000.000Z.jsonl": chainedLine(2, 0)}, 2},
+		{"an empty one in between", map[string]string{"audit-20260101T000000.000Z.jsonl": chainedLine(1, 0),
+			"audit-20260102T000000.000Z.jsonl": ""}, 1},
+		{"a torn line", map[string]string{"audit.jsonl": "{\"torn", "audit-20260102T000000.000Z.jsonl": chainedLine(2,
+			0)}, 2},
+		{"logrotate", map[string]string{"audit.jsonl.1": chainedLine(3, 0), "audit.jsonl.2": chainedLine(2, 0)}, 3},
+		{"logrotate with dates", map[string]string{"audit.jsonl-20261126": chainedLine(3, 0),
+			"audit.jsonl-20261125": chainedLine(2, 0)}, 3},
+		{"logrotate that keeps the extension", map[string]string{"audit.1.jsonl": chainedLine(3, 0),
+			"audit-20261125.jsonl": chainedLine(2, 0)}, 3},
+		{"a copy of an older one is newer", map[string]string{"audit.jsonl.1": chainedLine(2, 0),
+			"audit-20000101T000000.000Z.jsonl": chainedLine(3, 0)}, 3},
+		{"others", map[string]string{"audit-x.jsonl": chainedLine(3, 0), "other.jsonl": chainedLine(2, 0),
+			"audit.jsonl.1.xz": chainedLine(4, 0), "audit-20260102T000000.jsonl": chainedLine(5, 0)}, 0},
+		{"the file itself comes first", map[string]string{"audit.jsonl": chainedLine(3, 0),
+			"audit.jsonl.1": chainedLine(2, 0)}, 3},
 	} {
 		dir := t.TempDir()
 		for name, text := range c.files {
@@ -136,13 +145,14 @@ func TestChainGoesOnFromTheFileBefore(t *testing.T) {
 	}
 }
 
-// A compressed file that was cut off is passed over when another one begins behind it, whatever their times. Else the chain may end in
-// it: the error names it, and once it is moved away the node starts.
+// TestDamagedFileBefore checks that a truncated compressed file is skipped if another file starts later in the chain,
+// whatever their times. Otherwise the chain may end in the damaged file, so the error names it, and the node starts
+// once it is moved away.
 func TestDamagedFileBefore(t *testing.T) {
 	lines := func(from, to uint64) string {
 		var b strings.Builder
 		for seq := from; seq <= to; seq++ {
-			b.WriteString(chained(seq, 0))
+			b.WriteString(chainedLine(seq, 0))
 		}
 		return b.String()
 	}
@@ -156,8 +166,8 @@ func TestDamagedFileBefore(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		files map[string]string
-		want  uint64 // where the chain goes on from
-		away  string // what has to be moved away before
+		want  uint64 // the record from which the chain continues
+		away  string // the file that must be moved away first
 	}{
 		{"a later one is plain", map[string]string{"audit.jsonl.2.gz": cut(lines(1, 500)), "audit.jsonl.1": lines(501, 502)}, 502, ""},
 		{"it is the last", map[string]string{"audit.jsonl.2": lines(1, 2), "audit.jsonl.1.gz": cut(lines(3, 500))}, 2, "audit.jsonl.1.gz"},
@@ -190,7 +200,8 @@ func TestDamagedFileBefore(t *testing.T) {
 	}
 }
 
-// A second file sink that is new, or was away, is told what it lacks; the chain goes on from the highest record.
+// TestChainGoesOnFromTheHighestRecord checks that the chain continues from the highest record of any sink. A second
+// file sink that is new or was absent gets a record of what it missed.
 func TestChainGoesOnFromTheHighestRecord(t *testing.T) {
 	dir := t.TempDir()
 	one, two := filepath.Join(dir, "one.jsonl"), filepath.Join(dir, "two.jsonl")
@@ -222,27 +233,28 @@ func TestChainGoesOnFromTheHighestRecord(t *testing.T) {
 	}
 }
 
-// stopped is AuditStopped as a line of a file.
-func stopped(seq uint64) string {
-	return linked(`{"x":"y"`+string(stoppedMark)+`"a":{"node":"n"`, seq)
+// stoppedLine returns the line of an AuditStopped record.
+func stoppedLine(seq uint64) string {
+	return linkedLine(`{"x":"y"`+string(stoppedMark)+`"a":{"node":"n"`, seq)
 }
 
-// A stop was orderly only when nothing came behind AuditStopped.
+// TestCleanStop checks that a stop counts as clean only if no record follows AuditStopped.
 func TestCleanStop(t *testing.T) {
 	for _, c := range []struct {
 		name, active, older string
 		seq                 uint64
 		clean               bool
 	}{
-		{"orderly", stopped(3), "", 3, true},
-		{"a record behind", stopped(3) + chained(4, 0), "", 4, false},
-		{"a torn line behind", stopped(3) + `{"torn`, "", 3, false},
-		{"a torn line behind that was ended", stopped(3) + "{\"torn\n", "", 3, false},
-		{"only its newline is missing", chained(2, 0) + strings.TrimSuffix(stopped(3), "\n"), "", 3, true},
-		{"only the newline of a record is missing", strings.TrimSuffix(chained(3, 0), "\n"), chained(2, 0), 3, false},
-		{"in the file before", "", stopped(3), 3, true},
-		{"in the file before, and a torn line in this one", `{"torn`, stopped(3), 3, false},
-		{"a torn line behind in the file before", "", stopped(3) + `{"torn`, 3, false},
+		{"orderly", stoppedLine(3), "", 3, true},
+		{"a record behind", stoppedLine(3) + chainedLine(4, 0), "", 4, false},
+		{"a torn line behind", stoppedLine(3) + `{"torn`, "", 3, false},
+		{"a torn line behind that was ended", stoppedLine(3) + "{\"torn\n", "", 3, false},
+		{"only its newline is missing", chainedLine(2, 0) + strings.TrimSuffix(stoppedLine(3), "\n"), "", 3, true},
+		{"only the newline of a record is missing", strings.TrimSuffix(chainedLine(3, 0), "\n"), chainedLine(2, 0), 3,
+			false},
+		{"in the file before", "", stoppedLine(3), 3, true},
+		{"in the file before, and a torn line in this one", `{"torn`, stoppedLine(3), 3, false},
+		{"a torn line behind in the file before", "", stoppedLine(3) + `{"torn`, 3, false},
 	} {
 		dir := t.TempDir()
 		must(t, os.WriteFile(filepath.Join(dir, "audit.jsonl"), []byte(c.active), 0o600), os.WriteFile(filepath.Join(dir, "audit.jsonl.1"), []byte(c.older), 0o600))
@@ -255,7 +267,8 @@ func TestCleanStop(t *testing.T) {
 	}
 }
 
-// Two sinks that have another record of the same number do not have the same chain: the second is told what it lacks.
+// TestSinksWithOtherRecords covers two sinks that have different records with the same number. Their chains differ, so
+// the second sink gets a record of what it missed.
 func TestSinksWithOtherRecords(t *testing.T) {
 	dir := t.TempDir()
 	var paths []string
@@ -280,7 +293,8 @@ func TestSinksWithOtherRecords(t *testing.T) {
 		}
 	}
 	m := readTrail(t, paths[1])[3]
-	if m.details["sink"] != "file:"+paths[1] || m.number("afterSeq") != 0 || m.number("fromSeq") != 1 || m.number("toSeq") != 3 || m.details["error"] != errBeside.Error() {
+	if m.details["sink"] != "file:"+paths[1] || m.number("afterSeq") != 0 || m.number("fromSeq") != 1 ||
+		m.number("toSeq") != 3 || m.details["error"] != errDiverged.Error() {
 		t.Errorf("it is told %v", m)
 	}
 	checkTrail(t, "file:"+paths[0], readTrail(t, paths[0]))

@@ -6,22 +6,23 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// maxLate is how many records Later keeps. Once records cannot be written nothing new is done, so what
-// waits is what was under way in that moment.
+// maxLate is the maximum number of records that Later queues. No new operations start while records cannot be written,
+// so the queue holds only those that were in flight at that moment.
 const maxLate = 1024
 
-// Later keeps a record that Append could not write, of something that was done all the same, and writes it as soon as enough sinks
-// take records again, with the event id that it has: right behind the batch that ends the time in which they did not. The sinks that
-// took the record then may have it twice. What is kept is lost with the process; beyond a bound it is counted, and AuditRecordsDropped tells.
+// Later queues a record that Append could not write, for an action that was carried out anyway. The record is written
+// with its original event ID as soon as enough sinks accept records again, directly after the batch that ends the
+// blocked period. A sink that accepted the first attempt may then have the record twice. Queued records are lost if the
+// process exits. Records beyond maxLate are only counted, and reported in AuditRecordsDropped.
 func (l *Log) Later(r Record) {
-	// What the caller goes on to use, or holds on to, is not kept.
+	// Copy the slices, because the caller may keep using them.
 	r.Parameters, r.Response, r.Details, r.Resources = slices.Clone(r.Parameters), slices.Clone(r.Response), slices.Clone(r.Details), slices.Clone(r.Resources)
-	if !l.keep(&r) {
+	if !l.queueLate(&r) {
 		l.logger.Error("something was done that will have no audit record: too many wait, or the log is closed", "event", r.Name, "request", r.RequestID)
 	}
 }
 
-func (l *Log) keep(r *Record) bool {
+func (l *Log) queueLate(r *Record) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -32,14 +33,14 @@ func (l *Log) keep(r *Record) bool {
 		return false
 	}
 	l.late = append(l.late, func(uint64, chain.Hash) Record { return *r })
-	if l.down == nil { // else the next batch has it, once a write that hangs has ended
-		l.pending.note = true
+	if l.down == nil { // Otherwise the record goes into the first batch after a hung write ends.
+		l.pending.wantNotices = true
 		l.wake()
 	}
 	return true
 }
 
-// lost is the notice of n records that Later could not keep.
-func (l *Log) lost(n int64) notice {
-	return func(uint64, chain.Hash) Record { return l.own(eventDropped, Int("records", n)) }
+// droppedNotice returns the notice for n records that Later could not queue.
+func (l *Log) droppedNotice(n int64) notice {
+	return func(uint64, chain.Hash) Record { return l.serviceRecord(eventDropped, Int("records", n)) }
 }

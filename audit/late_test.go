@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// late appends a record of something that was done, and has it written later when it cannot be now.
-func late(l *Log, id string) (eventID string, err error) {
+// appendOrDefer appends the record of a completed change. If that fails, it has the log write the record later.
+func appendOrDefer(l *Log, id string) (eventID string, err error) {
 	r := record("Change")
 	r.RequestID, r.Parameters = id, []Pair{{Key: "keyId", Value: id}}
 	if err = l.Append(r); err != nil {
@@ -21,8 +21,8 @@ func late(l *Log, id string) (eventID string, err error) {
 	return string(appendUUID(nil, r.EventID)), err
 }
 
-// What was done in the moment in which records cannot be written any more has its record as soon as they can: once, under its
-// event id, in order.
+// TestLaterIsWrittenOnce covers changes that complete just as records can no longer be written. Their records are
+// written as soon as possible: once, in order, and under their original event ids.
 func TestLaterIsWrittenOnce(t *testing.T) {
 	for name, resume := range map[string]func(*Log) error{
 		"before a call": func(l *Log) error { return l.Append(record("Next")) },
@@ -40,11 +40,11 @@ func TestLaterIsWrittenOnce(t *testing.T) {
 						}
 					}
 					fail(syscall.ENOSPC)
-					ids := map[string]string{} // by request id
+					ids := map[string]string{} // event ids by request id
 					for i := range 3 {
 						id := fmt.Sprint("change-", i)
 						var err error
-						if ids[id], err = late(r.log, id); err == nil {
+						if ids[id], err = appendOrDefer(r.log, id); err == nil {
 							t.Fatal("it is written")
 						}
 						synctest.Wait()
@@ -72,19 +72,20 @@ func TestLaterIsWrittenOnce(t *testing.T) {
 							t.Errorf("sink %d has %v under %v, want %v", i, got, found, ids)
 						}
 					}
-					r.sound(t)
+					r.checkSound(t)
 				})
 			})
 		}
 	}
 }
 
-// What waits behind a write that hangs is written once that ends, whether or not anybody appends then.
+// TestLaterBehindAHungWrite checks that records waiting behind a hung write are written once that write ends, even if
+// nothing else is appended.
 func TestLaterBehindAHungWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 1, 1, FileOptions{})
 		release := r.hang(0)
-		if _, err := late(r.log, "hung"); !errors.Is(err, ErrHung) {
+		if _, err := appendOrDefer(r.log, "hung"); !errors.Is(err, ErrHung) {
 			t.Fatal(err)
 		}
 		release()
@@ -96,20 +97,21 @@ func TestLaterBehindAHungWrite(t *testing.T) {
 				ids = append(ids, e.id)
 			}
 		}
-		if len(ids) != 2 || ids[0] != ids[1] { // the write that hung went well in the end
+		if len(ids) != 2 || ids[0] != ids[1] { // The hung write succeeded in the end.
 			t.Errorf("it stands under %v", ids)
 		}
 		must(t, r.log.Close())
-		r.sound(t)
+		r.checkSound(t)
 	})
 }
 
-// While a sink that is needed takes nothing, each call is tried, and no attempt writes what is late into the sink that works.
+// TestLaterIsNotWrittenInVain checks that while a required sink fails, each call is still attempted, but no attempt
+// writes the deferred records to the working sink.
 func TestLaterIsNotWrittenInVain(t *testing.T) {
-	good, bad := &memory{name: "good"}, &memory{name: "bad"}
+	good, bad := &memorySink{name: "good"}, &memorySink{name: "bad"}
 	l := newLog(t, 2, good, bad)
 	bad.set(syscall.ENOSPC)
-	if _, err := late(l, "late"); err == nil {
+	if _, err := appendOrDefer(l, "late"); err == nil {
 		t.Fatal("it is written")
 	}
 	for range 5 {
@@ -125,17 +127,18 @@ func TestLaterIsNotWrittenInVain(t *testing.T) {
 			changes++
 		}
 	}
-	if changes != 2 { // when it was done, and late
+	if changes != 2 { // The change appears once from the first attempt, and once as the deferred record.
 		t.Errorf("the change stands there %d times", changes)
 	}
 }
 
-// What waits is bounded, and what is beyond is counted; a closed log keeps nothing.
+// TestLaterIsBounded checks that the number of deferred records is bounded, that the excess is counted, and that a
+// closed log keeps none.
 func TestLaterIsBounded(t *testing.T) {
-	m := &memory{}
+	m := &memorySink{}
 	l := newLog(t, 1, m)
 	m.set(syscall.ENOSPC)
-	if _, err := late(l, "first"); err == nil {
+	if _, err := appendOrDefer(l, "first"); err == nil {
 		t.Fatal("it is written")
 	}
 	for range maxLate + 9 {
@@ -149,7 +152,8 @@ func TestLaterIsBounded(t *testing.T) {
 		case "Change":
 			kept++
 		case eventDropped:
-			dropped += e.number("records") // in one record, or in two when the log tried to write meanwhile
+			// The count is in one record, or in two if the log tried to write in the meantime.
+			dropped += e.number("records")
 		}
 	}
 	if kept != maxLate || dropped != 10 {

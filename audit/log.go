@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	defaultTimeout = 2 * time.Second
-	keepLine       = 64 << 10 // bytes; the buffer of a longer line is not reused
-	maxPending     = 8 << 20  // bytes of records that may wait for the batch that is under way
+	defaultTimeout     = 2 * time.Second
+	maxReusedLineBytes = 64 << 10 // bytes; the buffer of a longer line is not reused
+	maxPending         = 8 << 20  // bytes of records that may wait while a batch is being written
 )
 
-// Why a sink, or a log, does not take a record; other errors are those of the sink.
+// These errors explain why a sink or the log did not accept a record. Any other error comes from the sink itself.
 var (
 	ErrHung   = errors.New("a write to the audit sink hangs")
 	ErrBusy   = errors.New("too many records wait for the audit sink")
@@ -32,43 +32,45 @@ var (
 	errBlocked = errors.New("records cannot be written")
 )
 
-// Batch is what a sink takes with one write: whole records, in the order of the node's chain.
+// Batch is the unit that a sink accepts in one write. It holds complete records in chain order.
 type Batch struct {
 	Lines  []byte // the records, each with its newline
-	Ends   []int  // for each record where it ends in Lines, behind its newline
-	First  uint64 // seq of the first record; each has the one before it plus 1
-	Rotate bool   // a file that is due ends behind this batch
+	Ends   []int  // offset in Lines just past each record's newline
+	First  uint64 // sequence number of the first record; the rest are consecutive
+	Rotate bool   // a file that is due for rotation is rotated after this batch
 }
 
-// Sink keeps records. The Log calls Write from one goroutine at a time and Close once, when no Write runs.
+// Sink stores records. The Log calls Write from one goroutine at a time, and calls Close once, when no Write is
+// running.
 type Sink interface {
-	// Name tells the sink from the others: "file:/var/log/lockstep/audit.jsonl".
+	// Name identifies the sink, for example "file:/var/log/lockstep/audit.jsonl".
 	Name() string
-	// Write returns nil when the batch has the durability of the sink. After an error any part of the batch may stand in the
-	// sink. It may hang: the Log watches the time. It changes nothing of the batch and does not keep it.
+	// Write returns nil once the batch is as durable as the sink can make it. After an error, any part of the batch may
+	// be in the sink. Write may hang, because the Log enforces the timeout. It must not modify or retain b.
 	Write(b *Batch) error
 	Close() error
 }
 
-// rotator is a Sink that wants to be told where to rotate, so that a signed head is the last record before. It is asked
-// before each batch, also while Write runs.
+// rotator is a Sink that lets the Log choose the rotation point, so that each file ends with a signed head.
+// WantsRotation is called before each batch, possibly while Write is running.
 type rotator interface{ WantsRotation(now time.Time) bool }
 
-// finder is a Sink that knows what it had at the start.
-type finder interface{ Last() Found }
+// chainEndFinder is a Sink that knows the last record that it held when it was opened.
+type chainEndFinder interface{ Last() Found }
 
-// announcer is a Sink that has something to record about itself. It calls the function, see Log.announce, from a goroutine of its
-// own, since that waits until the record is written.
+// announcer is a Sink that writes records about itself, through the function that Announce provides (see Log.announce).
+// The sink must call that function from a separate goroutine, because it blocks until the record is written.
 type announcer interface{ Announce(record announce) }
 
-// Found is the end of a chain that was found at the start; the zero value is the beginning of a chain.
+// Found is the end of the chain as found at startup. The zero value is the start of a new chain.
 type Found struct {
-	Seq   uint64     // of the last whole record; 0: none was found
-	Hash  chain.Hash // of its line
-	Clean bool       // it is AuditStopped
+	Seq   uint64     // sequence number of the last complete record; 0 if there is none
+	Hash  chain.Hash // hash of that record's line
+	Clean bool       // that record is AuditStopped
 }
 
-// Signer signs heads. Sign is called by the goroutine that all records wait for, and may not call the Log.
+// Signer signs the heads of the chain. Sign is called by the committer goroutine, for which all records wait, and must
+// not call the Log.
 type Signer interface {
 	Sign(seq uint64, hash chain.Hash, at time.Time) (head chain.Head, public ed25519.PublicKey, sig []byte)
 }
@@ -76,70 +78,71 @@ type Signer interface {
 // Options configures New.
 type Options struct {
 	Sinks   []Sink
-	Require int              // how many of them must take each record; 0 means 1
-	Timeout time.Duration    // a write that takes longer hangs; 0 means 2 s
-	Node    string           // this node, in the records of the trail itself
+	Require int              // number of sinks that must accept each record; 0 means 1
+	Timeout time.Duration    // a longer write counts as hung; 0 means 2 s
+	Node    string           // this node's name, for the trail's own records
 	Now     func() time.Time // nil means time.Now
 
-	// FoldAfter is how many refusals a second of one source that nobody authenticated have records of their own; 0 means 10.
+	// FoldAfter is the number of unauthenticated refusals per source and second that get individual records; 0 means
+	// 10.
 	FoldAfter int
-	FoldOwn   int // as FoldAfter, of all sources together; 0 means 100
+	FoldOwn   int // like FoldAfter, but for all sources together; 0 means 100
 
-	Logger *slog.Logger // nil: none
+	Logger *slog.Logger // nil disables logging
 
-	// Observe, when not nil, is told how long each write of a batch took; it may not call the Log.
+	// Observe, if not nil, is called with the duration and result of each write of a batch. It must not call the Log.
 	Observe func(sink string, took time.Duration, err error)
 }
 
-// Log numbers and chains records, hands them to its sinks and requires some of them to take each. It is safe for concurrent
-// use.
+// Log numbers and chains records, passes them to its sinks, and requires a minimum number of sinks to accept each
+// record. It is safe for concurrent use.
 type Log struct {
 	options Options // immutable, with defaults filled in
 	logger  *slog.Logger
-	run     uint64                // random, immutable: the first half of event ids
-	count   atomic.Uint64         // of event ids
-	lines   sync.Pool             // of *[]byte
-	blocked atomic.Pointer[block] // changes under mu
+	runID   uint64                        // random and immutable; the first half of every event ID
+	count   atomic.Uint64                 // counter for the second half of event IDs
+	lines   sync.Pool                     // of *[]byte
+	blocked atomic.Pointer[blockedPeriod] // changes under mu
 	fold    fold
 
-	from Found      // owned by the committer: where the chain goes on from
-	seq  uint64     // owned by the committer: of the last record
-	hash chain.Hash // owned by the committer: of its line
-	text []byte     // owned by the committer: for a record of the trail itself
+	from Found      // owned by the committer: where this run continues the chain
+	seq  uint64     // owned by the committer: sequence number of the last record
+	hash chain.Hash // owned by the committer: hash of the last record's line
+	text []byte     // owned by the committer: buffer for rendering a notice
 
 	work  chan struct{} // buffered 1: wakes the committer; closed by Close
 	ended sync.WaitGroup
 	alarm *time.Timer // calls expire
 
 	mu       sync.Mutex
-	members  []*sinkQueue // the slice is immutable
-	found    Found        // guarded by mu: the highest record that the files had
-	begun    bool         // guarded by mu: a batch was made
-	pending  *group       // guarded by mu: gathers records, not nil
+	sinks    []*sinkQueue // the slice is immutable
+	found    Found        // guarded by mu: the highest record found in the files at startup
+	begun    bool         // guarded by mu: the first batch has been built
+	pending  *group       // guarded by mu: collects new records; never nil
 	waiting  int          // guarded by mu: bytes in pending
-	notices  []notice     // guarded by mu: what the trail says of itself next
-	late     []notice     // guarded by mu: records that are late
-	dropped  int64        // guarded by mu: late records that could not be kept, until enough sinks have been told
-	spare    []*[]byte    // guarded by mu: a slice for the next pending
-	batches  []*batch     // guarded by mu: to be reused
-	busy     bool         // guarded by mu: the committer has a batch under way
-	armed    bool         // guarded by mu: the alarm will ring
-	down     error        // guarded by mu: why, while so many writes hang that too few sinks are left
+	notices  []notice     // guarded by mu: notices waiting to be written
+	late     []notice     // guarded by mu: records queued by Later
+	dropped  int64        // guarded by mu: records that Later dropped and that are not yet reported
+	spare    []*[]byte    // guarded by mu: a slice to reuse for the next pending group
+	batches  []*batch     // guarded by mu: free list
+	busy     bool         // guarded by mu: the committer is working on a batch
+	armed    bool         // guarded by mu: the alarm is set
+	down     error        // guarded by mu: non-nil while hung writes leave too few sinks
 	signer   Signer       // guarded by mu
 	closed   bool         // guarded by mu
 	finished bool         // guarded by mu: the committer has ended
 	closeErr error        // guarded by mu
-	acked    uint64       // guarded by mu: the last record that enough sinks have
-	headSeq  uint64       // guarded by mu: what the last head in enough sinks covers
+	acked    uint64       // guarded by mu: sequence number of the last record that enough sinks have
+	headSeq  uint64       // guarded by mu: sequence number covered by the last acknowledged head
 	headTime time.Time    // guarded by mu
 }
 
-// block is a time in which too few sinks take records.
-type block struct{ since time.Time }
+// blockedPeriod is a period during which too few sinks accept records.
+type blockedPeriod struct{ since time.Time }
 
-// New starts a Log. The chain goes on from the highest record that a sink has, and the first record, AuditStarted, says from
-// where; New returns when it was written or could not be, which Healthy then says. The Log closes the sinks. One that is an
-// Opening is taken in when it is there.
+// New starts a Log, which takes ownership of the sinks and closes them. The chain continues from the highest record in
+// any sink, and the first new record, AuditStarted, names that position. New returns once that record has been written
+// or has failed; Healthy reports a failure. A sink that is still an Opening is put to use once it has opened.
 func New(o Options) (*Log, error) {
 	if o.Require == 0 {
 		o.Require = 1
@@ -164,38 +167,38 @@ func New(o Options) (*Log, error) {
 	}
 	var seed [8]byte
 	rand.Read(seed[:])
-	l := &Log{options: o, logger: o.Logger, run: binary.BigEndian.Uint64(seed[:]), work: make(chan struct{}, 1)}
+	l := &Log{options: o, logger: o.Logger, runID: binary.BigEndian.Uint64(seed[:]), work: make(chan struct{}, 1)}
 	l.lines.New = func() any { return new([]byte) }
 	l.renewPending()
-	l.join(o.Sinks)
+	l.addSinks(o.Sinks)
 	l.alarm = time.AfterFunc(time.Hour, l.expire)
 	l.fold.init(l)
-	for i, m := range l.members {
-		l.listen(m, o.Sinks[i])
+	for i, m := range l.sinks {
+		l.connectAnnouncer(m, o.Sinks[i])
 	}
 	l.start()
-	for i, m := range l.members {
+	for i, m := range l.sinks {
 		if late, ok := o.Sinks[i].(*Opening); ok {
 			go l.admit(m, late)
 		}
 	}
-	if err := l.note(l.started); err != nil {
+	if err := l.writeNotices(l.startedRecord); err != nil {
 		l.block(err)
 	}
 	return l, nil
 }
 
-// Append returns nil when enough sinks have the record. Otherwise it returns a *kms.Error with
-// CodeAuditBlocked, and what the record tells of must not leave. A record without an event id gets
-// one. The record is not kept.
+// Append writes a record and returns nil once enough sinks have it. Otherwise it returns a *kms.Error with
+// CodeAuditBlocked, and the caller must not send the response that the record describes. Append assigns an event ID if
+// the record has no ID. It does not retain r.
 //
-// A refusal of somebody who has no identity may be counted instead, see fold.
+// A refusal of an unauthenticated caller may be counted instead of written; see fold.
 func (l *Log) Append(r *Record) error {
 	if r.EventID == ([16]byte{}) {
 		r.EventID = l.nextID()
 	}
 	if r.ErrorCode != "" && r.Identity.Type == "" {
-		if folded, err := l.fold.take(r); folded || err != nil {
+		if folded, err := l.fold.tryCount(r); folded || err != nil {
 			return err
 		}
 	}
@@ -210,7 +213,7 @@ func (l *Log) append(r *Record) error {
 		<-g.settled
 		err = g.err
 	}
-	if cap(*line) <= keepLine {
+	if cap(*line) <= maxReusedLineBytes {
 		l.lines.Put(line)
 	}
 	if err != nil {
@@ -219,8 +222,8 @@ func (l *Log) append(r *Record) error {
 	return nil
 }
 
-// AppendAll is Append for the records of one call of a known caller. They share writes, yet the call never has much more waiting than
-// one long record, so that it cannot fill the queue.
+// AppendAll is like Append, for several records of one authenticated call. The records share writes, but the call never
+// has much more than the size of one long record pending, so it cannot fill the queue.
 func (l *Log) AppendAll(records []Record) error {
 	var groups []*group
 	var err error
@@ -245,72 +248,74 @@ func (l *Log) AppendAll(records []Record) error {
 	return nil
 }
 
-// block notes that a record could not be written, because of err, and returns what to answer. The notice that records are
-// written again waits from now on: so the batch that ends this time, whoever it is for, tells of it before anything else.
+// block records that err prevented a record from being written, and returns the error for the caller. It queues the
+// AuditResumed notice immediately, so that whichever batch ends the blocked period reports that first.
 func (l *Log) block(err error) error {
 	l.mu.Lock()
 	first := l.blocked.Load() == nil
 	if first {
-		b := &block{since: l.options.Now()}
+		b := &blockedPeriod{since: l.options.Now()}
 		l.blocked.Store(b)
 		l.notices = append(l.notices, func(uint64, chain.Hash) Record {
-			return l.own(eventResumed, Pair{Key: "blockedSince", Value: string(appendTime(nil, b.since))})
+			return l.serviceRecord(eventResumed, Pair{Key: "blockedSince", Value: string(appendTime(nil, b.since))})
 		})
 	}
 	l.mu.Unlock()
 	if first {
 		l.logger.Error("audit records cannot be written; everything is refused until they can", "error", err)
 	}
-	return refusal(err)
+	return blockedError(err)
 }
 
-func refusal(cause error) error {
+func blockedError(cause error) error {
 	e := kms.Errorf(kms.CodeAuditBlocked, "The node cannot write its audit records, and nothing is answered unaudited.")
 	e.RetryAfter = time.Second
 	return e.WithCause(cause)
 }
 
-// Blocked reports whether records were refused when the last one was appended.
+// Blocked reports whether the last attempt to write records failed.
 func (l *Log) Blocked() bool { return l.blocked.Load() != nil }
 
-// Healthy returns nil when a record could be taken now, else what Append would return. While records are refused it finds
-// out by having the notices written that wait, AuditResumed among them, and then what is late.
+// Healthy returns nil if a record could be written now, and otherwise the error that Append would return. While the log
+// is blocked, Healthy probes it by writing the queued notices, including AuditResumed, and then the late records.
 func (l *Log) Healthy() error {
 	if l.blocked.Load() == nil {
 		return nil
 	}
 	for range 2 {
-		if err := l.note(); err != nil {
+		if err := l.writeNotices(); err != nil {
 			return l.block(err)
 		}
 	}
 	return nil
 }
 
-// Event appends a record of the node itself: an AwsServiceEvent of source "lockstep" with these details.
+// Event appends a record about the node itself: an AwsServiceEvent with source "lockstep" and the given details.
 func (l *Log) Event(name string, details ...Pair) error {
-	r := l.own(name, details...)
+	r := l.serviceRecord(name, details...)
 	return l.Append(&r)
 }
 
-// Found returns the last record that the files had at this start, and whether that is all: false while one is still being opened.
+// Found returns the last record that the files held at startup. The boolean is false while a file is still being
+// opened, because the result may then change.
 func (l *Log) Found() (Found, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.found, !l.opensFile()
+	return l.found, !l.isOpeningFile()
 }
 
-// SetSigner makes s sign the heads from now on; nil: nobody.
+// SetSigner sets the signer for future heads. A nil s disables signing.
 func (l *Log) SetSigner(s Signer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.signer = s
 }
 
-// SignHead appends AuditHead, which signs everything before it, and returns what it covers once enough sinks have it and a
-// file has it on the disk, whatever the durability; false when there is no signer.
+// SignHead appends an AuditHead record, which signs all records before it. It returns the signed head once enough sinks
+// have the record and a file has synced it to disk, regardless of the durability setting. It returns false if there is
+// no signer.
 func (l *Log) SignHead() (chain.Head, bool, error) {
-	g, err := l.request(func(g *group) { g.head = true })
+	g, err := l.updatePending(func(g *group) { g.head = true })
 	if err != nil {
 		return chain.Head{}, false, l.block(err)
 	}
@@ -321,25 +326,25 @@ func (l *Log) SignHead() (chain.Head, bool, error) {
 	case g.signed == nil:
 		return chain.Head{}, false, nil
 	}
-	if err := l.secure(g.signed.Seq); err != nil { // the record is written: nothing is refused for this
+	// The record was written, so this failure does not block the log.
+	if err := l.syncThrough(g.signed.Seq); err != nil {
 		return chain.Head{}, false, err
 	}
 	return *g.signed, true, nil
 }
 
-// Reopen makes the sinks that write to files open them again for their next batch.
+// Reopen makes the file sinks reopen their files before their next batch.
 func (l *Log) Reopen() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, m := range l.members {
+	for _, m := range l.sinks {
 		if f, ok := m.sink.(interface{ Reopen() }); ok {
 			f.Reopen()
 		}
 	}
 }
 
-// Close writes AuditStopped behind what was appended before and closes the sinks. It waits for them, three times the timeout
-// at most.
+// Close writes AuditStopped after all earlier records and closes the sinks. It waits at most three times the timeout.
 func (l *Log) Close() error {
 	l.fold.close()
 	l.mu.Lock()
@@ -358,13 +363,12 @@ func (l *Log) Close() error {
 		<-g.settled
 		err = g.err
 	}
-	return errors.Join(err, l.end())
+	return errors.Join(err, l.waitClosed())
 }
 
-// nextID makes a UUID of version 8 (RFC 9562): unique, from a random number for this run and a
-// counter.
+// nextID returns a unique version 8 UUID (RFC 9562), built from this run's random number and a counter.
 func (l *Log) nextID() (id [16]byte) {
-	binary.BigEndian.PutUint64(id[:8], l.run)
+	binary.BigEndian.PutUint64(id[:8], l.runID)
 	binary.BigEndian.PutUint64(id[8:], l.count.Add(1))
 	id[6] = id[6]&0x0f | 0x80
 	id[8] = id[8]&0x3f | 0x80

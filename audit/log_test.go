@@ -14,8 +14,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// memory is a Sink in memory.
-type memory struct {
+// memorySink is a Sink that writes to memory.
+type memorySink struct {
 	name string
 	mu   sync.Mutex
 	fail error         // guarded by mu
@@ -23,14 +23,14 @@ type memory struct {
 	text []byte        // guarded by mu
 }
 
-func (m *memory) Name() string {
+func (m *memorySink) Name() string {
 	if m.name == "" {
 		return "memory"
 	}
 	return m.name
 }
 
-func (m *memory) Write(b *Batch) error {
+func (m *memorySink) Write(b *Batch) error {
 	m.mu.Lock()
 	fail, hang := m.fail, m.hang
 	m.mu.Unlock()
@@ -45,15 +45,15 @@ func (m *memory) Write(b *Batch) error {
 	return fail
 }
 
-func (m *memory) Close() error { return nil }
+func (m *memorySink) Close() error { return nil }
 
-func (m *memory) set(fail error) {
+func (m *memorySink) set(fail error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.fail = fail
 }
 
-func (m *memory) bytes() []byte {
+func (m *memorySink) bytes() []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return bytes.Clone(m.text)
@@ -76,7 +76,7 @@ func TestRequiredSinks(t *testing.T) {
 			for failing := 0; failing <= sinks; failing++ {
 				var all []Sink
 				for i := range sinks {
-					m := &memory{}
+					m := &memorySink{}
 					if i < failing {
 						m.fail = broken
 					}
@@ -95,14 +95,14 @@ func TestRequiredSinks(t *testing.T) {
 		}
 	}
 	for _, require := range []int{-1, 2} {
-		if _, err := New(Options{Sinks: []Sink{&memory{}}, Require: require}); err == nil {
+		if _, err := New(Options{Sinks: []Sink{&memorySink{}}, Require: require}); err == nil {
 			t.Errorf("%d of 1 sinks required", require)
 		}
 	}
 }
 
 func TestASlowSinkBeyondTheRequiredIsNotWaitedFor(t *testing.T) {
-	slow, quick := &memory{hang: make(chan struct{})}, &memory{}
+	slow, quick := &memorySink{hang: make(chan struct{})}, &memorySink{}
 	l := newLog(t, 1, slow, quick)
 	for range 3 {
 		if err := l.Append(sample()); err != nil {
@@ -114,13 +114,13 @@ func TestASlowSinkBeyondTheRequiredIsNotWaitedFor(t *testing.T) {
 }
 
 func TestHealthyRecoversByItself(t *testing.T) {
-	m := &memory{}
+	m := &memorySink{}
 	l := newLog(t, 1, m)
 	if err := l.Healthy(); err != nil || fmt.Sprint(names(entries(t, m.bytes()))) != "[AuditStarted]" {
 		t.Fatalf("a healthy log: %v, %s", err, m.bytes())
 	}
 	m.set(errors.New("full"))
-	// AWS has no exception for this refusal, so the simulator knows it by these words.
+	// AWS has no exception type for this refusal, so the simulator recognizes it by these words.
 	if err := l.Append(sample()); kms.CodeOf(err) != kms.CodeAuditBlocked || !strings.Contains(err.Error(), "audit record") {
 		t.Fatal(err)
 	}
@@ -141,7 +141,8 @@ func TestHealthyRecoversByItself(t *testing.T) {
 	}
 }
 
-// Whoever writes the first record again, callers or several who ask, the trail says so once, before that record.
+// TestResumedIsToldOnce checks that the trail records its resumption once, before the first new record, whether calls
+// or concurrent health checks trigger it.
 func TestResumedIsToldOnce(t *testing.T) {
 	calls := func(l *Log, n int, do func() error) {
 		var all sync.WaitGroup
@@ -158,9 +159,9 @@ func TestResumedIsToldOnce(t *testing.T) {
 		"a stop":   (*Log).Close,
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := &memory{}
+			m := &memorySink{}
 			l := newLog(t, 1, m)
-			for range 2 { // each time of its own
+			for range 2 { // Each outage gets its own record.
 				m.set(errors.New("full"))
 				calls(l, 4, func() error { return l.Append(record("Lost")) })
 				if !l.Blocked() {
@@ -196,7 +197,7 @@ func TestResumedIsToldOnce(t *testing.T) {
 }
 
 func TestEventIDs(t *testing.T) {
-	m := &memory{}
+	m := &memorySink{}
 	l := newLog(t, 1, m)
 	seen := map[[16]byte]bool{}
 	for range 1000 {
@@ -224,12 +225,14 @@ func TestAppendAllocations(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	if n > 6 { // a batch, its channel and a path; the collector and the race detector empty the pool
+	// The allocations are a batch, its channel and a path. The garbage collector and the race detector also empty the
+	// pool.
+	if n > 6 {
 		t.Errorf("%v allocations a record", n)
 	}
 }
 
-// BenchmarkAppend appends records of about a kilobyte to files, all of which are required.
+// BenchmarkAppend appends records of about a kilobyte to file sinks that are all required.
 func BenchmarkAppend(b *testing.B) {
 	for _, fsync := range []bool{false, true} {
 		name := "write"
@@ -253,8 +256,7 @@ func BenchmarkAppend(b *testing.B) {
 	}
 }
 
-// BenchmarkAppendUnderLock is the plain way to do the same, to compare with: one write per record
-// under a mutex.
+// BenchmarkAppendUnderLock is the baseline for BenchmarkAppend: one write per record, under a mutex.
 func BenchmarkAppendUnderLock(b *testing.B) {
 	f, err := os.OpenFile(filepath.Join(b.TempDir(), "audit.jsonl"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {

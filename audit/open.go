@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Opening is a Sink that is still being opened. A Log takes it for one that hangs, until it is there.
+// Opening is a Sink that is still being opened. A Log treats it as hung until the real sink is available.
 type Opening struct {
 	name string
 	open func() (Sink, error)
@@ -19,8 +19,8 @@ type opened struct {
 	err  error
 }
 
-// Open opens a sink, which may hang: a file on a dead mount, a named pipe that nobody reads. After the timeout it returns an Opening
-// that goes on. name is that of the sink.
+// Open opens the named sink by calling open, which may hang, for example on a dead mount or on a named pipe without a
+// reader. After the timeout, Open returns an Opening that continues in the background.
 func Open(name string, timeout time.Duration, open func() (Sink, error)) (Sink, error) {
 	o := &Opening{name, open, make(chan opened, 1)}
 	go o.run()
@@ -45,7 +45,7 @@ func (o *Opening) Name() string { return o.name }
 // Write implements Sink.
 func (o *Opening) Write(*Batch) error { return errOpening }
 
-// Close implements Sink: what is opened later is closed then.
+// Close implements Sink. It closes the real sink once that has opened.
 func (o *Opening) Close() error {
 	go func() {
 		if got := <-o.done; got.err == nil {
@@ -55,26 +55,26 @@ func (o *Opening) Close() error {
 	return nil
 }
 
-// isFile reports whether the sink may have the end of the chain.
+// isFile reports whether the sink is a file, and so may hold the end of the chain.
 func (o *Opening) isFile() bool { return strings.HasPrefix(o.name, "file:") }
 
 var (
 	errOpening = errors.New("the audit sink is still being opened")
 	errLate    = errors.New("the sink was opened after the start")
-	errLeap    = errors.New("numbers were left out: a sink that could not be opened in time may have them")
+	errSkipped = errors.New("numbers were left out: a sink that could not be opened in time may have them")
 )
 
-// admit waits for a sink that is being opened, and takes it in.
+// admit waits for a sink to open, retrying on errors, and then puts it to use.
 func (l *Log) admit(m *sinkQueue, o *Opening) {
 	l.logger.Error("an audit sink cannot be opened in time; it is taken in when it can be", "sink", o.name)
 	for told := false; ; {
 		got := <-o.done
 		if got.err == nil {
-			l.welcome(m, got.sink)
+			l.attachSink(m, got.sink)
 			return
 		}
 		l.mu.Lock()
-		m.last = got.err
+		m.lastErr = got.err
 		closed := l.closed
 		l.mu.Unlock()
 		if closed {
@@ -89,24 +89,24 @@ func (l *Log) admit(m *sinkQueue, o *Opening) {
 	}
 }
 
-func (l *Log) welcome(m *sinkQueue, s Sink) {
-	l.listen(m, s)
+func (l *Log) attachSink(m *sinkQueue, s Sink) {
+	l.connectAnnouncer(m, s)
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
 		s.Close()
 		return
 	}
-	m.sink, m.last, m.hung, m.came = s, nil, false, true
-	l.down = l.hung()
-	l.pending.note = true // what waits is written, and the sink is told what it lacks
+	m.sink, m.lastErr, m.hung, m.openedLate = s, nil, false, true
+	l.down = l.hungError()
+	l.pending.wantNotices = true // Force a batch, which writes the waiting notices and reports the sink's gap.
 	l.wake()
 	l.mu.Unlock()
 	l.logger.Info("the audit sink was opened", "sink", m.name)
 }
 
-// listen lets a sink record what it says about itself.
-func (l *Log) listen(m *sinkQueue, s Sink) {
+// connectAnnouncer gives a sink the function through which it writes records about itself.
+func (l *Log) connectAnnouncer(m *sinkQueue, s Sink) {
 	if a, ok := s.(announcer); ok {
 		a.Announce(func(unsigned bool, name string, details ...Pair) error {
 			return l.announce(m, unsigned, name, details...)
@@ -114,16 +114,17 @@ func (l *Log) listen(m *sinkQueue, s Sink) {
 	}
 }
 
-// place finds the place in the chain of sinks that came late. The committer calls it before it makes a batch; mu is held.
-func (l *Log) place() {
-	for _, m := range l.members {
-		if !m.came {
+// placeLateSinks determines the chain position of the sinks that opened late. The committer calls it before it builds a
+// batch, with mu held.
+func (l *Log) placeLateSinks() {
+	for _, m := range l.sinks {
+		if !m.openedLate {
 			continue
 		}
-		m.came = false
-		f, ok := m.sink.(finder)
+		m.openedLate = false
+		f, ok := m.sink.(chainEndFinder)
 		switch {
-		case !ok: // it has missed what there was
+		case !ok: // The sink has simply missed all earlier records.
 		case !l.begun:
 			l.align()
 		default:
@@ -132,42 +133,44 @@ func (l *Log) place() {
 				l.found = found
 			}
 			if found.Seq >= l.seq {
-				l.leap(found.Seq + 1)
+				l.skipTo(found.Seq + 1)
 			}
-			m.taken, m.gap, m.why = mark{found.Seq, found.Hash}, found.Seq+1, errLate
+			m.taken, m.gap, m.gapErr = chainPos{found.Seq, found.Hash}, found.Seq+1, errLate
 			if found.Seq > 0 && found.Seq == l.from.Seq && found.Hash != l.from.Hash {
-				m.taken, m.gap, m.why = mark{}, 1, errBeside
+				m.taken, m.gap, m.gapErr = chainPos{}, 1, errDiverged
 			}
 		}
 	}
 }
 
-// begin is called before the first batch is made; mu is held. While no file has told where the chain ends, and one that is still being
-// opened may, the chain begins above all numbers that it can have: there were never as many records as microseconds since 1970.
-func (l *Log) begin() {
+// beginChain prepares the chain before the first batch. If no file has provided the end of the chain and a file is
+// still being opened, the chain starts above any sequence number that this file can contain. The number of microseconds
+// since 1970 is such a bound. The caller must hold mu.
+func (l *Log) beginChain() {
 	if l.begun {
 		return
 	}
 	l.begun = true
-	if l.found.Seq == 0 && l.opensFile() {
-		l.leap(uint64(l.options.Now().UnixMicro()))
-		l.from = Found{Seq: l.seq, Hash: l.hash} // what stands behind it this run wrote
+	if l.found.Seq == 0 && l.isOpeningFile() {
+		l.skipTo(uint64(l.options.Now().UnixMicro()))
+		l.from = Found{Seq: l.seq, Hash: l.hash} // All later records belong to this run.
 	}
 }
 
-// leap leaves out the numbers up to one, as if all sinks had missed those records: so each is told, and none seems to lack any
-// that there were. What follows names no record before it, for none has that number.
-func (l *Log) leap(to uint64) {
-	for _, m := range l.members {
-		m.missFrom(l.seq+1, errLeap)
+// skipTo skips the sequence numbers up to and including to. Every sink treats the skipped numbers as missed, so each
+// sink gets a record that explains the gap. The next record links to a random hash, because no record has the preceding
+// number.
+func (l *Log) skipTo(to uint64) {
+	for _, m := range l.sinks {
+		m.missFrom(l.seq+1, errSkipped)
 	}
 	l.seq = to
 	rand.Read(l.hash[:])
 }
 
-// opensFile reports whether a file is still being opened; mu is held.
-func (l *Log) opensFile() bool {
-	for _, m := range l.members {
+// isOpeningFile reports whether a file sink is still being opened. The caller must hold mu.
+func (l *Log) isOpeningFile() bool {
+	for _, m := range l.sinks {
 		if o, ok := m.sink.(*Opening); ok && o.isFile() {
 			return true
 		}

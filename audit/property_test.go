@@ -13,7 +13,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// step is one thing that happens to a rig.
+// step is one event in a rig's schedule.
 type step struct {
 	do   string
 	sink int
@@ -24,8 +24,9 @@ func (s step) String() string { return fmt.Sprintf("%s(%d,%d)", s.do, s.sink, s.
 
 var steps = []string{"call", "call", "call", "calls", "calls", "fill", "tear", "fail fsync", "hang", "slow", "forbid rename", "mend", "mend", "wait", "wait", "crash", "die", "stop", "rotate", "sign"}
 
-// TestAnySchedule: whatever happens to the sinks in whatever order, each acknowledged record is in as many as are required, no
-// sink has a gap that it does not explain, and once the sinks are mended the log takes records again.
+// TestAnySchedule applies random faults to the sinks in random order. Each acknowledged record must be in the required
+// number of sinks, no sink may have an unexplained gap, and the log must accept records again once the sinks are
+// repaired.
 func TestAnySchedule(t *testing.T) {
 	draw := rapid.Custom(func(t *rapid.T) step {
 		return step{rapid.SampledFrom(steps).Draw(t, "do"), rapid.IntRange(0, 2).Draw(t, "sink"), rapid.IntRange(1, 2500).Draw(t, "n")}
@@ -36,13 +37,14 @@ func TestAnySchedule(t *testing.T) {
 		options := FileOptions{Fsync: rapid.Bool().Draw(rt, "fsync"), MaxSize: rapid.SampledFrom([]int64{0, 1, 4000}).Draw(rt, "max size")}
 		schedule := rapid.SliceOfN(draw, 1, 40).Draw(rt, "schedule")
 		var problems []string
-		synctest.Test(t, func(t *testing.T) { // which cannot stop rapid's goroutine, and so returns what is wrong
+		// Code in the bubble cannot stop rapid's goroutine, so it collects the problems instead.
+		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, sinks, require, options)
 			for _, s := range schedule {
 				s.sink %= sinks
 				r.step(s)
 			}
-			r.mendAll()
+			r.repairAll()
 			if err := r.call(); err != nil {
 				problems = append(problems, fmt.Sprint("with every sink mended: ", err))
 			}
@@ -98,16 +100,17 @@ func (r *rig) step(s step) {
 			}
 		})
 	case "slow":
-		d.set(func() { d.slow = time.Duration(s.n) * time.Millisecond }) // up to what counts as hung
+		// The delay can be long enough to count as hung.
+		d.set(func() { d.slow = time.Duration(s.n) * time.Millisecond })
 	case "forbid rename":
 		d.set(func() { d.noMove = syscall.EACCES })
 	case "mend":
-		r.mend(s.sink)
+		r.repair(s.sink)
 	case "wait":
 		time.Sleep(time.Duration(s.n) * time.Millisecond)
-	case "crash", "die": // with a torn line at the end of one file, as the write under way left it
+	case "crash", "die": // One file ends in an incomplete line, left by the write in progress.
 		if s.do == "crash" {
-			r.mendAll()
+			r.repairAll()
 		}
 		synctest.Wait()
 		r.crash(func(i int, text string) string {
@@ -117,7 +120,7 @@ func (r *rig) step(s step) {
 			return text
 		})
 	case "stop":
-		r.mendAll()
+		r.repairAll()
 		must(r.t, r.log.Close())
 		r.start()
 	case "rotate":
@@ -128,8 +131,8 @@ func (r *rig) step(s step) {
 	}
 }
 
-// mend makes a disk work again, and waits until a write that hung has ended.
-func (r *rig) mend(i int) {
+// repair makes a disk work again, and waits until any hung write has ended.
+func (r *rig) repair(i int) {
 	d := r.disks[i]
 	d.set(func() {
 		if d.hang != nil {
@@ -140,10 +143,10 @@ func (r *rig) mend(i int) {
 	synctest.Wait()
 }
 
-func (r *rig) mendAll() {
+func (r *rig) repairAll() {
 	for i := range r.disks {
-		r.mend(i)
+		r.repair(i)
 	}
-	time.Sleep(4 * time.Second) // what was slow has ended
+	time.Sleep(4 * time.Second) // Wait for slow writes to finish.
 	synctest.Wait()
 }

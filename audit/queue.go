@@ -10,113 +10,115 @@ import (
 
 const (
 	maxQueue   = 8 << 20         // bytes of batches that may wait for one sink
-	retryAfter = 1 * time.Second // a sink that failed, and that the others make up for, is tried again after this
+	retryAfter = 1 * time.Second // delay before a failed sink is retried, if the other sinks suffice
 )
 
-// member is a sink with its queue. A sink takes batches in order, and a batch that follows one it missed only when that
-// begins with AuditRecordsMissed: so no gap in a sink is without its explanation.
+// sinkQueue is a sink together with its queue of batches. A sink accepts batches in order. After it has missed a batch,
+// it gets only a batch that starts with AuditRecordsMissed, so every gap in a sink is explained.
 type sinkQueue struct {
-	sink  Sink       // changes once, under Log.mu before it is written to, when it is an Opening
+	sink  Sink       // an Opening is replaced once, under Log.mu, before the first write
 	name  string     // immutable
-	ready *sync.Cond // on Log.mu: there is something in the queue, or the log is closed
+	ready *sync.Cond // uses Log.mu; signalled when a batch is queued or the log is closed
 
-	syncing atomic.Bool // somebody syncs the sink, or waits to
+	syncing atomic.Bool // a sync of the sink is running or waiting
 
-	// All below is guarded by Log.mu.
-	queue   []*batch
-	queued  int    // bytes
-	writing *batch // is being written
-	began   time.Time
-	hung    bool // the write, or opening the sink, has passed its timeout, and counts as failed
-	came    bool // the sink was opened late, and its place in the chain is to be found
+	// The fields below are guarded by Log.mu.
+	queue      []*batch
+	queued     int    // total bytes in queue
+	writing    *batch // the batch being written, or nil
+	began      time.Time
+	hung       bool // a write or the open has timed out and counts as failed
+	openedLate bool // the sink opened late, and its position in the chain is not yet known
 
-	chosen  bool   // gets the batch that is being made
-	taken   mark   // the last record that the sink acknowledged
-	gap     uint64 // the first record that it missed; 0: none
-	why     error  // it missed that
-	lacked  uint64 // the last record of the last gap that was told; 0: none
-	telling *batch // begins with AuditRecordsMissed about the gap
-	later   uint64 // the first record of another gap, which began behind telling; 0: none
-	retry   time.Time
+	chosen     bool     // the sink gets the batch that is being built
+	taken      chainPos // the last record that the sink acknowledged
+	gap        uint64   // first record that the sink missed; 0 if there is no gap
+	gapErr     error    // the cause of the gap
+	lastGapEnd uint64   // last record of the most recently reported gap, or 0
+	gapReport  *batch   // the batch whose AuditRecordsMissed reports the gap
+	nextGap    uint64   // first record of a second gap that began after gapReport, or 0
+	retry      time.Time
 
-	records uint64 // acknowledged
-	misses  uint64 // records missed
-	last    error  // of the last write; nil: it went well
+	records uint64 // number of records acknowledged
+	misses  uint64 // number of records missed
+	lastErr error  // error of the last write, or nil
 
-	awaited uint64        // the record that somebody waits for until the sink has it, or missed it
-	arrival chan struct{} // closed then; nil: nobody waits
+	awaited uint64        // the record for which a goroutine is waiting
+	arrival chan struct{} // closed when the sink has or has missed awaited; nil if nobody waits
 }
 
-// join makes the members.
-func (l *Log) join(sinks []Sink) {
+// addSinks creates a queue for each sink.
+func (l *Log) addSinks(sinks []Sink) {
 	for _, s := range sinks {
 		m := &sinkQueue{sink: s, name: s.Name(), ready: sync.NewCond(&l.mu)}
 		if _, ok := s.(*Opening); ok {
-			m.hung, m.last = true, errOpening
+			m.hung, m.lastErr = true, errOpening
 		}
-		l.members = append(l.members, m)
+		l.sinks = append(l.sinks, m)
 	}
 	l.align()
-	l.down = l.hung()
+	l.down = l.hungError()
 }
 
-// align finds where the chain goes on: at the highest record that one of the members has, the first of them
-// if several have that number. One that has less has missed the difference, and one that has another record of that number
-// has missed this chain. It is called before the first batch; mu is held, or nobody else has l.
+// align sets the chain to continue from the highest record in any sink, preferring the first sink on a tie. A sink with
+// fewer records has missed the difference. A sink with a different record at that number has missed the whole chain. It
+// is called before the first batch, and the caller must hold mu or have exclusive access to l.
 func (l *Log) align() {
-	for _, m := range l.members {
-		if f, ok := m.sink.(finder); ok {
+	for _, m := range l.sinks {
+		if f, ok := m.sink.(chainEndFinder); ok {
 			found := f.Last()
-			m.taken, m.gap, m.why = mark{found.Seq, found.Hash}, 0, nil
+			m.taken, m.gap, m.gapErr = chainPos{found.Seq, found.Hash}, 0, nil
 			if found.Seq > l.found.Seq {
 				l.found = found
 			}
 		}
 	}
 	l.from, l.seq, l.hash = l.found, l.found.Seq, l.found.Hash
-	for _, m := range l.members {
-		if _, ok := m.sink.(finder); !ok {
+	for _, m := range l.sinks {
+		if _, ok := m.sink.(chainEndFinder); !ok {
 			continue
 		}
 		switch {
 		case m.taken.seq < l.found.Seq:
-			m.gap, m.why = m.taken.seq+1, errBehind
-		case m.taken.hash != l.found.Hash: // how far back they agree is not known
-			m.gap, m.why, m.taken = 1, errBeside, mark{}
+			m.gap, m.gapErr = m.taken.seq+1, errBehind
+		case m.taken.hash != l.found.Hash: // It is not known where the two chains diverge.
+			m.gap, m.gapErr, m.taken = 1, errDiverged, chainPos{}
 		}
 	}
 }
 
 var (
-	errBehind = errors.New("the sink has fewer records than another one")
-	errBeside = errors.New("the sink has other records than another one")
+	errBehind   = errors.New("the sink has fewer records than another one")
+	errDiverged = errors.New("the sink has other records than another one")
 )
 
-// start starts the goroutines. A single sink is written to by the committer itself, which saves a switch a batch.
+// start starts the goroutines. If there is only one sink, the committer writes to it directly, which saves a context
+// switch per batch.
 func (l *Log) start() {
 	l.ended.Add(1)
 	go l.commit()
-	if l.single() {
+	if l.hasSingleSink() {
 		return
 	}
-	for _, m := range l.members {
+	for _, m := range l.sinks {
 		l.ended.Add(1)
 		go l.serve(m)
 	}
 }
 
-func (l *Log) single() bool { return len(l.members) == 1 }
+func (l *Log) hasSingleSink() bool { return len(l.sinks) == 1 }
 
-// choose decides which sinks get the next batch; an error when they are too few. mu is held.
-func (l *Log) choose(now time.Time) error {
+// chooseSinks selects the sinks that get the next batch, and returns an error if there are too few. The caller must
+// hold mu.
+func (l *Log) chooseSinks(now time.Time) error {
 	n := 0
-	for _, m := range l.members {
-		if m.chosen = m.able() && !now.Before(m.retry); m.chosen {
+	for _, m := range l.sinks {
+		if m.chosen = m.canQueue() && !now.Before(m.retry); m.chosen {
 			n++
 		}
 	}
-	for _, m := range l.members { // those that are needed are tried at once
-		if n < l.options.Require && !m.chosen && m.able() {
+	for _, m := range l.sinks { // If more sinks are required, retry failed sinks without waiting.
+		if n < l.options.Require && !m.chosen && m.canQueue() {
 			m.chosen = true
 			n++
 		}
@@ -125,73 +127,74 @@ func (l *Log) choose(now time.Time) error {
 		return nil
 	}
 	var err error
-	for _, m := range l.members {
+	for _, m := range l.sinks {
 		switch {
 		case m.chosen:
 		case m.hung:
-			err = errors.Join(err, m.named(m.last))
+			err = errors.Join(err, m.wrapErr(m.lastErr))
 		default:
-			err = errors.Join(err, m.named(ErrBusy))
+			err = errors.Join(err, m.wrapErr(ErrBusy))
 		}
 	}
 	return err
 }
 
-// able reports whether a batch may be queued: a sink with a gap has to have settled everything before, so that its last
-// record is certain. Log.mu is held.
-func (m *sinkQueue) able() bool {
+// canQueue reports whether a batch may be queued for the sink. A sink with a gap must first finish all earlier batches,
+// so that its last record is certain. The caller must hold Log.mu.
+func (m *sinkQueue) canQueue() bool {
 	switch {
 	case m.hung || m.queued > maxQueue:
 		return false
 	case m.gap == 0:
 		return true
-	case m.telling != nil:
-		return m.later == 0
+	case m.gapReport != nil:
+		return m.nextGap == 0
 	default:
 		return m.writing == nil && len(m.queue) == 0
 	}
 }
 
-// deliver hands a batch to the chosen sinks. The others miss it, also those that have failed since they were chosen.
+// deliver queues a batch for the chosen sinks. All other sinks miss it, as do sinks that have failed since they were
+// chosen.
 func (l *Log) deliver(b *batch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(b.Ends) == 0 { // a head was asked for, and nobody signs
+	if len(b.Ends) == 0 { // A head was requested, but there is no signer.
 		l.settle(b)
 		return
 	}
 	b.due = b.at.Add(l.options.Timeout)
 	l.arm()
-	for _, m := range l.members {
-		if !m.chosen || m.hung || m.gap != 0 && m.telling == nil || m.later != 0 {
-			why := m.why
+	for _, m := range l.sinks {
+		if !m.chosen || m.hung || m.gap != 0 && m.gapReport == nil || m.nextGap != 0 {
+			why := m.gapErr
 			switch {
 			case m.hung:
-				why = m.last
+				why = m.lastErr
 			case why == nil:
 				why = ErrBusy
 			}
 			m.miss(b, why)
-			l.failed(m, b, why)
+			l.recordFailure(m, b, why)
 			continue
 		}
 		m.queue = append(m.queue, b)
 		m.queued += len(b.Lines)
-		b.open++
+		b.refs++
 		m.ready.Signal()
 	}
 }
 
-// serve is the goroutine of a sink.
+// serve is the goroutine that writes to one sink.
 func (l *Log) serve(m *sinkQueue) {
 	defer l.ended.Done()
 	for l.await(m) {
-		l.pump(m)
+		l.drainQueue(m)
 	}
 	l.closeSink(m)
 }
 
-// await waits for a batch; false when the log is closed and none will come.
+// await waits for a batch. It returns false when the log is closed and no more batches will come.
 func (l *Log) await(m *sinkQueue) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -204,20 +207,20 @@ func (l *Log) await(m *sinkQueue) bool {
 	return true
 }
 
-// pump writes what is in the queue.
-func (l *Log) pump(m *sinkQueue) {
-	for b := l.next(m); b != nil; b = l.next(m) {
-		began := m.began // nobody else changes it
+// drainQueue writes all queued batches to the sink.
+func (l *Log) drainQueue(m *sinkQueue) {
+	for b := l.dequeue(m); b != nil; b = l.dequeue(m) {
+		began := m.began // Only this goroutine modifies began.
 		err := m.sink.Write(&b.Batch)
 		if l.options.Observe != nil {
 			l.options.Observe(m.name, l.options.Now().Sub(began), err)
 		}
-		l.wrote(m, b, err)
+		l.finishWrite(m, b, err)
 	}
 }
 
-// next takes a batch from the queue and begins to watch the time; nil when there is none.
-func (l *Log) next(m *sinkQueue) *batch {
+// dequeue removes the next batch from the queue and starts its timeout. It returns nil if the queue is empty.
+func (l *Log) dequeue(m *sinkQueue) *batch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(m.queue) == 0 {
@@ -233,7 +236,7 @@ func (l *Log) next(m *sinkQueue) *batch {
 	return b
 }
 
-// arm makes the alarm ring within the timeout; mu is held.
+// arm makes sure that the alarm fires within the timeout. The caller must hold mu.
 func (l *Log) arm() {
 	if !l.armed {
 		l.armed = true
@@ -241,32 +244,32 @@ func (l *Log) arm() {
 	}
 }
 
-// wrote notes how a write ended.
-func (l *Log) wrote(m *sinkQueue, b *batch, err error) {
+// finishWrite records the result of a write.
+func (l *Log) finishWrite(m *sinkQueue, b *batch, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	counted := m.hung
-	m.writing, m.hung, m.last = nil, false, err
+	m.writing, m.hung, m.lastErr = nil, false, err
 	if counted {
-		l.down = l.hung()
+		l.down = l.hungError()
 	}
 	if err != nil {
 		m.retry = l.options.Now().Add(retryAfter)
 		m.miss(b, err)
 		if !counted {
-			l.failed(m, b, err)
+			l.recordFailure(m, b, err)
 		}
-		l.flush(m, 0, err)
+		l.dropQueued(m, 0, err)
 	} else {
 		m.taken = b.last
-		b.answer(m, nil)
+		b.notifyWaiters(m, nil)
 		m.records += uint64(len(b.Ends))
-		if m.telling == b {
-			m.telling, m.gap, m.later, m.lacked = nil, m.later, 0, b.First-1
+		if m.gapReport == b {
+			m.gapReport, m.gap, m.nextGap, m.lastGapEnd = nil, m.nextGap, 0, b.First-1
 		}
-		m.arrive()
+		m.notifyWaiter()
 		if m.gap == 0 {
-			m.why = nil
+			m.gapErr = nil
 		}
 		if !counted {
 			b.taken++
@@ -276,60 +279,61 @@ func (l *Log) wrote(m *sinkQueue, b *batch, err error) {
 	l.release(b)
 }
 
-// miss notes that the sink did not take b. Log.mu is held.
+// miss records that the sink did not accept b. The caller must hold Log.mu.
 func (m *sinkQueue) miss(b *batch, why error) {
 	m.misses += uint64(len(b.Ends))
-	b.answer(m, why)
-	if m.telling == b {
-		m.telling, m.later = nil, 0
+	b.notifyWaiters(m, why)
+	if m.gapReport == b {
+		m.gapReport, m.nextGap = nil, 0
 	} else {
 		m.missFrom(b.First, why)
 	}
-	m.arrive()
+	m.notifyWaiter()
 }
 
-// missFrom notes that the sink lacks what begins with record first. Log.mu is held.
+// missFrom records that the sink lacks the records from sequence number first onwards. The caller must hold Log.mu.
 func (m *sinkQueue) missFrom(first uint64, why error) {
 	switch {
-	case m.telling != nil:
-		if m.later == 0 {
-			m.later = first
+	case m.gapReport != nil:
+		if m.nextGap == 0 {
+			m.nextGap = first
 		}
 	case m.gap == 0 || first < m.gap:
-		m.gap, m.why = first, why
+		m.gap, m.gapErr = first, why
 	}
 }
 
-// failed counts a sink that does not take b in time; mu is held.
-func (l *Log) failed(m *sinkQueue, b *batch, why error) {
+// recordFailure records that sink m will not accept b in time. The caller must hold mu.
+func (l *Log) recordFailure(m *sinkQueue, b *batch, why error) {
 	b.failed++
-	b.failure = errors.Join(b.failure, m.named(why))
+	b.failure = errors.Join(b.failure, m.wrapErr(why))
 	l.settle(b)
 }
 
-// named says whose error it is; nil stays nil.
-func (m *sinkQueue) named(err error) error {
+// wrapErr prefixes err with the sink's name. It returns nil if err is nil.
+func (m *sinkQueue) wrapErr(err error) error {
 	if err == nil {
 		return nil
 	}
 	return fmt.Errorf("%s: %w", m.name, err)
 }
 
-// flush makes the sink miss what is in its queue from place i on; mu is held.
-func (l *Log) flush(m *sinkQueue, i int, why error) {
+// dropQueued discards the sink's queued batches from index i onwards and counts them as missed. The caller must hold
+// mu.
+func (l *Log) dropQueued(m *sinkQueue, i int, why error) {
 	for _, b := range m.queue[i:] {
 		m.queued -= len(b.Lines)
 		m.miss(b, why)
-		l.failed(m, b, why)
+		l.recordFailure(m, b, why)
 		l.release(b)
 	}
 	clear(m.queue[i:])
 	m.queue = m.queue[:i]
 }
 
-// expire is called by the alarm, which is set at most once a timeout: it gives up writes that have passed it, and a batch for
-// which callers wait, wherever it waits, when they have waited so long. What waits behind is given up too, and is not
-// written later.
+// expire is called by the alarm, which is set at most once per timeout. It fails writes that have exceeded the timeout,
+// and any batch, queued or being written, whose callers have waited that long. Batches queued behind a hung write are
+// discarded too, and are never written.
 func (l *Log) expire() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -342,30 +346,30 @@ func (l *Log) expire() {
 		}
 		return left <= 0
 	}
-	for _, m := range l.members {
-		if b := m.writing; b != nil && !m.hung && passed(m.until(l.options.Timeout)) {
-			m.hung, m.last = true, ErrHung
-			l.failed(m, b, ErrHung)
-			l.flush(m, 0, ErrHung)
+	for _, m := range l.sinks {
+		if b := m.writing; b != nil && !m.hung && passed(m.writeDeadline(l.options.Timeout)) {
+			m.hung, m.lastErr = true, ErrHung
+			l.recordFailure(m, b, ErrHung)
+			l.dropQueued(m, 0, ErrHung)
 		}
-		// Only the last can be unsettled. The sink is slow, and goes on with what it has to write.
+		// Only the last queued batch can be unsettled. The sink is merely slow, so it keeps its other batches.
 		if i := len(m.queue) - 1; i >= 0 && m.queue[i].group != nil && passed(m.queue[i].due) {
-			l.flush(m, i, ErrBusy)
+			l.dropQueued(m, i, ErrBusy)
 		}
 	}
 	if first >= 0 {
 		l.armed = true
 		l.alarm.Reset(first)
 	}
-	if l.down = l.hung(); l.down != nil {
+	if l.down = l.hungError(); l.down != nil {
 		l.pending.err = l.down
 		close(l.pending.settled)
 		l.renewPending()
 	}
 }
 
-// until returns when the write that is under way counts as failed; mu is held.
-func (m *sinkQueue) until(timeout time.Duration) time.Time {
+// writeDeadline returns the time at which the current write counts as failed. The caller must hold Log.mu.
+func (m *sinkQueue) writeDeadline(timeout time.Duration) time.Time {
 	end := m.began.Add(timeout)
 	if m.writing.group != nil && m.writing.due.Before(end) {
 		return m.writing.due
@@ -373,33 +377,34 @@ func (m *sinkQueue) until(timeout time.Duration) time.Time {
 	return end
 }
 
-// hung says which writes hang if they leave too few sinks, until one of them ends; else nil. mu is held.
-func (l *Log) hung() error {
+// hungError returns the errors of the hung sinks if too few other sinks remain, and otherwise nil. The caller must hold
+// mu.
+func (l *Log) hungError() error {
 	var err error
 	n := 0
-	for _, m := range l.members {
+	for _, m := range l.sinks {
 		if m.hung {
-			err = errors.Join(err, m.named(m.last))
+			err = errors.Join(err, m.wrapErr(m.lastErr))
 			n++
 		}
 	}
-	if n <= len(l.members)-l.options.Require {
+	if n <= len(l.sinks)-l.options.Require {
 		return nil
 	}
 	return err
 }
 
-// endMembers ends what the committer started.
-func (l *Log) endMembers() {
+// stopSinks tells the sink goroutines that the committer has finished. It closes a single sink itself.
+func (l *Log) stopSinks() {
 	defer l.ended.Done()
 	l.mu.Lock()
 	l.finished = true
-	for _, m := range l.members {
+	for _, m := range l.sinks {
 		m.ready.Signal()
 	}
 	l.mu.Unlock()
-	if l.single() {
-		l.closeSink(l.members[0])
+	if l.hasSingleSink() {
+		l.closeSink(l.sinks[0])
 	}
 }
 
@@ -407,7 +412,7 @@ func (l *Log) closeSink(m *sinkQueue) {
 	l.mu.Lock()
 	s := m.sink
 	l.mu.Unlock()
-	if _, ok := s.(*Opening); ok { // admit closes it
+	if _, ok := s.(*Opening); ok { // The admit goroutine closes it.
 		return
 	}
 	err := s.Close()
@@ -416,8 +421,9 @@ func (l *Log) closeSink(m *sinkQueue) {
 	l.closeErr = errors.Join(l.closeErr, err)
 }
 
-// end waits until everything is written and the sinks are closed, at most the timeout.
-func (l *Log) end() error {
+// waitClosed stops the committer and waits, at most for the timeout, until all records are written and the sinks are
+// closed.
+func (l *Log) waitClosed() error {
 	close(l.work)
 	ended := make(chan struct{})
 	go func() {

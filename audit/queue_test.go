@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// hang makes the next writes of disk i wait for the returned func.
+// hang blocks the next writes to disk i until release is called.
 func (r *rig) hang(i int) (release func()) {
 	hang := make(chan struct{})
 	r.disks[i].set(func() { r.disks[i].hang = hang })
@@ -26,8 +26,8 @@ func (r *rig) hang(i int) (release func()) {
 	}
 }
 
-// spent returns how long f takes.
-func spent(f func()) time.Duration {
+// timeTaken returns how long f takes.
+func timeTaken(f func()) time.Duration {
 	began := time.Now()
 	f()
 	return time.Since(began)
@@ -58,8 +58,9 @@ func TestRecordsShareOneWrite(t *testing.T) {
 	})
 }
 
-// A write that hangs counts as failed at the timeout, what waits behind it with it, and everything later at once, until it
-// ends. It is not written twice, and what was refused meanwhile has no place in the chain.
+// TestHungSink checks that a hung write fails at the timeout, together with the records queued behind it. Later records
+// fail at once until the write ends. The hung batch is not written twice, and records refused meanwhile are not part of
+// the chain.
 func TestHungSink(t *testing.T) {
 	for _, sinks := range []int{1, 2} {
 		t.Run(fmt.Sprint(sinks, " required"), func(t *testing.T) {
@@ -69,7 +70,8 @@ func TestHungSink(t *testing.T) {
 				var all sync.WaitGroup
 				fail := func(name string, want time.Duration) {
 					var err error
-					if d := spent(func() { err = r.log.Append(record(name)) }); d != want || !errors.Is(err, ErrHung) || kms.CodeOf(err) != kms.CodeAuditBlocked {
+					if d := timeTaken(func() { err = r.log.Append(record(name)) }); d != want ||
+						!errors.Is(err, ErrHung) || kms.CodeOf(err) != kms.CodeAuditBlocked {
 						t.Errorf("%s after %v: %v", name, d, err)
 					}
 				}
@@ -91,13 +93,13 @@ func TestHungSink(t *testing.T) {
 						t.Errorf("sink %d has %s", i, got)
 					}
 				}
-				r.sound(t)
+				r.checkSound(t)
 			})
 		})
 	}
 }
 
-// A hung write that fails in the end leaves a gap like any other.
+// TestHungSinkFails checks that a hung write that finally fails leaves an ordinary gap.
 func TestHungSinkFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 2, 1, FileOptions{})
@@ -106,7 +108,7 @@ func TestHungSinkFails(t *testing.T) {
 		for range 4 {
 			must(t, r.call())
 		}
-		time.Sleep(time.Minute) // nobody waits for it, and the alarm rings
+		time.Sleep(time.Minute) // No caller waits for the write, but its timeout fires.
 		must(t, r.call())
 		r.disks[0].set(func() { r.disks[0].fail = syscall.EIO })
 		release()
@@ -120,16 +122,17 @@ func TestHungSinkFails(t *testing.T) {
 		if m := r.trail(0)[1]; m.number("fromSeq") != 2 || m.number("toSeq") != 6 || m.number("afterSeq") != 1 || m.details["error"] != syscall.EIO.Error() {
 			t.Errorf("the gap is explained as %v", m)
 		}
-		r.sound(t)
+		r.checkSound(t)
 	})
 }
 
-// A sink beyond the required ones may be as slow as it likes: it gets everything in its time.
+// TestSlowSinkHoldsNobodyUp checks that a slow sink beyond the required ones delays no call, and eventually gets every
+// record.
 func TestSlowSinkHoldsNobodyUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3, 2, FileOptions{})
 		r.disks[1].set(func() { r.disks[1].slow = defaultTimeout - 1 })
-		if d := spent(func() {
+		if d := timeTaken(func() {
 			for range 50 {
 				must(t, r.call())
 			}
@@ -149,13 +152,15 @@ func TestSlowSinkHoldsNobodyUp(t *testing.T) {
 	})
 }
 
-// What waits for a sink is bounded: then it misses records, until what waits is written.
+// TestSlowSinkMissesWhatDoesNotFit checks that a sink's queue is bounded. A sink with a full queue misses records until
+// the queue has been written.
 func TestSlowSinkMissesWhatDoesNotFit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 2, 1, FileOptions{})
 		synctest.Wait()
 		r.disks[1].set(func() { r.disks[1].slow = defaultTimeout - 1 })
-		big := append(record("Big").appendOpen(nil), `,"door":"`+strings.Repeat("x", 5<<17)+`"`...) // no record is as long
+		// This is longer than any real record.
+		big := append(record("Big").appendOpen(nil), `,"door":"`+strings.Repeat("x", 5<<17)+`"`...)
 		const n = 24
 		for range n {
 			g, err := r.log.enqueue(&big)
@@ -167,7 +172,7 @@ func TestSlowSinkMissesWhatDoesNotFit(t *testing.T) {
 		if st.Missed == 0 || st.Healthy || st.Queue > 18 {
 			t.Errorf("with %d records written elsewhere: %+v", n, st)
 		}
-		time.Sleep(2 * defaultTimeout) // two of them are written
+		time.Sleep(2 * defaultTimeout) // Two of the records are written in this time.
 		must(t, r.call())
 		if got := r.log.Stats().Sinks[1]; got.Missed != st.Missed+1 {
 			t.Errorf("while others wait: %+v, before %+v", got, st)
@@ -182,11 +187,11 @@ func TestSlowSinkMissesWhatDoesNotFit(t *testing.T) {
 			t.Errorf("afterwards: %+v", got)
 		}
 		must(t, r.log.Close())
-		r.sound(t)
+		r.checkSound(t)
 	})
 }
 
-// The batch that tells of a gap is under way, and another gap begins behind it.
+// TestGapBehindAGap covers a second gap that begins while the batch that reports the first gap is being written.
 func TestGapBehindAGap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 2, 1, FileOptions{})
@@ -197,7 +202,7 @@ func TestGapBehindAGap(t *testing.T) {
 		r.disks[1].set(func() { r.disks[1].fail = nil })
 		time.Sleep(retryAfter)
 		release := r.hang(1)
-		must(t, r.call()) // tells of it
+		must(t, r.call()) // This batch reports the gap.
 		big := fmt.Appendf(nil, `{"eventName":"%s","additionalEventData":{"node":"node-a"`, strings.Repeat("x", maxQueue-200))
 		for range 3 {
 			line := big
@@ -228,7 +233,8 @@ func TestGapBehindAGap(t *testing.T) {
 	})
 }
 
-// A write that fails takes what waits behind it with it: nothing is written behind a gap that it does not explain.
+// TestFailureWithRecordsBehind checks that a failed write also discards the records queued behind it, so that no record
+// follows an unexplained gap.
 func TestFailureWithRecordsBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 2, 1, FileOptions{})
@@ -246,19 +252,20 @@ func TestFailureWithRecordsBehind(t *testing.T) {
 		if got := fmt.Sprint(names(r.trail(1))); got != "[AuditStarted AuditRecordsMissed Call AuditStopped]" {
 			t.Errorf("it has %s", got)
 		}
-		r.sound(t)
+		r.checkSound(t)
 	})
 }
 
-// while is a Signer that does something while a batch is made.
-type while func()
+// hookSigner is a Signer that runs a function while a batch is being built.
+type hookSigner func()
 
-func (f while) Sign(seq uint64, hash chain.Hash, at time.Time) (chain.Head, ed25519.PublicKey, []byte) {
+func (f hookSigner) Sign(seq uint64, hash chain.Hash, at time.Time) (chain.Head, ed25519.PublicKey, []byte) {
 	f()
 	return newKey().Sign(seq, hash, at)
 }
 
-// A sink that fails while a batch for it is being made does not get that batch, which does not tell of the gap.
+// TestFailureWhileABatchIsMade checks that a sink that fails while a batch is being built does not get that batch,
+// because the batch does not report the gap.
 func TestFailureWhileABatchIsMade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 2, 1, FileOptions{})
@@ -266,7 +273,7 @@ func TestFailureWhileABatchIsMade(t *testing.T) {
 		release := r.hang(1)
 		must(t, r.call())
 		r.disks[1].set(func() { r.disks[1].failOnce = true })
-		r.log.SetSigner(while(func() {
+		r.log.SetSigner(hookSigner(func() {
 			release()
 			wait.Until(t, "the write has failed", func() bool { return !r.log.Stats().Sinks[1].Healthy })
 		}))
@@ -278,11 +285,12 @@ func TestFailureWhileABatchIsMade(t *testing.T) {
 		if got := fmt.Sprint(names(r.trail(1))); got != "[AuditStarted AuditRecordsMissed Call AuditStopped]" {
 			t.Errorf("it has %s", got)
 		}
-		r.sound(t)
+		r.checkSound(t)
 	})
 }
 
-// A sink that fails, and that the others make up for, is tried once a second, not with every batch: each try is a record.
+// TestFailingSinkIsTriedOnceASecond checks that a failing sink that is not needed is retried once a second, not with
+// every batch, because each attempt adds a record.
 func TestFailingSinkIsTriedOnceASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 2, 1, FileOptions{})
@@ -293,15 +301,15 @@ func TestFailingSinkIsTriedOnceASecond(t *testing.T) {
 			must(t, r.call())
 			time.Sleep(100 * time.Millisecond)
 		}
-		if n := r.disks[1].opens - opens; n != 2 { // the first write met the open file
+		if n := r.disks[1].opens - opens; n != 2 { // The first write used the file that was already open.
 			t.Errorf("it was opened again %d times in 3 seconds", n)
 		}
 		must(t, r.log.Close())
-		r.sound(t)
+		r.checkSound(t)
 	})
 }
 
-// Sinks that recover with the same batch are each told of.
+// TestSinksThatRecoverTogether checks that sinks that recover with the same batch each get a record of their gap.
 func TestSinksThatRecoverTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 3, 1, FileOptions{})
@@ -319,7 +327,7 @@ func TestSinksThatRecoverTogether(t *testing.T) {
 		if got := fmt.Sprint(names(r.trail(1))); got != "[AuditStarted Call Call AuditRecordsMissed AuditRecordsMissed Call AuditStopped]" {
 			t.Errorf("the sink that worked has %s", got)
 		}
-		r.sound(t)
+		r.checkSound(t)
 	})
 }
 
@@ -340,13 +348,13 @@ func TestTooManyRecordsWait(t *testing.T) {
 		all.Wait()
 		<-g.settled
 		must(t, g.err, r.log.Close())
-		if n := len(r.log.batches[0].Lines); n > keepLines {
+		if n := len(r.log.batches[0].Lines); n > maxReusedBatchBytes {
 			t.Errorf("%d bytes are kept", n)
 		}
 	})
 }
 
-// An alarm that was set for an earlier write does not end a later one.
+// TestAlarmOfAnEarlierWrite checks that the timeout of an earlier write does not fail a later write.
 func TestAlarmOfAnEarlierWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 1, 1, FileOptions{})
@@ -383,7 +391,7 @@ func TestCloseWhileASinkHangs(t *testing.T) {
 				t.Errorf("got %v", err)
 			}
 			var err error
-			if d := spent(func() { err = r.log.Close() }); d > 3*defaultTimeout || !errors.Is(err, ErrHung) {
+			if d := timeTaken(func() { err = r.log.Close() }); d > 3*defaultTimeout || !errors.Is(err, ErrHung) {
 				t.Errorf("%d sinks: after %v: %v", sinks, d, err)
 			}
 			release()
@@ -395,7 +403,7 @@ func TestObserve(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		var seen []string
-		m := &memory{}
+		m := &memorySink{}
 		l, err := New(Options{Sinks: []Sink{m}, Observe: func(sink string, took time.Duration, err error) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -416,8 +424,8 @@ func TestObserve(t *testing.T) {
 	})
 }
 
-// A sink that is slow but takes what it is given keeps nobody waiting for longer than the timeout, however much is in its queue
-// when another one fails.
+// TestSlowSinkIsNeeded covers a slow but working sink that becomes necessary when another sink fails. No caller waits
+// longer than the timeout, however long the slow sink's queue is.
 func TestSlowSinkIsNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 2, 1, FileOptions{})
@@ -427,21 +435,22 @@ func TestSlowSinkIsNeeded(t *testing.T) {
 		}
 		r.disks[0].set(func() { r.disks[0].fail = syscall.ENOSPC })
 		var err error
-		if d := spent(func() { err = r.call() }); d != defaultTimeout || !errors.Is(err, ErrBusy) || !errors.Is(err, syscall.ENOSPC) {
+		if d := timeTaken(func() { err = r.call() }); d != defaultTimeout || !errors.Is(err, ErrBusy) ||
+			!errors.Is(err, syscall.ENOSPC) {
 			t.Errorf("after %v: %v", d, err)
 		}
 		r.disks[0].set(func() { r.disks[0].fail = nil })
-		if d := spent(func() { must(t, r.call()) }); d != 0 {
+		if d := timeTaken(func() { must(t, r.call()) }); d != 0 {
 			t.Errorf("the next one took %v", d)
 		}
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		must(t, r.call(), r.log.Close())
-		r.sound(t)
+		r.checkSound(t)
 	})
 }
 
-// What waited in a queue first has the rest of the timeout for its write.
+// TestSlowSinkBeginsLate checks that a record that waited in a queue has only the rest of the timeout for its write.
 func TestSlowSinkBeginsLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 2, 1, FileOptions{})
@@ -450,7 +459,7 @@ func TestSlowSinkBeginsLate(t *testing.T) {
 		must(t, r.call())
 		r.disks[0].set(func() { r.disks[0].fail = syscall.ENOSPC })
 		var err error
-		if d := spent(func() { err = r.call() }); d != defaultTimeout || !errors.Is(err, ErrHung) {
+		if d := timeTaken(func() { err = r.call() }); d != defaultTimeout || !errors.Is(err, ErrHung) {
 			t.Errorf("after %v: %v", d, err)
 		}
 		r.disks[0].set(func() { r.disks[0].fail = nil })
@@ -458,21 +467,23 @@ func TestSlowSinkBeginsLate(t *testing.T) {
 		time.Sleep(time.Minute)
 		r.disks[1].set(func() { r.disks[1].slow = 0 })
 		must(t, r.call(), r.log.Close())
-		r.sound(t)
+		r.checkSound(t)
 	})
 }
 
-// Close keeps its promise also while records wait for a slow sink and refusals are counted.
+// TestCloseWithASlowSink checks that Close returns in time even while records wait for a slow sink and refusals are
+// being counted.
 func TestCloseWithASlowSink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 2, 2, FileOptions{})
 		for range foldAfter + 5 {
-			must(t, r.log.Append(refused("192.0.2.1", "Encrypt")))
+			must(t, r.log.Append(refusalRecord("192.0.2.1", "Encrypt")))
 		}
 		r.disks[1].set(func() { r.disks[1].slow = defaultTimeout - time.Millisecond })
 		go r.log.Append(record("Waits"))
 		synctest.Wait()
-		if d := spent(func() { must(t, r.log.Close()) }); d > 2*defaultTimeout { // of the batch under way, and of the last
+		// Allow one timeout for the batch in progress and one for the last batch.
+		if d := timeTaken(func() { must(t, r.log.Close()) }); d > 2*defaultTimeout {
 			t.Errorf("it took %v", d)
 		}
 		if n := len(folds(r.trail(0))); n != 1 {

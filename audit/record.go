@@ -13,10 +13,11 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
-// Bounds of what a record says in a caller's words, in bytes as they stand in the line, where an escaped character takes six: of a
-// text, of an object or array, which an encryption context (8 KiB) reaches only when it is all control characters, of a policy, and
-// of the whole line, so that it fits into a datagram with what syslog puts before it. CloudTrail cuts user agents and error
-// messages likewise.
+// Size limits for the caller-supplied parts of a record, in encoded bytes. An escaped character takes six bytes.
+//
+// maxText limits a string and maxDocument a policy. maxObject limits an object or array; an encryption context (8 KiB)
+// reaches it only if it consists of control characters. maxRecord limits the whole line, so that it fits in a datagram
+// together with the syslog header. CloudTrail also truncates user agents and error messages.
 const (
 	maxText      = 1024
 	maxObject    = 16 << 10
@@ -25,12 +26,12 @@ const (
 	maxResources = 2
 )
 
-// Record is one audited call, or an event of the node or the cluster itself. An empty string is left out of the line unless
-// CloudTrail always has the field.
+// Record is one audited call, or an event of the node or the cluster itself. An empty string is left out of the line
+// unless CloudTrail always includes the field.
 // https://docs.aws.amazon.com/awscloudtrail/latest/userguide/cloudtrail-event-reference-record-contents.html
 type Record struct {
 	Time         time.Time // eventTime, rendered in UTC with milliseconds
-	EventID      [16]byte  // eventID, rendered as a UUID; Log.Append numbers a zero one
+	EventID      [16]byte  // eventID, rendered as a UUID; Log.Append assigns it if it is zero
 	RequestID    string    // requestID
 	Source       string    // eventSource, "kms.amazonaws.com"
 	Name         string    // eventName, "Encrypt"
@@ -38,29 +39,29 @@ type Record struct {
 	SourceIP     string    // sourceIPAddress
 	UserAgent    string    // userAgent, cut to 1 KiB
 	Identity     Identity  // userIdentity
-	Parameters   []Pair    // requestParameters; nil: null
-	Response     []Pair    // responseElements; nil: null
+	Parameters   []Pair    // requestParameters; nil is rendered as null
+	Response     []Pair    // responseElements; nil is rendered as null
 	Resources    []Resource
-	ErrorCode    string // errorCode; "": the call succeeded
+	ErrorCode    string // errorCode; empty if the call succeeded
 	ErrorMessage string // errorMessage, cut to 1 KiB
 	ReadOnly     bool   // readOnly
 	Recipient    string // recipientAccountId
 	TLS          TLS    // tlsDetails
-	Service      bool   // eventType is AwsServiceEvent: nobody called
-	Details      []Pair // serviceEventDetails; not nil: Service is understood
+	Service      bool   // eventType is AwsServiceEvent: the event has no caller
+	Details      []Pair // serviceEventDetails; a non-nil value implies Service
 	Node         string // additionalEventData.node: the node that served the call
-	Epoch, Index uint64 // additionalEventData.index, "EPOCH.INDEX": the state it was decided on
-	Door         string // additionalEventData.door: which door took the call, "rest"
-	TraceID      string // additionalEventData.traceId: of the W3C trace that the call is part of, 32 hex digits
+	Epoch, Index uint64 // additionalEventData.index, "EPOCH.INDEX": the state used for the decision
+	Door         string // additionalEventData.door: the door that received the call, such as "rest"
+	TraceID      string // additionalEventData.traceId: the call's W3C trace id, 32 hex digits
 }
 
-// TLS is what the call's connection was protected with; the zero value is none.
+// TLS describes the TLS parameters of the call's connection. The zero value means no TLS.
 type TLS struct {
-	Version, Cipher uint16 // as crypto/tls numbers them
+	Version, Cipher uint16 // constants of crypto/tls
 	Host            string // clientProvidedHostHeader
 }
 
-// TLSOf is what a connection's state says; nil is none.
+// TLSOf returns the TLS details of a connection. A nil state gives the zero value.
 func TLSOf(t *tls.ConnectionState, host string) TLS {
 	if t == nil {
 		return TLS{}
@@ -68,60 +69,60 @@ func TLSOf(t *tls.ConnectionState, host string) TLS {
 	return TLS{Version: t.Version, Cipher: t.CipherSuite, Host: host}
 }
 
-// Identity is who called: CloudTrail's userIdentity. The zero value is rendered as type Unknown.
+// Identity describes the caller, as CloudTrail's userIdentity. The zero value is rendered with the type Unknown.
 // https://docs.aws.amazon.com/awscloudtrail/latest/userguide/cloudtrail-event-reference-user-identity.html
 type Identity struct {
-	Type        string // "Root"
+	Type        string // for example "Root"
 	PrincipalID string
 	ARN         string
 	AccountID   string
 	AccessKeyID string
-	UserName    string // of a user; of a web identity its subject
-	Provider    string // identityProvider: of a web identity
+	UserName    string // a user's name, or a web identity's subject
+	Provider    string // identityProvider, for a web identity
 	Session     Session
 }
 
-// Session is an identity's sessionContext; the zero value is none.
+// Session is an identity's sessionContext. The zero value means no session.
 type Session struct {
 	Created  time.Time // attributes.creationDate
 	Issuer   Issuer
-	Provider string // webIdFederationData.federatedProvider: the ARN of the provider that a web identity came from
-	Subject  string // webIdFederationData.attributes["ISSUER:sub"]: who it is there
+	Provider string // webIdFederationData.federatedProvider: the ARN of a web identity's provider
+	Subject  string // webIdFederationData.attributes["ISSUER:sub"]: the subject at that provider
 }
 
-// Issuer is whose rights a session has: sessionIssuer. The zero value is none.
+// Issuer is the sessionIssuer: the identity whose permissions a session has. The zero value means no issuer.
 type Issuer struct{ Type, PrincipalID, ARN, AccountID, UserName string }
 
-// Resource is what a call acted on.
+// Resource is a resource that a call acted on.
 type Resource struct {
 	ARN       string
 	AccountID string
-	Type      string // "AWS::KMS::Key"
+	Type      string // for example "AWS::KMS::Key"
 }
 
-// Pair is one recorded parameter; the keys of one list differ from each other. Object, when not nil, stands in place of Value,
-// as an object with sorted keys, and so do Members, as an object in their order. A value is cut to 1 KiB, an object or
-// array to its first 16 KiB; keys stand whole or not at all.
+// Pair is one recorded parameter. The keys within one list must be unique. If Object is not nil, it replaces Value and
+// is rendered as an object with sorted keys. If Members is not nil, it replaces Value and is rendered as an object in
+// slice order. A value is truncated to 1 KiB, and an object or array to 16 KiB. Keys are never truncated.
 type Pair struct {
 	Key, Value string
 	Object     map[string]string
 	Members    []Pair
-	bare       bool // Value is a JSON number or boolean
-	list       bool // Members are an array: their keys are not rendered
-	whole      bool // Value, or the array, is cut to 24 KiB
+	unquoted   bool // Value is a JSON number or boolean.
+	list       bool // Members is rendered as an array, without keys.
+	document   bool // The size limit is 24 KiB for Value or the array.
 }
 
-// Int is a Pair with a number.
+// Int returns a Pair with a number.
 func Int(key string, n int64) Pair {
-	return Pair{Key: key, Value: strconv.FormatInt(n, 10), bare: true}
+	return Pair{Key: key, Value: strconv.FormatInt(n, 10), unquoted: true}
 }
 
-// Bool is a Pair with a boolean.
+// Bool returns a Pair with a boolean.
 func Bool(key string, b bool) Pair {
-	return Pair{Key: key, Value: strconv.FormatBool(b), bare: true}
+	return Pair{Key: key, Value: strconv.FormatBool(b), unquoted: true}
 }
 
-// Members is a Pair with an object.
+// Members returns a Pair with an object that has the given fields.
 func Members(key string, members ...Pair) Pair {
 	if members == nil {
 		members = []Pair{}
@@ -129,7 +130,7 @@ func Members(key string, members ...Pair) Pair {
 	return Pair{Key: key, Members: members}
 }
 
-// List is a Pair with an array of texts.
+// List returns a Pair with an array of strings.
 func List[T ~string](key string, texts []T) Pair {
 	p := Pair{Key: key, Members: make([]Pair, len(texts)), list: true}
 	for i, s := range texts {
@@ -138,10 +139,11 @@ func List[T ~string](key string, texts []T) Pair {
 	return p
 }
 
-// Entries is a Pair with an array of the entries' values.
+// Entries returns a Pair with an array of the entries' values.
 func Entries(key string, entries []Pair) Pair { return Pair{Key: key, Members: entries, list: true} }
 
-// FirstEntries is Entries with as many as one record shows uncut, at least one. The others belong into further records.
+// FirstEntries is like Entries, but takes only the first n entries that fit in one record without truncation, and at
+// least one. The caller must put the rest in further records.
 func FirstEntries(key string, entries []Pair) (p Pair, n int) {
 	var text []byte
 	for size := len("[]"); n < len(entries); n++ {
@@ -150,20 +152,22 @@ func FirstEntries(key string, entries []Pair) (p Pair, n int) {
 			break
 		}
 	}
-	return Pair{Key: key, Members: entries[:n], list: true, whole: true}, n
+	return Pair{Key: key, Members: entries[:n], list: true, document: true}, n
 }
 
-// Document is a Pair with a text that is cut to 24 KiB: a policy is read as a whole or not at all.
-func Document(key, text string) Pair { return Pair{Key: key, Value: text, whole: true} }
+// Document returns a Pair with a string that is truncated only at 24 KiB, because a policy is useful only if it is
+// complete.
+func Document(key, text string) Pair { return Pair{Key: key, Value: text, document: true} }
 
-// AppendJSON appends the record as one JSON object, without its place in the chain and a newline. Bytes that are not UTF-8
-// become U+FFFD.
+// AppendJSON appends the record as one JSON object, without its chain link or a newline. Invalid UTF-8 is replaced by
+// U+FFFD.
 func (r *Record) AppendJSON(b []byte) []byte { return append(r.appendOpen(b), "}}"...) }
 
-// appendOpen appends the record up to where chain.AppendLink goes on. If the line became too long, its parameters, response and
-// details are cut by what is too much: everything else takes less than 40 KiB.
+// appendOpen appends the record up to the point where chain.AppendLink continues. If the line is too long, it truncates
+// the parameters, response and details by the excess. That is always enough, because all other fields take less than 40
+// KiB.
 func (r *Record) appendOpen(b []byte) []byte {
-	const atLeast = len("nullnullnull") // of what is cut
+	const atLeast = len("nullnullnull") // minimum size of the three truncated fields
 	start := len(b)
 	b, lists := r.appendWithin(b, maxRecord)
 	if over := len(b) - start + chain.LinkSize - maxRecord; over >= 0 {
@@ -172,11 +176,12 @@ func (r *Record) appendOpen(b []byte) []byte {
 	return b
 }
 
-// appendWithin is appendOpen with at most room bytes of parameters, response and details, and says how many they took.
-func (r *Record) appendWithin(b []byte, room int) (line []byte, lists int) {
+// appendWithin is like appendOpen, but limits the parameters, response and details to limit bytes in total. It also
+// returns the number of bytes that they took.
+func (r *Record) appendWithin(b []byte, limit int) (line []byte, lists int) {
 	pairs := func(b []byte, all []Pair) []byte {
 		before := len(b)
-		b = appendPairs(b, all, before+room-lists)
+		b = appendPairs(b, all, before+limit-lists)
 		lists += len(b) - before
 		return b
 	}
@@ -232,7 +237,7 @@ func (r *Record) appendWithin(b []byte, room int) (line []byte, lists int) {
 	return r.appendAdditional(b), lists
 }
 
-// appendAdditional appends additionalEventData without its end.
+// appendAdditional appends additionalEventData without its closing brace.
 func (r *Record) appendAdditional(b []byte) []byte {
 	b = append(b, `,"additionalEventData":{"node":`...)
 	b = appendString(b, r.Node)
@@ -264,7 +269,7 @@ func (i *Identity) appendJSON(b []byte) []byte {
 	return append(b, '}')
 }
 
-// appendJSON appends the context of a session; its time has no digits of a second, as CloudTrail's.
+// appendJSON appends the sessionContext. As in CloudTrail, its time has no fractional seconds.
 func (s *Session) appendJSON(b []byte) []byte {
 	b = append(b, `,"sessionContext":{`...)
 	if i := &s.Issuer; i.Type != "" {
@@ -282,7 +287,7 @@ func (s *Session) appendJSON(b []byte) []byte {
 		b = append(b, `,"attributes":{`...)
 		_, issuer, _ := strings.Cut(s.Provider, "/")
 		b = appendString(b, issuer)
-		b = append(b[:len(b)-1], `:sub":`...) // named as the condition key is
+		b = append(b[:len(b)-1], `:sub":`...) // The attribute has the same name as the condition key.
 		b = append(appendString(b, s.Subject), "}},"...)
 	}
 	b = append(b, `"attributes":{"creationDate":"`...)
@@ -290,7 +295,7 @@ func (s *Session) appendJSON(b []byte) []byte {
 	return append(b, `","mfaAuthenticated":"false"}}`...)
 }
 
-// appendJSON appends what is known of a connection's protection.
+// appendJSON appends tlsDetails, unless the connection had no TLS.
 func (t *TLS) appendJSON(b []byte) []byte {
 	if t.Version == 0 {
 		return b
@@ -303,7 +308,7 @@ func (t *TLS) appendJSON(b []byte) []byte {
 	return append(b, '}')
 }
 
-// versionName returns how CloudTrail spells a version.
+// versionName returns CloudTrail's name for a TLS version.
 func versionName(v uint16) string {
 	switch v {
 	case tls.VersionTLS13:
@@ -315,7 +320,7 @@ func versionName(v uint16) string {
 	}
 }
 
-// cipherNames are those of the IANA; tls.CipherSuiteName makes a list for each question.
+// cipherNames caches the IANA names of the cipher suites, because tls.CipherSuiteName builds a list on every call.
 var cipherNames = func() map[uint16]string {
 	names := map[uint16]string{}
 	for _, s := range append(tls.CipherSuites(), tls.InsecureCipherSuites()...) {
@@ -332,8 +337,8 @@ func (r *Resource) appendJSON(b []byte) []byte {
 	return append(b, '}')
 }
 
-// appendPairs appends pairs as an object, as many as fit before b is longer than to.
-func appendPairs(b []byte, pairs []Pair, to int) []byte {
+// appendPairs appends pairs as an object. It stops at the first pair that would make b longer than maxLen.
+func appendPairs(b []byte, pairs []Pair, maxLen int) []byte {
 	if pairs == nil {
 		return append(b, "null"...)
 	}
@@ -344,7 +349,7 @@ func appendPairs(b []byte, pairs []Pair, to int) []byte {
 			b = append(b, ',')
 		}
 		b = append(appendKey(b, pairs[i].Key), ':')
-		if b = pairs[i].appendValue(b, to-len("}")); len(b) > to-len("}") {
+		if b = pairs[i].appendValue(b, maxLen-len("}")); len(b) > maxLen-len("}") {
 			b = b[:before]
 			break
 		}
@@ -352,16 +357,16 @@ func appendPairs(b []byte, pairs []Pair, to int) []byte {
 	return append(b, '}')
 }
 
-// appendList appends the values of entries as an array, as many as fit.
-func appendList(b []byte, entries []Pair, to int) []byte {
-	to -= len("]")
+// appendList appends the values of entries as an array. It stops at the first entry that does not fit.
+func appendList(b []byte, entries []Pair, maxLen int) []byte {
+	maxLen -= len("]")
 	b = append(b, '[')
 	for i := range entries {
 		before := len(b)
 		if i > 0 {
 			b = append(b, ',')
 		}
-		if b = entries[i].appendValue(b, to); len(b) > to {
+		if b = entries[i].appendValue(b, maxLen); len(b) > maxLen {
 			b = b[:before]
 			break
 		}
@@ -369,36 +374,36 @@ func appendList(b []byte, entries []Pair, to int) []byte {
 	return append(b, ']')
 }
 
-// appendValue appends the value of a pair. When it takes more than to allows, which what has no text in it may, the caller takes it
-// back.
-func (p *Pair) appendValue(b []byte, to int) []byte {
+// appendValue appends the value of a pair, truncating strings so that b stays within maxLen. Other values may exceed
+// maxLen, and the caller must then remove them.
+func (p *Pair) appendValue(b []byte, maxLen int) []byte {
 	switch {
-	case p.list && p.whole:
-		return appendList(b, p.Members, min(to, len(b)+maxDocument))
+	case p.list && p.document:
+		return appendList(b, p.Members, min(maxLen, len(b)+maxDocument))
 	case p.list:
-		return appendList(b, p.Members, min(to, len(b)+maxObject))
+		return appendList(b, p.Members, min(maxLen, len(b)+maxObject))
 	case p.Members != nil:
-		return appendPairs(b, p.Members, to)
+		return appendPairs(b, p.Members, maxLen)
 	case p.Object != nil:
-		return appendObject(b, p.Object, to)
-	case p.bare:
+		return appendObject(b, p.Object, maxLen)
+	case p.unquoted:
 		return append(b, p.Value...)
-	case p.whole:
-		return appendText(b, p.Value, min(maxDocument, to-len(b)-len(`""`)))
+	case p.document:
+		return appendText(b, p.Value, min(maxDocument, maxLen-len(b)-len(`""`)))
 	default:
-		return appendText(b, p.Value, min(maxText, to-len(b)-len(`""`)))
+		return appendText(b, p.Value, min(maxText, maxLen-len(b)-len(`""`)))
 	}
 }
 
-// appendObject appends the members of m in the order of their keys, as many as fit; the last one may be cut.
-func appendObject(b []byte, m map[string]string, to int) []byte {
-	var few [8]string // a longer list is allocated
+// appendObject appends as many entries of m as fit, sorted by key. The last value may be truncated.
+func appendObject(b []byte, m map[string]string, maxLen int) []byte {
+	var few [8]string // avoids an allocation for small maps
 	keys := few[:0]
 	for k := range m {
 		keys = append(keys, k)
 	}
 	slices.Sort(keys)
-	to = min(to, len(b)+maxObject) - len("}")
+	maxLen = min(maxLen, len(b)+maxObject) - len("}")
 	b = append(b, '{')
 	for i, k := range keys {
 		before := len(b)
@@ -406,7 +411,7 @@ func appendObject(b []byte, m map[string]string, to int) []byte {
 			b = append(b, ',')
 		}
 		b = append(appendKey(b, k), ':')
-		if b = appendText(b, m[k], to-len(b)-len(`""`)); len(b) > to {
+		if b = appendText(b, m[k], maxLen-len(b)-len(`""`)); len(b) > maxLen {
 			b = b[:before]
 			break
 		}
@@ -414,8 +419,7 @@ func appendObject(b []byte, m map[string]string, to int) []byte {
 	return append(b, '}')
 }
 
-// appendField appends a member after others, or nothing when value is empty. name is one of ours
-// and needs no escaping.
+// appendField appends a comma and a JSON field, or nothing if value is empty. name must not need escaping.
 func appendField(b []byte, name, value string) []byte {
 	if value == "" {
 		return b
@@ -426,8 +430,8 @@ func appendField(b []byte, name, value string) []byte {
 	return appendString(b, value)
 }
 
-// plain marks the bytes that stand for themselves in a JSON string.
-var plain = func() (t [256]bool) {
+// noEscape marks the bytes that need no escaping in a JSON string.
+var noEscape = func() (t [256]bool) {
 	for c := ' '; c < utf8.RuneSelf; c++ {
 		t[c] = c != '"' && c != '\\' && c != 0x7f
 	}
@@ -437,18 +441,19 @@ var plain = func() (t [256]bool) {
 // appendString appends s as a JSON string, cut to maxText.
 func appendString(b []byte, s string) []byte { return appendText(b, s, maxText) }
 
-// appendKey appends s as a JSON string, whole: a key that is cut could be one that is there already.
+// appendKey appends s as a JSON string without truncating it, because a truncated key could duplicate another key.
 func appendKey(b []byte, s string) []byte { return appendText(b, s, 6*len(s)) }
 
-// appendText appends s as a JSON string, as much of it as takes room bytes between its quotes. What readers
-// would not see is escaped.
-func appendText(b []byte, s string, room int) []byte {
+// appendText appends s as a JSON string, truncated to limit encoded bytes between the quotes. Invisible characters are
+// escaped.
+func appendText(b []byte, s string, limit int) []byte {
 	b = append(b, '"')
-	to := len(b) + max(room, 0)
-	s = s[:min(len(s), max(room, 0)+utf8.UTFMax)] // a byte takes at least one; a character that this cuts does not fit
+	to := len(b) + max(limit, 0)
+	// Every input byte takes at least one output byte, so a character that is split here would not fit anyway.
+	s = s[:min(len(s), max(limit, 0)+utf8.UTFMax)]
 	start := 0
 	for i := 0; i < len(s); {
-		if plain[s[i]] {
+		if noEscape[s[i]] {
 			i++
 			continue
 		}
@@ -472,7 +477,7 @@ func appendText(b []byte, s string, room int) []byte {
 			e = append(e, '\\', 'u', digits[r>>12&15], digits[r>>8&15], digits[r>>4&15], digits[r&15])
 		}
 		if len(b)+i-start+len(e) > to {
-			s = s[:i] // what stands before may be too long already
+			s = s[:i] // The text before i may already be too long; it is truncated below.
 			break
 		}
 		b = append(append(b, s[start:i]...), e...)
@@ -493,11 +498,12 @@ func appendText(b []byte, s string, room int) []byte {
 // appendTime appends t as 2006-01-02T15:04:05.000Z.
 func appendTime(b []byte, t time.Time) []byte {
 	t = utc(t)
-	b, ms := t.AppendFormat(b, time.RFC3339), t.Nanosecond()/1e6 // the one layout that is not parsed each time
+	// RFC3339 is the only layout with a fast path that avoids parsing the layout.
+	b, ms := t.AppendFormat(b, time.RFC3339), t.Nanosecond()/1e6
 	return append(b[:len(b)-len("Z")], '.', '0'+byte(ms/100), '0'+byte(ms/10%10), '0'+byte(ms%10), 'Z')
 }
 
-// utc returns t, or the zero time for one whose year has not the four digits that RFC 3339 has for it.
+// utc returns t in UTC. It returns the zero time if the year does not fit the four digits of RFC 3339.
 func utc(t time.Time) time.Time {
 	t = t.UTC()
 	if y := t.Year(); y < 0 || y > 9999 {
@@ -518,10 +524,10 @@ func appendUUID(b []byte, id [16]byte) []byte {
 	return hex.AppendEncode(b, id[10:16])
 }
 
-// Texts are pairs of names and values, without those that are empty; nil when all are.
+// Texts returns Pairs from alternating names and values. It skips empty values, and returns nil if all are empty.
 func Texts(namesAndValues ...string) []Pair { return AppendTexts(nil, namesAndValues...) }
 
-// AppendTexts adds Texts.
+// AppendTexts is like Texts, but appends to all.
 func AppendTexts(all []Pair, namesAndValues ...string) []Pair {
 	for i := 0; i < len(namesAndValues); i += 2 {
 		if value := namesAndValues[i+1]; value != "" {
@@ -531,10 +537,10 @@ func AppendTexts(all []Pair, namesAndValues ...string) []Pair {
 	return all
 }
 
-// Stamp is a time as audit records have it.
+// Stamp formats a time for an audit record.
 func Stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-// AppendList adds an array of words under a name, unless it is empty.
+// AppendList appends a Pair with an array of strings, unless the array is empty.
 func AppendList[T ~string](all []Pair, key string, words []T) []Pair {
 	if len(words) == 0 {
 		return all

@@ -63,8 +63,8 @@ func TestGoldenRecords(t *testing.T) {
 	}
 }
 
-// whole is a record of which every field has a value.
-func whole() *Record {
+// fullRecord returns a record in which every field has a value.
+func fullRecord() *Record {
 	r := sample()
 	r.Response, r.Details, r.ErrorCode, r.ErrorMessage, r.Door, r.TraceID = []Pair{}, []Pair{}, "code", "message", "rest", "trace"
 	r.TLS = TLS{tls.VersionTLS13, tls.TLS_AES_128_GCM_SHA256, "host"}
@@ -75,7 +75,7 @@ func whole() *Record {
 
 // Every field of a record is written, and what a line has stands in docs/reference/audit-records.md.
 func TestEveryFieldIsWritten(t *testing.T) {
-	line := string(whole().AppendJSON(nil))
+	line := string(fullRecord().AppendJSON(nil))
 	var change func(at string, r *Record, v reflect.Value)
 	change = func(at string, r *Record, v reflect.Value) {
 		before := reflect.New(v.Type()).Elem()
@@ -98,12 +98,13 @@ func TestEveryFieldIsWritten(t *testing.T) {
 			}
 			v.SetZero()
 		}
-		if at != "Record.Service" && string(r.AppendJSON(nil)) == line { // which Details say, too
-			t.Errorf("%s is in no line: write it in record.go, and give it a value in whole", at)
+		// Setting Details has the same effect as Service.
+		if at != "Record.Service" && string(r.AppendJSON(nil)) == line {
+			t.Errorf("%s is in no line: write it in record.go, and give it a value in fullRecord", at)
 		}
 		v.Set(before)
 	}
-	r := whole()
+	r := fullRecord()
 	change("Record", r, reflect.ValueOf(r).Elem())
 
 	page, err := os.ReadFile("../docs/reference/audit-records.md")
@@ -122,7 +123,7 @@ func TestEveryFieldIsWritten(t *testing.T) {
 	}
 }
 
-// checkLine parses a line with encoding/json and compares what callers control.
+// checkLine parses a record's line with encoding/json, and compares the fields that callers control.
 func checkLine(t testing.TB, r *Record) {
 	t.Helper()
 	line := r.AppendJSON(nil)
@@ -143,7 +144,8 @@ func checkLine(t testing.TB, r *Record) {
 	}
 	text := func(what, got, given string) {
 		t.Helper()
-		if whole := string([]rune(given)); len(appendText(nil, whole, 6*len(whole))) > maxText+len(`""`) { // it is cut
+		// The text is long enough to be truncated.
+		if whole := string([]rune(given)); len(appendText(nil, whole, 6*len(whole))) > maxText+len(`""`) {
 			if !strings.HasPrefix(whole, got) || len(appendString(nil, got)) <= maxText-len(`\u0000`) {
 				t.Errorf("%s: it is cut to %q", what, got)
 			}
@@ -172,7 +174,8 @@ func checkLine(t testing.TB, r *Record) {
 	}
 }
 
-// checkObject wants every member whole, unless the object is too large: then members are cut or left out.
+// checkObject checks that every field is complete, unless the object is too large. In that case fields may be truncated
+// or left out.
 func checkObject(t testing.TB, got map[string]any, given map[string]string) {
 	t.Helper()
 	size := len("{")
@@ -187,7 +190,7 @@ func checkObject(t testing.TB, got map[string]any, given map[string]string) {
 	}
 }
 
-// sameText compares as encoding/json replaces bad bytes: each by one U+FFFD.
+// sameText compares two strings after replacing each invalid byte with U+FFFD, as encoding/json does.
 func sameText(got, given string) bool { return got == string([]rune(given)) }
 
 func validKey(s string) string { return string([]rune(s)) }
@@ -233,7 +236,8 @@ func TestObjectsAreSorted(t *testing.T) {
 
 func FuzzAppendString(f *testing.F) {
 	f.Add("plain")
-	for _, n := range []int{1364, 1365, 2700, 3056, 9000} { // the object fits, its value is cut, its member is left out, it is itself
+	// At these sizes the object fits, its value is truncated, its field is left out, or the string itself is truncated.
+	for _, n := range []int{1364, 1365, 2700, 3056, 9000} {
 		f.Add(strings.Repeat("\x00", n))
 	}
 	f.Add("\x00\x1f\x7f\"\\\n\xff\xc3\u2028\ufffd")
@@ -260,13 +264,14 @@ func BenchmarkAppendJSON(b *testing.B) {
 	b.SetBytes(int64(len(buf)))
 }
 
-// However long what a caller said is, its record is not.
+// TestParametersAreCut checks that a record stays short however long the caller's parameters are.
 func TestParametersAreCut(t *testing.T) {
 	long, many := strings.Repeat("x", 1<<16), map[string]string{}
 	for i := range 100 {
 		many[fmt.Sprintf("%04d", i)] = long[:1000]
 	}
-	context := map[string]string{"a": long[:8000], "b": "", "c": long[:150]} // as large as one may be: it stays whole
+	// This context has the maximum allowed size, and is not truncated.
+	context := map[string]string{"a": long[:8000], "b": "", "c": long[:150]}
 	var got struct {
 		RequestParameters, ResponseElements struct {
 			Text            string
@@ -275,7 +280,8 @@ func TestParametersAreCut(t *testing.T) {
 	}
 	pairs := []Pair{{Key: "text", Value: long}, {Key: "object", Object: many}, {Key: "context", Object: context}}
 	for _, r := range []*Record{{Parameters: pairs}, {Response: pairs}} {
-		if err := json.Unmarshal(r.AppendJSON(nil), &got); err != nil { // null leaves what is there
+		// A null in the JSON leaves the earlier value in got.
+		if err := json.Unmarshal(r.AppendJSON(nil), &got); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -293,7 +299,8 @@ func TestParametersAreCut(t *testing.T) {
 	}
 }
 
-// No record is too long for a datagram, whatever is in it and however it has to be escaped; what is cut is cut between characters.
+// TestNoRecordIsTooLong checks that every record fits in a datagram, whatever its contents and escaping, and that text
+// is truncated only between characters.
 func TestNoRecordIsTooLong(t *testing.T) {
 	for _, c := range []string{"x", "\x01", `"`, "\\", "\u2028", "\u0085", "é", "€", "\U0001f511", "\xff", "x\xe2\x82", "\ufffd"} {
 		long := strings.Repeat(c, 40<<10)

@@ -15,52 +15,55 @@ import (
 )
 
 const (
-	rotateAgain  = time.Minute // a rotation that failed is tried again after this
-	sweepEvery   = time.Hour
-	sweepAgain   = time.Minute // after a sweep, when writes fail
-	nameAttempts = 1000        // ms that a name may be later than the rotation, when there is a file of that name
+	rotateRetryDelay = time.Minute // delay before a failed rotation is retried
+	sweepEvery       = time.Hour
+	minSweepInterval = time.Minute // minimum time between sweeps while writes fail
+	// If a rotated name is taken, up to this many later timestamps are tried, one millisecond apart.
+	nameAttempts = 1000
 )
 
-// begin notes the size and the period of the file. The period is that of the last record; an empty file has none yet.
-func (s *FileSink) begin(size int64, last time.Time) {
+// beginFile records the size of the file and the end of its rotation period. The period is the one that contains the
+// last record, so an empty file has no period yet.
+func (s *FileSink) beginFile(size int64, last time.Time) {
 	s.size.Store(size)
-	s.ends.Store(0)
+	s.periodEnd.Store(0)
 	if s.options.MaxAge > 0 && size > 0 {
-		s.ends.Store(last.Truncate(s.options.MaxAge).Add(s.options.MaxAge).UnixNano())
+		s.periodEnd.Store(last.Truncate(s.options.MaxAge).Add(s.options.MaxAge).UnixNano())
 	}
 }
 
-// WantsRotation reports whether the file is due: it is as large as it may be, or its period is over.
+// WantsRotation reports whether the file has reached its maximum size or the end of its period.
 func (s *FileSink) WantsRotation(now time.Time) bool {
-	size, ends, at := s.size.Load(), s.ends.Load(), now.UnixNano()
-	if at < s.patience.Load() {
+	size, ends, at := s.size.Load(), s.periodEnd.Load(), now.UnixNano()
+	if at < s.rotateNotBefore.Load() {
 		return false
 	}
 	return s.options.MaxSize > 0 && size >= s.options.MaxSize || ends != 0 && at >= ends
 }
 
-// tidy does, after a write, what is due with the files.
-func (s *FileSink) tidy(rotate bool) {
+// maintainFiles runs after a write. It rotates the file and starts a sweep if they are due.
+func (s *FileSink) maintainFiles(rotate bool) {
 	now := s.options.Now()
 	s.full.Store(false)
-	if s.ends.Load() == 0 {
-		s.begin(s.size.Load(), now)
+	if s.periodEnd.Load() == 0 {
+		s.beginFile(s.size.Load(), now)
 	}
 	if rotate && s.WantsRotation(now) {
 		if err := s.rotate(now); err != nil {
-			s.patience.Store(now.Add(rotateAgain).UnixNano())
-			s.report(&s.rotation, "the audit file cannot be rotated; it is written on", err)
+			s.rotateNotBefore.Store(now.Add(rotateRetryDelay).UnixNano())
+			s.report(&s.rotateErr, "the audit file cannot be rotated; it is written on", err)
 		} else {
 			s.sweepAt = now
 		}
 	}
 	if !now.Before(s.sweepAt) {
-		s.retain(now)
+		s.startSweep(now)
 	}
 }
 
-// retain starts a sweep, if none runs, and has compressed what it leaves.
-func (s *FileSink) retain(now time.Time) {
+// startSweep starts a background sweep, unless a sweep is already running. The remaining files are then compressed, if
+// that is enabled.
+func (s *FileSink) startSweep(now time.Time) {
 	if !s.sweeping.CompareAndSwap(false, true) {
 		return
 	}
@@ -74,17 +77,18 @@ func (s *FileSink) retain(now time.Time) {
 	})
 }
 
-// retainSoon does so after a write that failed, since room may be what is missing; once a minute at most: such writes come one after
-// the other.
-func (s *FileSink) retainSoon(failure error) {
+// sweepAfterFailure starts a sweep after a failed write, because the disk may be full. It does so at most once a
+// minute, because failed writes come in bursts.
+func (s *FileSink) sweepAfterFailure(failure error) {
 	s.full.Store(platform.DiskFull(failure))
-	if now := s.options.Now(); now.Sub(s.swept) >= sweepAgain {
-		s.retain(now)
+	if now := s.options.Now(); now.Sub(s.swept) >= minSweepInterval {
+		s.startSweep(now)
 	}
 }
 
-// rotate moves the file to a name with the time, never onto another file, and opens the next one. The name is later than those that
-// are there, also when the clock was set back: their order is that of the chain. With an error the file is where it was.
+// rotate renames the file to a timestamped name, never overwriting another file, and opens a new file. The timestamp is
+// later than all existing timestamps, even if the clock was set back, so that the names sort in chain order. On error
+// the file is not moved.
 func (s *FileSink) rotate(now time.Time) error {
 	all, err := s.rotatedFiles()
 	if err != nil {
@@ -104,31 +108,32 @@ func (s *FileSink) rotate(now time.Time) error {
 	if err != nil {
 		return err
 	}
-	s.leave()
+	s.releaseFile()
 	s.size.Store(0)
-	s.rotation.Store(nil)
+	s.rotateErr.Store(nil)
 	if err := s.open(); err != nil {
-		s.options.Logger.Error("after its rotation the audit file cannot be opened", "error", err) // the next batch tries again
+		// The next batch tries again.
+		s.options.Logger.Error("after its rotation the audit file cannot be opened", "error", err)
 	}
 	return nil
 }
 
-// old is a rotated file.
-type old struct {
+// rotatedFile describes a rotated audit file.
+type rotatedFile struct {
 	path   string
 	ours   bool      // rotated by this sink, not by logrotate(8)
-	zipped bool      // its name says that it is compressed
-	at     time.Time // when it was rotated, as its name says, else when it was written last
+	zipped bool      // whether the name has the suffix of a compressed file
+	at     time.Time // rotation time from the name, or else the modification time
 	size   int64
 }
 
-// rotatedFiles lists what the file was rotated to, oldest first.
-func (s *FileSink) rotatedFiles() ([]old, error) {
+// rotatedFiles lists the sink's rotated files, oldest first.
+func (s *FileSink) rotatedFiles() ([]rotatedFile, error) {
 	entries, err := s.options.files.list(filepath.Dir(s.path))
 	if err != nil {
 		return nil, err
 	}
-	var all []old
+	var all []rotatedFile
 	for _, e := range entries {
 		at, ours, ok := chain.Rotated(s.path, e.Name())
 		if !ok || !e.Type().IsRegular() {
@@ -136,29 +141,32 @@ func (s *FileSink) rotatedFiles() ([]old, error) {
 		}
 		info, err := e.Info()
 		if err != nil {
-			continue // it has gone
+			continue // The file was removed in the meantime.
 		}
 		if !ours {
 			at = info.ModTime()
 		}
-		all = append(all, old{filepath.Join(filepath.Dir(s.path), e.Name()), ours, strings.HasSuffix(e.Name(), chain.Compressed), at, info.Size()})
+		all = append(all, rotatedFile{filepath.Join(filepath.Dir(s.path), e.Name()), ours,
+			strings.HasSuffix(e.Name(), chain.Compressed), at, info.Size()})
 	}
-	slices.SortStableFunc(all, func(a, b old) int { return a.at.Compare(b.at) })
+	slices.SortStableFunc(all, func(a, b rotatedFile) int { return a.at.Compare(b.at) })
 	return all, nil
 }
 
-// sweep removes rotated files that are too old, too many or shipped, from the oldest on: what is left is a trail without its beginning.
+// sweep removes rotated files that are too old, exceed the size limit or have been shipped. It starts with the oldest,
+// so the remaining trail has no holes.
 //
-// That is on record first, in this sink and signed: a file whose removal nobody wrote down looks like one that somebody took away, and
-// so does one whose removal was written down but not signed before the node was started again, since anybody can have written that. A file
-// that is only too old, or shipped, waits for it. When the files take too much room, or room is what writes want, they go all the same.
+// Each removal is first recorded in this sink and signed. Otherwise it would look like tampering. The same is true of a
+// removal record that was not signed before a restart, because anybody could have written it. A file that is only too
+// old or shipped stays until its removal is signed. If the files exceed the size limit or the disk is full, they are
+// removed regardless.
 func (s *FileSink) sweep(now time.Time) {
 	all, err := s.rotatedFiles()
 	if err != nil {
-		s.report(&s.removal, "old audit files cannot be listed", err)
+		s.report(&s.removeErr, "old audit files cannot be listed", err)
 		return
 	}
-	all = slices.DeleteFunc(all, func(f old) bool { return !f.ours || f.zipped && !s.compressed(f.path) })
+	all = slices.DeleteFunc(all, func(f rotatedFile) bool { return !f.ours || f.zipped && !s.compressedByUs(f.path) })
 	total := s.size.Load()
 	for _, f := range all {
 		total += f.size
@@ -173,13 +181,14 @@ func (s *FileSink) sweep(now time.Time) {
 		if i+1 < len(all) {
 			next = all[i+1].path
 		}
-		err := s.announce(f.path, next, large)
+		err := s.recordRemoval(f.path, next, large)
 		if errors.Is(err, ErrClosed) || err != nil && !large && !s.full.Load() {
 			return
 		}
 		err = s.options.files.remove(f.path)
-		if err != nil && !errors.Is(err, os.ErrNotExist) { // without it the next one would leave a hole, which nothing explains
-			s.report(&s.removal, "an old audit file cannot be removed", err)
+		// Stop here, because removing the next file would leave an unexplained hole.
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
+			s.report(&s.removeErr, "an old audit file cannot be removed", err)
 			return
 		}
 		delete(s.packed, f.path)
@@ -189,12 +198,12 @@ func (s *FileSink) sweep(now time.Time) {
 		s.options.Logger.Info("an old audit file was removed", "file", filepath.Base(f.path))
 		total -= f.size
 	}
-	s.removal.Store(nil)
+	s.removeErr.Store(nil)
 }
 
-// announce puts on record that the file at path is removed, behind which the one at next stands. What it held, if it cannot be read,
-// follows from where the next one begins.
-func (s *FileSink) announce(path, next string, unsigned bool) error {
+// recordRemoval writes an audit record that the file at path is being removed. next is the file that follows it. If the
+// file is unreadable, its last record is derived from the start of next.
+func (s *FileSink) recordRemoval(path, next string, unsigned bool) error {
 	if s.record == nil {
 		return nil
 	}
@@ -208,12 +217,12 @@ func (s *FileSink) announce(path, next string, unsigned bool) error {
 	err = s.record(unsigned || s.full.Load(), eventRemoved, Pair{Key: "sink", Value: s.Name()}, Pair{Key: "file", Value: filepath.Base(path)},
 		Int("firstSeq", int64(first.Seq)), Int("lastSeq", int64(last.Seq)), Pair{Key: "lastHash", Value: last.Hash.String()})
 	if err == nil {
-		err = s.Sync() // loss of power may not take the record and leave the removal
+		err = s.Sync() // A power failure must not lose the record but keep the removal.
 	}
 	return err
 }
 
-// report notes what could not be done with files, until it could.
+// report logs a failed file operation and stores the error in where, until the operation succeeds and clears it.
 func (s *FileSink) report(where *atomic.Pointer[error], what string, err error) {
 	where.Store(&err)
 	s.options.Logger.Error(what, "file", s.path, "error", err)

@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
-// key signs heads of node-a.
+// key is a Signer for the heads of node-a.
 type key struct{ ed25519.PrivateKey }
 
 func newKey() key { return key{ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))} }
@@ -27,13 +27,12 @@ func (k key) Sign(seq uint64, hash chain.Hash, at time.Time) (chain.Head, ed2551
 	return h, k.Public().(ed25519.PublicKey), h.Sign(k.PrivateKey)
 }
 
-// record is a call that took place.
+// record returns the record of a successful call.
 func record(name string) *Record {
 	return &Record{Time: time.Now(), Source: "kms.amazonaws.com", Name: name, Identity: Identity{Type: "Root"}, Node: "node-a"}
 }
 
-// trailFiles are the files of the sink at path, oldest first, the active one last,
-// if there is one.
+// trailFiles returns the files of the sink at path, oldest first. The active file, if it exists, comes last.
 func trailFiles(t testing.TB, path string) []string {
 	t.Helper()
 	stem := strings.TrimSuffix(path, filepath.Ext(path))
@@ -87,7 +86,7 @@ func TestRotationBySize(t *testing.T) {
 }
 
 func TestRotationAtMidnight(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // it begins at midnight UTC
+	synctest.Test(t, func(t *testing.T) { // Time in the bubble starts at midnight UTC.
 		path := filepath.Join(t.TempDir(), "audit.jsonl")
 		l := startFile(t, path, FileOptions{MaxAge: 24 * time.Hour, Now: time.Now})
 		l.SetSigner(newKey())
@@ -95,7 +94,8 @@ func TestRotationAtMidnight(t *testing.T) {
 			time.Sleep(24*time.Hour - time.Millisecond)
 			must(t, l.Append(record(fmt.Sprintf("Before%d", day))))
 			time.Sleep(time.Millisecond)
-			must(t, l.Append(record(fmt.Sprintf("After%d", day)))) // the first record of a day closes the file of the day before
+			// The first record of a day rotates the previous day's file.
+			must(t, l.Append(record(fmt.Sprintf("After%d", day))))
 			must(t, l.Append(record(fmt.Sprintf("Next%d", day))))
 		}
 		must(t, l.Close())
@@ -114,7 +114,7 @@ func TestRotationAtMidnight(t *testing.T) {
 	})
 }
 
-// A day without records has no file.
+// TestRotationOfIdleDays checks that a day without records gets no file.
 func TestRotationOfIdleDays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "audit.jsonl")
@@ -135,7 +135,8 @@ func TestRotationOfIdleDays(t *testing.T) {
 	})
 }
 
-// A file whose last record is of an earlier period is rotated behind the record of the start.
+// TestRotationOfYesterdaysFile checks that a file whose last record is from an earlier period is rotated after the
+// start record.
 func TestRotationOfYesterdaysFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
 	must(t, startFile(t, path, FileOptions{}).Close())
@@ -150,7 +151,7 @@ func TestRotationOfYesterdaysFile(t *testing.T) {
 	checkTrail(t, "file:"+path, readTrail(t, files...))
 }
 
-// A file that has the name already stays as it is.
+// TestRotationReplacesNothing checks that rotation never overwrites an existing file.
 func TestRotationReplacesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "audit.jsonl")
@@ -167,7 +168,8 @@ func TestRotationReplacesNothing(t *testing.T) {
 	})
 }
 
-// What cannot be rotated is written on, told, and tried again in a minute.
+// TestRotationFails checks that after a failed rotation the sink keeps writing to the file, reports the error, and
+// retries in a minute.
 func TestRotationFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &disk{noMove: syscall.EACCES}
@@ -182,7 +184,7 @@ func TestRotationFails(t *testing.T) {
 		if len(trailFiles(t, path)) != 1 {
 			t.Error("it was tried again at once")
 		}
-		time.Sleep(rotateAgain)
+		time.Sleep(rotateRetryDelay)
 		must(t, l.Append(record("Four")))
 		if st := l.Stats().Sinks[0]; st.LastError != nil || len(trailFiles(t, path)) != 2 {
 			t.Errorf("a minute later: %+v, files %q", st, trailFiles(t, path))
@@ -192,7 +194,8 @@ func TestRotationFails(t *testing.T) {
 	})
 }
 
-// When the next file cannot be opened, the next batch tries again; the record before the rotation is safe.
+// TestRotationLeavesNoFile checks that if the next file cannot be opened, the next batch tries again, and the record
+// before the rotation is safe.
 func TestRotationLeavesNoFile(t *testing.T) {
 	d := &disk{}
 	s, path := openSink(t, d, FileOptions{MaxSize: 1})
@@ -215,7 +218,7 @@ func TestRetention(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		options FileOptions
-		kept    int // of the rotated files, the newest
+		kept    int // number of the newest rotated files that remain
 	}{
 		{"for ever", FileOptions{}, 4},
 		{"48 hours", FileOptions{Retain: 48 * time.Hour}, 2},
@@ -228,8 +231,8 @@ func TestRetention(t *testing.T) {
 			path := filepath.Join(dir, "audit.jsonl")
 			s, l := startSigned(t, path, c.options)
 			now := time.Now()
-			for i, age := range ages { // a chained line in each, and what is not of the chain
-				text := chained(uint64(len(ages)-i), 0)
+			for i, age := range ages { // Each file gets a chained line, and some text that is not part of the chain.
+				text := chainedLine(uint64(len(ages)-i), 0)
 				text += strings.Repeat("x", size-len(text)-1) + "\n"
 				must(t, os.WriteFile(chain.RotatedName(path, now.Add(-age)), []byte(text), 0o600))
 			}
@@ -272,7 +275,8 @@ func TestRetention(t *testing.T) {
 	}
 }
 
-// startSigned starts a log over one file, whose node is unsealed, and waits for the sweep of the start, which finds it sealed.
+// startSigned starts a log with one file sink and a signer, as on an unsealed node. It waits for the startup sweep,
+// which runs before the signer is set.
 func startSigned(t testing.TB, path string, o FileOptions) (*FileSink, *Log) {
 	t.Helper()
 	s, err := OpenFile(path, o)
@@ -284,18 +288,18 @@ func startSigned(t testing.TB, path string, o FileOptions) (*FileSink, *Log) {
 	return s, l
 }
 
-// witness sees what the trail has when a file is removed, and says that a directory is a file.
-type witness struct {
+// removalObserver is a disk that calls removing whenever a file is removed. It also lists directories as regular files.
+type removalObserver struct {
 	*disk
 	removing func(path string)
 }
 
-func (w witness) remove(path string) error {
+func (w removalObserver) remove(path string) error {
 	w.removing(path)
 	return w.disk.remove(path)
 }
 
-func (w witness) list(dir string) ([]os.DirEntry, error) {
+func (w removalObserver) list(dir string) ([]os.DirEntry, error) {
 	all, err := w.disk.list(dir)
 	for i, e := range all {
 		all[i] = plainEntry{e}
@@ -307,14 +311,14 @@ type plainEntry struct{ os.DirEntry }
 
 func (plainEntry) Type() os.FileMode { return 0 }
 
-// When a file is removed, its own sink has that on record, signed.
+// TestRemovalIsSignedFirst checks that a file is removed only after its own sink has a signed record of the removal.
 func TestRemovalIsSignedFirst(t *testing.T) {
 	for _, o := range []FileOptions{{Retain: time.Hour}, {RetainSize: 1}} {
 		dir := t.TempDir()
 		path := filepath.Join(dir, "audit.jsonl")
 		removed := 0
 		d := &disk{}
-		o.files = witness{d, func(string) {
+		o.files = removalObserver{d, func(string) {
 			removed++
 			if len(d.synced) != 1 || d.synced[0] != path {
 				t.Errorf("synced: %q", d.synced)
@@ -324,7 +328,7 @@ func TestRemovalIsSignedFirst(t *testing.T) {
 			}
 		}}
 		s, l := startSigned(t, path, o)
-		must(t, os.WriteFile(filepath.Join(dir, "audit-20000101T000000.000Z.jsonl"), []byte(chained(1, 0)), 0o600))
+		must(t, os.WriteFile(filepath.Join(dir, "audit-20000101T000000.000Z.jsonl"), []byte(chainedLine(1, 0)), 0o600))
 		s.sweep(time.Now())
 		if must(t, l.Close()); removed != 1 {
 			t.Errorf("%+v: %d removals", o, removed)
@@ -332,14 +336,14 @@ func TestRemovalIsSignedFirst(t *testing.T) {
 	}
 }
 
-// While nobody signs, or the sink itself does not take the record, a file that is only too old stays; one that takes too much room,
-// or whose room writes want, does not.
+// TestRemovalWithoutRecord covers a removal that cannot be signed or recorded in the sink. A file that is merely too
+// old is kept. A file is still removed if it exceeds the size limit or if writes need its space.
 func TestRemovalWithoutRecord(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		options FileOptions
-		fail    error // of the sink's writes
-		noSync  error // of its syncs
+		fail    error // error for the sink's writes
+		noSync  error // error for the sink's syncs
 		signed  bool
 		gone    bool
 	}{
@@ -360,11 +364,11 @@ func TestRemovalWithoutRecord(t *testing.T) {
 			}
 			dir := filepath.Dir(r.paths[0])
 			old := filepath.Join(dir, "audit-19990101T000000.000Z.jsonl")
-			must(t, os.WriteFile(old, []byte(chained(1, 0)), 0o600))
+			must(t, os.WriteFile(old, []byte(chainedLine(1, 0)), 0o600))
 			r.disks[0].set(func() { r.disks[0].fail, r.disks[0].noSync = c.fail, c.noSync })
 			must(t, r.call())
 			synctest.Wait()
-			time.Sleep(retryAfter) // then the sink is given the record, and misses it
+			time.Sleep(retryAfter) // After this pause the sink is offered the record, and fails to write it.
 			r.sinks[0].sweep(time.Now())
 			synctest.Wait()
 			if _, err := os.Stat(old); errors.Is(err, os.ErrNotExist) != c.gone {
@@ -378,19 +382,22 @@ func TestRemovalWithoutRecord(t *testing.T) {
 				t.Errorf("%s: a removal is recorded that is none: %q", c.name, all)
 			}
 			must(t, os.RemoveAll(old))
-			r.mendAll()
+			r.repairAll()
 			must(t, r.log.Close())
 		})
 	}
 }
 
-// A file that cannot be read is removed like others: what it held follows from where the next one begins.
+// TestRemovalOfAnUnreadableFile checks that an unreadable file is removed like any other. Its range of records is
+// inferred from the start of the next file.
 func TestRemovalOfAnUnreadableFile(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "audit.jsonl")
-	s, l := startSigned(t, path, FileOptions{RetainSize: 1, files: witness{&disk{}, func(string) {}}})
-	must(t, os.Mkdir(filepath.Join(dir, "audit-20000101T000000.000Z.jsonl"), 0o700), // reading it fails
-		os.WriteFile(filepath.Join(dir, "audit-20000102T000000.000Z.jsonl"), []byte(chained(7, 0)+chained(8, 0)), 0o600))
+	s, l := startSigned(t, path, FileOptions{RetainSize: 1, files: removalObserver{&disk{}, func(string) {}}})
+	// Reading a directory as a file fails.
+	must(t, os.Mkdir(filepath.Join(dir, "audit-20000101T000000.000Z.jsonl"), 0o700),
+		os.WriteFile(filepath.Join(dir, "audit-20000102T000000.000Z.jsonl"),
+			[]byte(chainedLine(7, 0)+chainedLine(8, 0)), 0o600))
 	s.sweep(time.Now())
 	if files := trailFiles(t, path); len(files) != 1 || s.Trouble() != nil {
 		t.Errorf("files %q, trouble %v", files, s.Trouble())
@@ -407,7 +414,7 @@ func TestRemovalOfAnUnreadableFile(t *testing.T) {
 	}
 }
 
-// The names of files are in the order of the chain, also when the clock was set back.
+// TestRotationAfterTheClockWasSetBack checks that file names stay in chain order even if the clock is set back.
 func TestRotationAfterTheClockWasSetBack(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
 	now := time.Date(2026, 11, 26, 20, 0, 0, 0, time.UTC)
@@ -423,14 +430,15 @@ func TestRotationAfterTheClockWasSetBack(t *testing.T) {
 	checkTrail(t, "file:"+path, all)
 }
 
-// A file that cannot be removed is told, and keeps no record waiting.
+// TestRemovalFails checks that a failed removal is reported and does not block records.
 func TestRemovalFails(t *testing.T) {
 	d := &disk{noRemove: syscall.EPERM}
 	s, path := openSink(t, d, FileOptions{RetainSize: 1, MaxSize: 1})
 	l, err := New(Options{Sinks: []Sink{s}, Node: "node-a"})
 	must(t, err, l.Append(record("Rotated")))
 	wait.Until(t, "it is told", func() bool {
-		must(t, l.Append(record("After"))) // a sweep that finds another under way is left to the next record
+		// A sweep is skipped while another is running, and the next record triggers it again.
+		must(t, l.Append(record("After")))
 		return errors.Is(l.Stats().Sinks[0].LastError, syscall.EPERM)
 	})
 	must(t, l.Close())
@@ -439,7 +447,8 @@ func TestRemovalFails(t *testing.T) {
 	}
 }
 
-// While nothing can be written, a file that is in the way is removed all the same, and that is recorded afterwards.
+// TestRemovalWhileBlocked checks that retention removes a file even while no record can be written, and records the
+// removal afterwards.
 func TestRemovalWhileBlocked(t *testing.T) {
 	d := &disk{}
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
@@ -458,7 +467,8 @@ func TestRemovalWhileBlocked(t *testing.T) {
 	}
 }
 
-// On a full disk nothing but retention makes room, so it runs when writes fail, not only when they go well.
+// TestRetentionOnAFullDisk checks that retention also runs when writes fail, because only retention frees space on a
+// full disk.
 func TestRetentionOnAFullDisk(t *testing.T) {
 	for _, opens := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -479,11 +489,11 @@ func TestRetentionOnAFullDisk(t *testing.T) {
 				}
 				synctest.Wait()
 			}
-			fail() // the sweep of the start is less than a minute ago
+			fail() // The startup sweep ran less than a minute ago.
 			if _, err := os.Stat(old); err != nil {
 				t.Errorf("each failed write sweeps: %v", err)
 			}
-			time.Sleep(sweepAgain)
+			time.Sleep(minSweepInterval)
 			fail()
 			if _, err := os.Stat(old); !errors.Is(err, os.ErrNotExist) {
 				t.Errorf("the old file: %v", err)

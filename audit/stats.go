@@ -2,34 +2,37 @@ package audit
 
 import "time"
 
-// Stats is the state of a Log at a moment.
+// Stats is a snapshot of the state of a Log.
 type Stats struct {
-	Seq      uint64    // of the last record that enough sinks have
-	HeadSeq  uint64    // what the last signed head covers; 0: there is none since the start
-	HeadTime time.Time // when it was signed
-	Blocked  bool      // records cannot be written, and everything is refused
-	Folded   uint64    // refusals that were counted together since the start
+	Seq      uint64    // sequence number of the last record that enough sinks have accepted
+	HeadSeq  uint64    // last record covered by the last signed head; 0 if none since startup
+	HeadTime time.Time // time at which that head was signed
+	Blocked  bool      // Records cannot be written, so all requests are refused.
+	Folded   uint64    // refusals since startup that were aggregated into summary records
 	Sinks    []SinkStats
 }
 
 // SinkStats is the state of one sink.
 type SinkStats struct {
-	Name      string
-	Healthy   bool   // its last write went well, none hangs, and it misses nothing that its next batch will not explain
-	Records   uint64 // acknowledged since the start
-	Missed    uint64 // not taken since the start
-	Queue     int    // records that wait or are being written
-	LastError error  // of its last write, or what is wrong with its files; nil: nothing
+	Name string
+	// Healthy is true if the last write succeeded, no write hangs, and the sink has no gap that its next batch will not
+	// explain.
+	Healthy   bool
+	Records   uint64 // records acknowledged since startup
+	Missed    uint64 // records missed since startup
+	Queue     int    // records that are waiting or being written
+	LastError error  // error of the last write, or a problem with the sink's files; nil if none
 }
 
-// Stats returns the state now.
+// Stats returns the current state of the log.
 func (l *Log) Stats() Stats {
-	s := Stats{Blocked: l.blocked.Load() != nil, Folded: l.fold.number()}
+	s := Stats{Blocked: l.blocked.Load() != nil, Folded: l.fold.foldedCount()}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s.Seq, s.HeadSeq, s.HeadTime = l.acked, l.headSeq, l.headTime
-	for _, m := range l.members {
-		st := SinkStats{Name: m.name, Healthy: m.last == nil && !m.hung && m.gap == 0, Records: m.records, Missed: m.misses, LastError: m.last}
+	for _, m := range l.sinks {
+		st := SinkStats{Name: m.name, Healthy: m.lastErr == nil && !m.hung && m.gap == 0, Records: m.records,
+			Missed: m.misses, LastError: m.lastErr}
 		for _, b := range m.queue {
 			st.Queue += len(b.Ends)
 		}

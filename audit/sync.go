@@ -11,23 +11,24 @@ import (
 // syncer is a Sink that can make accepted records survive a power failure.
 type syncer interface{ Sync() error }
 
-// maxLeft is how many files that were left wait for a Sync; of more, the oldest is synced at once.
-const maxLeft = 8
+// maxUnsynced is the maximum number of former files that wait for a Sync. Beyond that, the oldest is synced
+// immediately.
+const maxUnsynced = 8
 
 var (
-	errLacks  = errors.New("the sink does not have the record")
-	errNoDisk = errors.New("the sink is not a regular file")
+	errRecordMissing  = errors.New("the sink does not have the record")
+	errNotRegularFile = errors.New("the sink is not a regular file")
 )
 
-// secure returns nil as soon as a sink that can has record seq, and everything that it took before, on its disk: a head is
-// anchored after that, so that no anchor tells of a record which loss of power may take. Each sink is on its own: one that hangs
-// keeps no other from it. It waits for the timeout at most.
-func (l *Log) secure(seq uint64) error {
+// syncThrough returns nil as soon as one sink that supports syncing has all records up to seq on disk. A head is
+// anchored only after that, so that no anchor refers to a record that a power failure could lose. Sinks sync
+// independently, so a hung sink does not block the others. syncThrough waits for at most the log's timeout.
+func (l *Log) syncThrough(seq uint64) error {
 	late, cancel := context.WithTimeout(context.Background(), l.options.Timeout)
 	defer cancel()
-	results := make(chan error, len(l.members))
+	results := make(chan error, len(l.sinks))
 	able := 0
-	for _, m := range l.members {
+	for _, m := range l.sinks {
 		l.mu.Lock()
 		y, ok := m.sink.(syncer)
 		l.mu.Unlock()
@@ -36,20 +37,20 @@ func (l *Log) secure(seq uint64) error {
 		}
 		able++
 		if !m.syncing.CompareAndSwap(false, true) {
-			results <- m.named(ErrHung)
+			results <- m.wrapErr(ErrHung)
 			continue
 		}
 		go func() {
-			err := errLacks
+			err := errRecordMissing
 			select {
-			case <-l.arrival(m, seq):
-				if l.arrived(m, seq) {
+			case <-l.awaitRecord(m, seq):
+				if l.hasRecord(m, seq) {
 					err = y.Sync()
 				}
 			case <-late.Done():
 			}
 			m.syncing.Store(false)
-			results <- m.named(err)
+			results <- m.wrapErr(err)
 		}()
 	}
 	if able == 0 {
@@ -62,7 +63,7 @@ func (l *Log) secure(seq uint64) error {
 			if err == nil {
 				return nil
 			}
-			if !errors.Is(err, errNoDisk) {
+			if !errors.Is(err, errNotRegularFile) {
 				failures = errors.Join(failures, err)
 			}
 		case <-late.Done():
@@ -72,44 +73,48 @@ func (l *Log) secure(seq uint64) error {
 	return failures
 }
 
-// arrival returns what is closed once the sink has record seq, or never will. One caller at a time.
-func (l *Log) arrival(m *sinkQueue, seq uint64) <-chan struct{} {
+// awaitRecord returns a channel that is closed once the sink has accepted or missed record seq. Only one caller may
+// wait at a time.
+func (l *Log) awaitRecord(m *sinkQueue, seq uint64) <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	arrival := make(chan struct{})
 	m.awaited, m.arrival = seq, arrival
-	m.arrive()
+	m.notifyWaiter()
 	return arrival
 }
 
-// arrive tells who waits for a record that the sink has it, or missed it; Log.mu is held.
-func (m *sinkQueue) arrive() {
-	if m.arrival != nil && (m.awaited <= m.taken.seq || m.lacks(m.awaited)) {
+// notifyWaiter wakes the caller of awaitRecord if the sink has accepted or missed the awaited record. Log.mu must be
+// held.
+func (m *sinkQueue) notifyWaiter() {
+	if m.arrival != nil && (m.awaited <= m.taken.seq || m.missedRecord(m.awaited)) {
 		close(m.arrival)
 		m.arrival = nil
 	}
 }
 
-// lacks reports whether the sink missed a record, or one between that and what it is told of its last gap; Log.mu is held.
-func (m *sinkQueue) lacks(seq uint64) bool {
+// missedRecord reports whether the sink missed record seq. It is also true for a record that precedes the notice of the
+// sink's last gap. Log.mu must be held.
+func (m *sinkQueue) missedRecord(seq uint64) bool {
 	switch {
-	case seq <= m.lacked:
+	case seq <= m.lastGapEnd:
 		return true
-	case m.telling != nil:
-		return m.gap <= seq && seq < m.telling.First || m.later != 0 && m.later <= seq
+	case m.gapReport != nil:
+		return m.gap <= seq && seq < m.gapReport.First || m.nextGap != 0 && m.nextGap <= seq
 	default:
 		return m.gap != 0 && m.gap <= seq
 	}
 }
 
-func (l *Log) arrived(m *sinkQueue, seq uint64) bool {
+func (l *Log) hasRecord(m *sinkQueue, seq uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return seq <= m.taken.seq && !m.lacks(seq)
+	return seq <= m.taken.seq && !m.missedRecord(seq)
 }
 
-// leave lets go of the open file, whatever the path names now. What it holds may not be on the disk yet: Sync sees to that.
-func (s *FileSink) leave() {
+// releaseFile stops using the open file, even if the path now names another file. Its data may not be on disk yet, so
+// the file is kept for the next Sync.
+func (s *FileSink) releaseFile() {
 	f := s.out
 	s.out = nil
 	if s.options.Fsync || !s.regular {
@@ -118,65 +123,66 @@ func (s *FileSink) leave() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.left = append(s.left, f)
-	if len(s.left) > maxLeft { // a Sync that begins now waits for this one
-		s.syncLeft(s.left[:1])
-		s.left = s.left[1:]
+	s.unsynced = append(s.unsynced, f)
+	if len(s.unsynced) > maxUnsynced { // A Sync that starts now blocks on mu until this file is synced.
+		s.syncAndClose(s.unsynced[:1])
+		s.unsynced = s.unsynced[1:]
 	}
 }
 
-func (s *FileSink) syncLeft(left []file) {
+func (s *FileSink) syncAndClose(left []file) {
 	for _, f := range left {
 		if err := errors.Join(f.Sync(), f.Close()); err != nil {
-			s.doubt(err)
+			s.markSyncFailed(err)
 		}
 	}
 }
 
-// doubt notes that what was written may not be on the disk, and never come there: after an fsync that failed, Linux takes the pages
-// for written, and another fsync succeeds without them. The chain of later records goes through those, so nothing that this run of
-// the node does makes the sink one to vouch for a head again.
-func (s *FileSink) doubt(err error) {
+// markSyncFailed records that written data may never reach the disk. After a failed fsync, Linux marks the pages as
+// clean, and a later fsync succeeds without writing them. All later records chain through that data, so this sink
+// cannot vouch for a head again until the node restarts.
+func (s *FileSink) markSyncFailed(err error) {
 	err = fmt.Errorf("what was written may not be on the disk, so no head is anchored by this sink until the node is started again: %w", err)
-	if s.doubted.CompareAndSwap(nil, &err) {
+	if s.syncErr.CompareAndSwap(nil, &err) {
 		s.options.Logger.Error("the audit file cannot be synced", "file", s.path, "error", err)
 	}
 }
 
-// Sync brings everything that was written before to the disk; with an error that is not so, see doubt. It may be called beside Write.
+// Sync flushes all data written so far to disk. After an error the data may be lost; see markSyncFailed. Sync may be
+// called concurrently with Write.
 func (s *FileSink) Sync() error {
 	if s.options.Fsync {
 		return nil
 	}
 	s.syncing.Lock()
 	defer s.syncing.Unlock()
-	f, err := s.current()
+	f, err := s.openCurrent()
 	if err != nil {
 		return err
 	}
 	s.mu.Lock()
-	left := s.left
-	s.left = nil
+	left := s.unsynced
+	s.unsynced = nil
 	s.mu.Unlock()
-	s.syncLeft(append(left, f))
+	s.syncAndClose(append(left, f))
 	if err := s.options.files.syncDir(filepath.Dir(s.path)); err != nil {
-		s.doubt(err)
+		s.markSyncFailed(err)
 	}
-	if err := s.doubted.Load(); err != nil {
+	if err := s.syncErr.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
-// current opens the file at the path. That comes before the files that were left are looked at: one that is rotated meanwhile
-// is this one, or among them.
-func (s *FileSink) current() (file, error) {
+// openCurrent opens the file at the sink's path. Sync calls it before it collects the former files, so that a file
+// which is rotated in the meantime is covered either way.
+func (s *FileSink) openCurrent() (file, error) {
 	info, err := os.Stat(s.path)
 	if err != nil {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, errNoDisk
+		return nil, errNotRegularFile
 	}
 	return s.options.files.read(s.path)
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// A head is given out once what it covers is on a disk, in the files that were left too; until then nothing is refused.
+// TestHeadsAreSecured checks that a head is returned only once the records that it covers are synced, including those
+// in rotated files. No call is refused in the meantime.
 func TestHeadsAreSecured(t *testing.T) {
 	for _, fsync := range []bool{false, true} {
 		t.Run(fmt.Sprint("fsync=", fsync), func(t *testing.T) {
@@ -26,23 +27,25 @@ func TestHeadsAreSecured(t *testing.T) {
 			must(t, os.Rename(path, filepath.Join(filepath.Dir(path), "moved")))
 			must(t, l.Append(record("After")))
 			left, synced := 1, 2
-			if fsync { // each batch is on the disk already
+			if fsync { // Each batch is already synced.
 				left, synced = 0, 0
 			}
-			if len(s.left) != left {
-				t.Errorf("%d files were left", len(s.left))
+			if len(s.unsynced) != left {
+				t.Errorf("%d files were left", len(s.unsynced))
 			}
 			d.set(func() { d.synced = nil })
-			if _, signed, err := l.SignHead(); !signed || err != nil || len(s.left) != 0 || !fsync && len(d.synced) != synced {
-				t.Errorf("%v, %v: %d files are left still, synced were %q", signed, err, len(s.left), d.synced)
+			if _, signed, err := l.SignHead(); !signed || err != nil || len(s.unsynced) != 0 ||
+				!fsync && len(d.synced) != synced {
+				t.Errorf("%v, %v: %d files are left still, synced were %q", signed, err, len(s.unsynced), d.synced)
 			}
 			must(t, l.Close())
 		})
 	}
 }
 
-// What an fsync that failed has not brought to the disk, a later one that succeeds has not either. So the sink is not vouched for
-// any more, whatever file it is about, until the node is started again; and it goes on to take records.
+// TestAFailedSyncIsNotForgotten checks that after a failed fsync of any file, the sink no longer counts as durable
+// until the node restarts, although it keeps accepting records. A later successful fsync does not recover the data that
+// the failed one lost.
 func TestAFailedSyncIsNotForgotten(t *testing.T) {
 	fail := func(d *disk, l *Log) {
 		d.set(func() { d.noSync = errDisk })
@@ -65,7 +68,7 @@ func TestAFailedSyncIsNotForgotten(t *testing.T) {
 		},
 		"a file of many that were left": func(d *disk, l *Log, path string) {
 			d.set(func() { d.noSync = errDisk })
-			for range maxLeft + 1 {
+			for range maxUnsynced + 1 {
 				away(path)
 				must(t, l.Append(record("After")))
 			}
@@ -99,7 +102,8 @@ func TestAFailedSyncIsNotForgotten(t *testing.T) {
 	}
 }
 
-// A disk that hangs keeps no other sink from being synced, however often a head is asked for.
+// TestAHungSyncHoldsNobodyUp checks that a hung disk does not stop other sinks from being synced, however often a head
+// is requested.
 func TestAHungSyncHoldsNobodyUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 2, 2, FileOptions{})
@@ -107,7 +111,7 @@ func TestAHungSyncHoldsNobodyUp(t *testing.T) {
 		stuck := make(chan struct{})
 		r.disks[0].set(func() { r.disks[0].stuck = stuck })
 		for range 3 {
-			if d := spent(func() {
+			if d := timeTaken(func() {
 				if _, signed, err := r.log.SignHead(); !signed || err != nil {
 					t.Errorf("%v, %v", signed, err)
 				}
@@ -128,17 +132,18 @@ func TestAHungSyncHoldsNobodyUp(t *testing.T) {
 	})
 }
 
-// Only a sink that has the head's record vouches for it: one that is behind does once it has that, one that missed it never.
+// TestHeadsAreOnTheDiskThatIsAsked checks that only a sink that has the head's record can make the head durable. A
+// lagging sink counts once it has the record, and a sink that missed the record never counts.
 func TestHeadsAreOnTheDiskThatIsAsked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &memory{name: "syslog"}
+		m := &memorySink{name: "syslog"}
 		d := &disk{}
 		s, _ := openSink(t, d, FileOptions{})
 		l, err := New(Options{Sinks: []Sink{s, m}, Node: "node-a"})
 		must(t, err)
 		l.SetSigner(newKey())
 		synctest.Wait()
-		sign := func() (bool, error) { // what the head covers is as new as the head
+		sign := func() (bool, error) { // Append a new record, so that the head covers unsynced data.
 			must(t, l.Append(record("Call")))
 			_, signed, err := l.SignHead()
 			return signed, err
@@ -159,14 +164,14 @@ func TestHeadsAreOnTheDiskThatIsAsked(t *testing.T) {
 		d.set(func() { d.fail = errDisk })
 		var all sync.WaitGroup
 		all.Go(func() {
-			if signed, err := sign(); signed || !errors.Is(err, errLacks) && !errors.Is(err, ErrHung) {
+			if signed, err := sign(); signed || !errors.Is(err, errRecordMissing) && !errors.Is(err, ErrHung) {
 				t.Errorf("the file missed it: %v, %v", signed, err)
 			}
 		})
 		synctest.Wait()
 		d.set(func() { d.fail = nil })
 		time.Sleep(retryAfter)
-		must(t, l.Append(record("After"))) // the file has records again, behind the head
+		must(t, l.Append(record("After"))) // The file gets records again, after the head.
 		all.Wait()
 		if signed, err := sign(); !signed || err != nil {
 			t.Errorf("afterwards: %v, %v", signed, err)
@@ -175,19 +180,20 @@ func TestHeadsAreOnTheDiskThatIsAsked(t *testing.T) {
 	})
 }
 
-// Of many files that nobody syncs only the last are kept open, and none is given up.
+// TestLeftFiles checks that a sink keeps only the most recent of many unsynced rotated files open, but does not lose
+// track of any.
 func TestLeftFiles(t *testing.T) {
 	d := &disk{}
 	s, path := openSink(t, d, FileOptions{})
-	for range 3 * maxLeft {
+	for range 3 * maxUnsynced {
 		must(t, s.Write(&Batch{Lines: []byte("line\n"), Ends: []int{5}, First: 1}))
 		must(t, os.Remove(path))
 	}
-	if left := 3*maxLeft - 1; len(s.left) != maxLeft || len(d.synced) != left-maxLeft {
-		t.Errorf("%d files are open, %d of %d were synced", len(s.left), len(d.synced), left)
+	if left := 3*maxUnsynced - 1; len(s.unsynced) != maxUnsynced || len(d.synced) != left-maxUnsynced {
+		t.Errorf("%d files are open, %d of %d were synced", len(s.unsynced), len(d.synced), left)
 	}
 	must(t, s.Write(&Batch{Lines: []byte("line\n"), Ends: []int{5}, First: 1}), s.Sync(), s.Trouble(), s.Close())
-	if s.left != nil {
+	if s.unsynced != nil {
 		t.Error("they are open still")
 	}
 }

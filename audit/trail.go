@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// The records of the trail about itself; DESIGN.md has their details.
+// The names of the events that the trail records about itself. DESIGN.md describes their details.
 const (
 	eventStarted = "AuditStarted"
 	eventStopped = "AuditStopped"
@@ -22,79 +22,84 @@ const (
 	eventDropped = "AuditRecordsDropped"
 	eventFold    = "UnauthenticatedRefusals"
 
-	sourceOwn = "lockstep" // eventSource
+	serviceEventSource = "lockstep" // eventSource
 )
 
-// own begins a record of the node itself.
-func (l *Log) own(name string, details ...Pair) Record {
+// serviceRecord returns a record of an event of the node itself.
+func (l *Log) serviceRecord(name string, details ...Pair) Record {
 	if details == nil {
 		details = []Pair{}
 	}
-	return Record{Time: l.options.Now(), Source: sourceOwn, Name: name, Node: l.options.Node,
+	return Record{Time: l.options.Now(), Source: serviceEventSource, Name: name, Node: l.options.Node,
 		Identity: Identity{Type: "Service", PrincipalID: l.options.Node}, Details: details}
 }
 
-// started is the notice of this start. It says what is right before it: where the chain went on, unless sinks missed
-// something before the start was on record.
-func (l *Log) started(seq uint64, prev chain.Hash) Record {
-	names := make([]string, len(l.members))
-	for i, m := range l.members {
+// startedRecord returns the record of this startup. It names the record directly before it. That is where the chain was
+// resumed, unless sinks missed records before the startup was recorded.
+func (l *Log) startedRecord(seq uint64, prev chain.Hash) Record {
+	names := make([]string, len(l.sinks))
+	for i, m := range l.sinks {
 		names[i] = m.name
 	}
-	return l.own(eventStarted, Int("previousSeq", int64(seq-1)), Pair{Key: "previousHash", Value: prev.String()},
+	return l.serviceRecord(eventStarted, Int("previousSeq", int64(seq-1)),
+		Pair{Key: "previousHash", Value: prev.String()},
 		Int("foundSeq", int64(l.from.Seq)), Bool("clean", seq == l.from.Seq+1 && (l.from.Clean || l.from.Seq == 0)), Pair{Key: "bootId", Value: platform.BootID()}, Pair{Key: "sinks", Value: strings.Join(names, ",")})
 }
 
-func (l *Log) stopped(uint64, chain.Hash) Record { return l.own(eventStopped) }
+func (l *Log) stoppedRecord(uint64, chain.Hash) Record { return l.serviceRecord(eventStopped) }
 
-// missed is the notice of the records up to seq to that a sink has not taken; mu is held.
-func (l *Log) missed(m *sinkQueue, to uint64) notice {
-	taken, gap, why := m.taken, m.gap, m.why
+// missedNotice returns the notice that a sink has missed the records up to sequence number to. mu must be held.
+func (l *Log) missedNotice(m *sinkQueue, to uint64) notice {
+	taken, gap, why := m.taken, m.gap, m.gapErr
 	return func(uint64, chain.Hash) Record {
-		return l.own(eventMissed, Pair{Key: "sink", Value: m.name}, Int("afterSeq", int64(taken.seq)), Pair{Key: "afterHash", Value: taken.hash.String()},
+		return l.serviceRecord(eventMissed, Pair{Key: "sink", Value: m.name}, Int("afterSeq", int64(taken.seq)),
+			Pair{Key: "afterHash", Value: taken.hash.String()},
 			Int("fromSeq", int64(gap)), Int("toSeq", int64(to)), Pair{Key: "error", Value: why.Error()})
 	}
 }
 
-// sign adds the head of everything before to a batch.
+// sign adds to a batch a signed head that covers all earlier records.
 func (l *Log) sign(b *batch) {
 	head, public, sig := b.signer.Sign(l.seq, l.hash, b.at)
 	if sig == nil {
 		return
 	}
 	b.head = head
-	l.tell(b, func(uint64, chain.Hash) Record {
-		return l.own(eventHead, Pair{Key: "clusterId", Value: head.Cluster}, Int("headSeq", int64(head.Seq)), Pair{Key: "headHash", Value: head.Hash.String()},
+	l.appendNotice(b, func(uint64, chain.Hash) Record {
+		return l.serviceRecord(eventHead, Pair{Key: "clusterId", Value: head.Cluster}, Int("headSeq", int64(head.Seq)),
+			Pair{Key: "headHash", Value: head.Hash.String()},
 			Int("headTime", head.Time), Pair{Key: "publicKey", Value: base64.StdEncoding.EncodeToString(public)},
 			Pair{Key: "signature", Value: base64.StdEncoding.EncodeToString(sig)})
 	})
 }
 
-// announce is Log.announce for one sink.
+// announce is Log.announce, bound to one sink.
 type announce func(unsigned bool, name string, details ...Pair) error
 
-// errUnsigned says that nobody signs heads.
+// errUnsigned is returned when there is no signer for heads.
 var errUnsigned = errors.New("the node is sealed: nobody signs the audit trail")
 
-// announce records what a sink says of itself, with a head behind it. It returns nil when that sink itself has taken both, since
-// what the record explains is in no other one. With unsigned the head may be missing; else, while nobody signs, nothing is recorded.
+// announce records an event that a sink reports about itself, followed by a signed head. It returns nil only once that
+// same sink has accepted both, because the event concerns no other sink. If unsigned is true, the head is optional.
+// Otherwise nothing is recorded while there is no signer.
 func (l *Log) announce(m *sinkQueue, unsigned bool, name string, details ...Pair) error {
-	r := l.own(name, details...)
+	r := l.serviceRecord(name, details...)
 	l.mu.Lock()
 	if l.signer == nil && !unsigned {
 		l.mu.Unlock()
 		return errUnsigned
 	}
 	l.mu.Unlock()
-	a := ask{m, make(chan error, 1)}
-	g, err := l.postWith(func(g *group) { g.head, g.asks = true, append(g.asks, a) }, func(uint64, chain.Hash) Record { return r })
+	a := sinkWaiter{m, make(chan error, 1)}
+	g, err := l.postNoticesWith(func(g *group) { g.head, g.waiters = true, append(g.waiters, a) },
+		func(uint64, chain.Hash) Record { return r })
 	if err != nil {
 		return err
 	}
 	if <-g.settled; g.err != nil {
 		return g.err
 	}
-	wait := time.NewTimer(l.options.Timeout) // the other sinks may have been faster
+	wait := time.NewTimer(l.options.Timeout) // The other sinks may have been faster, so wait for this sink.
 	defer wait.Stop()
 	select {
 	case err = <-a.taken:

@@ -29,7 +29,7 @@ func (e entry) number(detail string) uint64 {
 	return uint64(n)
 }
 
-// entries reads lines; torn ones are left out.
+// entries parses the lines of a trail, and skips incomplete lines.
 func entries(t testing.TB, text []byte) (all []entry) {
 	t.Helper()
 	for line := range bytes.Lines(text) {
@@ -67,7 +67,7 @@ func readTrail(t testing.TB, paths ...string) []entry {
 	return entries(t, text)
 }
 
-// calls are the names of the entries without those of the trail about itself.
+// calls returns the names of the entries, without the trail's records about itself.
 func calls(all []entry) (names []string) {
 	for _, e := range all {
 		if e.details == nil {
@@ -84,8 +84,8 @@ func names(all []entry) (names []string) {
 	return names
 }
 
-// checkTrail holds what a sink has to one chain: a record is the one after that before it, or what is missing between them
-// is explained by the first records behind the gap.
+// checkTrail checks that a sink's records form one chain. Each record must follow its predecessor, or the first records
+// after the gap must explain it.
 func checkTrail(t testing.TB, sink string, all []entry) {
 	t.Helper()
 	for _, fault := range faults(sink, all) {
@@ -99,15 +99,16 @@ func faults(sink string, all []entry) (found []string) {
 		if e.Seq == before.Seq+1 && e.Prev == before.Hash {
 			continue
 		}
-		if e.Seq <= before.Seq || !explained(sink, all, i) {
+		if e.Seq <= before.Seq || !isGapExplained(sink, all, i) {
 			found = append(found, fmt.Sprintf("%s: between %v and %v is an unexplained gap", sink, before, e))
 		}
 	}
 	return found
 }
 
-// explained reports whether one of the entries from i on says that the sink missed everything from entry i-1 to entry i.
-func explained(sink string, all []entry, i int) bool {
+// isGapExplained reports whether an entry at or after i says that the sink missed all records between entries i-1 and
+// i.
+func isGapExplained(sink string, all []entry, i int) bool {
 	for j := i; j < len(all) && all[j].name == eventMissed; j++ {
 		e := all[j]
 		if e.details["sink"] != sink || e.number("toSeq") != all[i].Seq-1 || e.number("fromSeq") > all[i-1].Seq+1 {

@@ -8,18 +8,20 @@ import (
 	"time"
 )
 
-// compressedTo is what compression leaves of a file of records, a little more than it mostly does.
-const compressedTo = 0.1
+// compressionRatio is the expected size of a compressed audit file relative to the original. It is slightly
+// pessimistic.
+const compressionRatio = 0.1
 
-// Use is what a trail takes on the disk.
+// Use is the disk usage of a trail.
 type Use struct {
-	Files   int64     // bytes of its files
-	Index   int64     // and of the index beside them
-	Settled int64     // of the files, what stays once those that are plain are compressed
-	Oldest  time.Time // when the oldest rotated file was rotated; zero: there is none
+	Files   int64     // bytes in the trail's files
+	Index   int64     // bytes in the index next to the files
+	Settled int64     // bytes in the files once all of them are compressed
+	Oldest  time.Time // rotation time of the oldest rotated file; zero if there is none
 }
 
-// UseOf looks at the files of the sink at path, whose rotated files are compressed or not. It may take long where there are many.
+// UseOf returns the disk usage of the file sink at path. compress says whether its rotated files get compressed. UseOf
+// can be slow if there are many files.
 func UseOf(path string, compress bool) (u Use, err error) {
 	s := FileSink{path: path, options: FileOptions{files: osFiles{}}}
 	all, err := s.rotatedFiles()
@@ -30,12 +32,12 @@ func UseOf(path string, compress bool) (u Use, err error) {
 		u.Oldest = all[0].at
 	}
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-		all = append(all, old{ours: true, size: info.Size()})
+		all = append(all, rotatedFile{ours: true, size: info.Size()})
 	}
 	for _, f := range all {
 		u.Files += f.size
 		if compress && f.ours && !f.zipped {
-			f.size = int64(float64(f.size) * compressedTo)
+			f.size = int64(float64(f.size) * compressionRatio)
 		}
 		u.Settled += f.size
 	}

@@ -7,9 +7,9 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/secret"
 )
 
-// Shapes of an access key. The id is "AKIA" and 16 characters of A-Z and 2-7 (80 bits); the secret
-// has 43 characters of A-Z, a-z and 0-9 (256 bits), so it needs no escaping in URLs, shells or JSON, and is as
-// long as AWS KMS asks for in a credential of an external key store (43 to 64).
+// The lengths of an access key's parts. The ID is "AKIA" followed by 16 characters from A-Z and 2-7 (80 bits). The
+// secret is 43 characters from A-Z, a-z and 0-9 (256 bits). It therefore needs no escaping in URLs, shells or JSON, and
+// it has the length that AWS KMS requires of an external key store's credential (43 to 64).
 const (
 	AccessKeyIDLength = 20
 	SecretLength      = 43
@@ -21,18 +21,18 @@ const (
 	secretAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 )
 
-// NewAccessKey makes an access key from random, which is crypto/rand.Reader outside tests. The
-// caller wipes the secret. The error is random's.
+// NewAccessKey generates an access key from random, which is crypto/rand.Reader outside tests. The caller must wipe the
+// secret. It fails only if reading from random fails.
 func NewAccessKey(random io.Reader) (id string, sec secret.Bytes, err error) {
 	return newAccessKey(random, idPrefix)
 }
 
-// IsAccessKeyID reports whether s has the shape of an access key id, of a session's too.
+// IsAccessKeyID reports whether s has the form of an access key ID, including that of a session.
 func IsAccessKeyID(s string) bool {
 	return len(s) == AccessKeyIDLength && strings.Trim(s, idAlphabet) == ""
 }
 
-// NewUniqueID makes the id of an identity or policy: prefix, such as "AIDA", and 17 characters that no other has.
+// NewUniqueID generates the ID of an identity or policy: a prefix such as "AIDA", followed by 17 random characters.
 func NewUniqueID(random io.Reader, prefix string) (string, error) {
 	raw, err := appendRandom([]byte(prefix), random, idAlphabet, 17)
 	return string(raw), err
@@ -51,8 +51,8 @@ func newAccessKey(random io.Reader, prefix string) (id string, sec secret.Bytes,
 	return string(raw), sec, nil
 }
 
-// appendRandom appends n characters of the alphabet, each equally likely: bytes above the largest
-// multiple of the alphabet's length are drawn again.
+// appendRandom appends n uniformly random characters from alphabet. To avoid bias, it discards random bytes at or above
+// the largest multiple of the alphabet's length.
 func appendRandom(dst []byte, random io.Reader, alphabet string, n int) ([]byte, error) {
 	limit := 256 - 256%len(alphabet)
 	var pool [64]byte

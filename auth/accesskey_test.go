@@ -39,12 +39,13 @@ func TestNewSessionKeyAndUniqueID(t *testing.T) {
 	}
 }
 
-// Bytes at or above the largest multiple of the alphabet's length would favour its first letters.
+// Random bytes at or above the largest multiple of the alphabet's length must be discarded, because they would favor
+// its first letters.
 func TestNewAccessKeyIsUnbiased(t *testing.T) {
 	var source bytes.Buffer
-	source.Write(make([]byte, 64))                     // the id: all A
-	source.Write(bytes.Repeat([]byte{248, 255}, 3*32)) // 248 = 4*62: never used for a secret
-	source.Write(bytes.Repeat([]byte{247}, 64))        // 247 is the last letter
+	source.Write(make([]byte, 64))                     // an id of all A's
+	source.Write(bytes.Repeat([]byte{248, 255}, 3*32)) // 248 = 4*62, so these bytes are discarded
+	source.Write(bytes.Repeat([]byte{247}, 64))        // 247 maps to the last letter
 	id, sec, err := NewAccessKey(&source)
 	if err != nil {
 		t.Fatal(err)

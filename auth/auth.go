@@ -13,13 +13,13 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// The types of principals that are no identity of their own, as CloudTrail's userIdentity.type has them.
+// These are the types of principals that are not stored identities, spelled as in CloudTrail's userIdentity.type.
 const (
 	TypeAssumedRole = "AssumedRole"
 	TypeWebIdentity = "WebIdentityUser"
 )
 
-// Ref names a record, at a revision, that a decision depends on. Kind and ID are opaque here.
+// Ref identifies a revision of a record that a decision depends on. Kind and ID are opaque to this package.
 type Ref struct {
 	Kind     uint8
 	ID       string
@@ -28,47 +28,48 @@ type Ref struct {
 
 // Policy is an identity policy, a permissions boundary or a session policy of a principal.
 type Policy struct {
-	ID       string           // the ARN of a managed policy; of an inline one its holder and name
-	Document *policy.Document // nil: it does not open or parse, and so denies everything
+	ID       string           // ARN of a managed policy, or holder and name of an inline policy
+	Document *policy.Document // nil if the policy cannot be decrypted or parsed; it then denies everything
 }
 
-// Principal is a proven identity. It is immutable and may be shared.
+// Principal is an authenticated identity. It is immutable and may be shared.
 type Principal struct {
 	Account     string // 12 digits
 	ARN         string
-	UserID      string // of a session "ROLE ID:SESSION NAME"
+	UserID      string // "ROLE ID:SESSION NAME" for a session
 	Type        string // kms.TypeRoot, kms.TypeUser, TypeAssumedRole or TypeWebIdentity
-	Name        string // of a user, or of a session's role
+	Name        string // name of the user, or of the session's role
 	AccessKeyID string
-	Operator    bool              // of the operator account: may be allowed lockstep:* actions
+	Operator    bool              // belongs to the operator account, so it may be granted lockstep:* actions
 	Tags        map[string]string // aws:PrincipalTag
-	Refs        []Ref             // the records that make this identity and its rights what they are
+	Refs        []Ref             // the records that define this identity and its permissions
 
 	Identity  []Policy // identity policies
-	Boundary  *Policy  // nil: nothing bounds it
-	Session   *Session // of TypeAssumedRole, and of a user or root who acts by a session of its own
-	Role      string   // of TypeAssumedRole: the role's ARN
-	Federated string   // of TypeWebIdentity: the provider's ARN
+	Boundary  *Policy  // permissions boundary; nil if there is none
+	Session   *Session // set for TypeAssumedRole, and for a user or root using its own session
+	Role      string   // the role's ARN, for TypeAssumedRole
+	Federated string   // the provider's ARN, for TypeWebIdentity
 
-	documents []*policy.Document // those of Identity
-	sessions  []Policy           // session policies
-	session   []*policy.Document // those of sessions
+	identityDocuments []*policy.Document // the distinct documents of Identity
+	sessionPolicies   []Policy           // session policies
+	sessionDocuments  []*policy.Document // the documents of sessionPolicies
 }
 
-// Complete prepares a principal for decisions, once its fields are set. limits are the session policies, if there are any.
+// Complete prepares a principal for Decide. Call it once the fields are set. The argument limits holds the session
+// policies, if any.
 func (p *Principal) Complete(limits []Policy) {
-	p.sessions = limits
-	for _, one := range p.Identity { // each once, however many groups have it
-		if one.Document == nil || !slices.Contains(p.documents, one.Document) {
-			p.documents = append(p.documents, one.Document)
+	p.sessionPolicies = limits
+	for _, one := range p.Identity { // Include each document once, even if several groups have it.
+		if one.Document == nil || !slices.Contains(p.identityDocuments, one.Document) {
+			p.identityDocuments = append(p.identityDocuments, one.Document)
 		}
 	}
 	for _, one := range limits {
-		p.session = append(p.session, one.Document)
+		p.sessionDocuments = append(p.sessionDocuments, one.Document)
 	}
 }
 
-// caller is the principal as policies name it.
+// caller returns the principal in the form that policies match against.
 func (p *Principal) caller() policy.Caller {
 	c := policy.Caller{Account: p.Account, ARN: p.ARN, RoleARN: p.Role, Federated: p.Federated}
 	switch p.Type {
@@ -78,7 +79,7 @@ func (p *Principal) caller() policy.Caller {
 		c.Kind = policy.User
 	case TypeAssumedRole:
 		c.Kind = policy.AssumedRole
-	case TypeWebIdentity: // of an account it has only asked for a role
+	case TypeWebIdentity: // A web identity belongs to no account; it has only asked for a role.
 		c.Kind, c.Account = policy.Federated, ""
 	}
 	return c
@@ -89,35 +90,37 @@ func (p *Principal) NamedIn(trust *policy.Document, action string) bool {
 	return policy.Names(trust, &policy.Request{Action: action, Caller: p.caller(), Context: &principalContext{principal: p}})
 }
 
-// Request is what an authenticator sees of a request, as it arrived.
+// Request holds the parts of an HTTP request that an authenticator needs, exactly as they arrived.
 type Request struct {
 	Method     string
 	Host       string // the Host header
 	RawPath    string // still escaped
 	RawQuery   string
 	Header     http.Header
-	BodySHA256 func() [32]byte // computed when first asked for; nil for no body
+	BodySHA256 func() [32]byte // computed on first call; nil if there is no body
 	Source     string          // the caller's address without port
 	TLS        *tls.ConnectionState
-	Services   []string // of the door, as SigV4 scopes name them
-	Regions    []string // of the door, likewise; nil for those that are served
-	Signed     bool     // the door takes signatures only
-	Untyped    bool     // the door does not read Content-Type: a signature need not cover it
+	Services   []string // the door's service names, as used in SigV4 scopes
+	Regions    []string // the door's regions in SigV4 scopes; nil means the regions served
+	Signed     bool     // the door accepts only SigV4 signatures
+	Untyped    bool     // the door ignores Content-Type, so the signature need not cover it
 }
 
-// Credential is an access key as the directory knows it. It is immutable and may be shared.
+// Credential is an access key as stored in the Directory. It is immutable and may be shared.
 type Credential struct {
 	AccessKeyID string
 	Secret      secret.Bytes
-	Disabled    bool // the key, its identity or its account
+	Disabled    bool // the access key, its identity or its account is disabled
 	Principal   Principal
 }
 
-// Anchor is a certificate authority whose clients assume roles of an account.
+// Anchor is a trust anchor: a certificate authority whose client certificates can assume roles in an account.
 type Anchor struct {
-	ARN      string
-	Roots    *x509.CertPool
-	Names    map[string]struct{} // raw subjects in Roots, so that a chain of others costs nothing; nil: not known
+	ARN   string
+	Roots *x509.CertPool
+	// Names holds the raw subjects in Roots, so that chains from other authorities can be skipped cheaply. It is nil if
+	// the subjects are unknown.
+	Names    map[string]struct{}
 	Mappings []kms.CertificateMapping
 	Ref      Ref
 }
@@ -126,52 +129,57 @@ type Anchor struct {
 type Directory interface {
 	// Credential finds an access key of a user or root.
 	Credential(accessKeyID string) (*Credential, bool)
-	// Session opens a session token. It returns false if the token is not from this cluster.
+	// Session decrypts a session token. It returns false if the token is not from this cluster.
 	Session(token string) (*Session, bool)
-	// Assumed returns the principal of a session, with the role's present rights. It returns false when the session was revoked, the
-	// account is disabled, or the role is gone, even if another one has its name now. For a user's or root's own session it returns that
-	// user or root, as long as the access key that asked for the session can be used.
+	// Assumed returns the principal of a session, with the role's current permissions. It returns false if the session
+	// was revoked, the account is disabled, or the role was deleted, even if a new role has the same name. For a user's
+	// or root's own session, it returns that user or root, provided that the access key that requested the session is
+	// still usable.
 	Assumed(s *Session) (*Principal, bool)
-	// SigningKeys remembers derived keys for as long as the directory's secrets are open; nil remembers none.
+	// SigningKeys returns a cache of derived keys that lasts as long as the directory's secrets stay decrypted. A nil
+	// result disables caching.
 	SigningKeys() *sigv4.Keys
 	// Anchors returns the trust anchors of an account.
 	Anchors(account string) []*Anchor
-	// AssumedByCertificate returns the principal of a client certificate that a trust anchor maps to a role; false
-	// when there is no such role or it does not trust the anchor.
+	// AssumedByCertificate returns the principal of a client certificate that a trust anchor maps to a role. It returns
+	// false if the role does not exist or does not trust the anchor.
 	AssumedByCertificate(account string, a *Anchor, role string, cert *x509.Certificate) (*Principal, bool)
 }
 
-// Authenticator proves who sent a request. The errors are *kms.Error: CodeUnauthenticated, with one
-// message whatever was wrong and a *Failure as its cause, and CodeInvalidRequest for more than one scheme in a request.
+// Authenticator identifies the sender of a request. Its errors are of type *kms.Error. A failed authentication is
+// CodeUnauthenticated, always with the same message and with a *Failure as its cause. A request that uses more than one
+// scheme is CodeInvalidRequest.
 type Authenticator interface {
 	Authenticate(Directory, *Request) (*Principal, error)
 }
 
-// FailureKind says why a request is not authenticated, for doors that tell callers.
+// FailureKind says why authentication failed. It is for doors that report the reason to callers.
 type FailureKind uint8
 
 // The kinds of failures.
 const (
-	FailureMissing      FailureKind = iota + 1 // no proof at all
-	FailureUnknown                             // no such access key, or one that is disabled
-	FailureMismatch                            // the wrong secret, or a signature that another secret made
+	FailureMissing      FailureKind = iota + 1 // no credentials
+	FailureUnknown                             // unknown or disabled access key
+	FailureMismatch                            // wrong secret, or a signature made with a different secret
 	FailureSkew                                // signed too long ago or in the future
-	FailureIncomplete                          // the signature's parameters are malformed, or it covers too little
-	FailureInvalidToken                        // a session token of another cluster, or of another access key
-	FailureExpired                             // a session that is over
+	FailureIncomplete                          // malformed signature parameters, or a signature that covers too little
+	FailureInvalidToken                        // a session token from another cluster, or for another access key
+	FailureExpired                             // expired session
 )
 
-// Failure is the cause of CodeUnauthenticated, and of every refusal of a web identity. It must not reach
-// callers, who could tell one failure from another by it.
+// Failure is the cause of a CodeUnauthenticated error and of every rejection of a web identity. It must not be shown to
+// callers, because it would let them tell the failures apart.
 type Failure struct {
 	Kind     FailureKind
-	Message  string // as AWS words it
-	Identity string // the access key id that was claimed, "" when none was
-	Reason   string // for the node's log alone, "" when there was no proof to refuse; it holds no secret, but what the request says
+	Message  string // in AWS's wording
+	Identity string // the claimed access key ID, or ""
+	// Reason is only for the node's log, and is "" if the request had no credentials. It contains no secrets, but may
+	// quote the request.
+	Reason string
 }
 
 // Error returns the message.
 func (f *Failure) Error() string { return f.Message }
 
-// Clock returns the time; time.Now outside tests.
+// Clock returns the current time. It is time.Now outside tests.
 type Clock func() time.Time

@@ -14,19 +14,18 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// maxBasic bounds the decoded user-pass of a Basic header. An access key id and its secret have 64
-// bytes.
+// maxBasic limits the decoded size of the credentials in a Basic header. An access key ID and its secret take 64 bytes.
 const maxBasic = 256
 
-// Options are what NewAuthenticator needs. The zero value is usable.
+// Options configures NewAuthenticator. The zero value is usable.
 type Options struct {
-	Now             Clock    // default time.Now; of signatures, sessions and certificates
-	Regions         []string // that SigV4 scopes may name
-	OperatorAccount string   // whose trust anchors count when a request names no account
-	Certificates    bool     // a client certificate can be a proof
+	Now             Clock    // clock for signatures, sessions and certificates; default time.Now
+	Regions         []string // the regions that SigV4 scopes may name
+	OperatorAccount string   // the account whose trust anchors apply if a request names no account
+	Certificates    bool     // accept client certificates as credentials
 }
 
-// NewAuthenticator returns the chain of every scheme this release knows.
+// NewAuthenticator returns an Authenticator for all supported schemes.
 func NewAuthenticator(o Options) Authenticator {
 	if o.Now == nil {
 		o.Now = time.Now
@@ -42,19 +41,19 @@ func NewAuthenticator(o Options) Authenticator {
 	return c
 }
 
-// scheme authenticates a request by the one Authorization header it has.
+// scheme authenticates a request by its single Authorization header.
 type scheme func(Directory, *Request) (*Principal, error)
 
 const schemeSignature = "aws4-hmac-sha256"
 
-// chain hands a request to the one scheme it names.
+// chain dispatches a request to the scheme that the request uses.
 type chain struct {
 	schemes     map[string]scheme // by the lower-case name in the Authorization header
-	certificate *certificates     // nil: none is a proof
+	certificate *certificates     // nil if client certificates are not accepted
 }
 
-// Authenticate implements Authenticator. An unknown scheme counts as a proof, too: beside another one the request is invalid, and alone it
-// authenticates nobody.
+// Authenticate implements Authenticator. An unknown scheme still counts as a scheme: combined with another scheme it
+// makes the request invalid, and on its own it fails authentication.
 func (c *chain) Authenticate(dir Directory, r *Request) (*Principal, error) {
 	headers := r.Header["Authorization"]
 	presented := len(headers)
@@ -70,14 +69,14 @@ func (c *chain) Authenticate(dir Directory, r *Request) (*Principal, error) {
 	case presented == 0 && c.certificate != nil && !r.Signed && hasCertificate(r):
 		return c.certificate.authenticate(dir, r)
 	case presented == 0:
-		return nil, missing("")
+		return nil, errMissingCredentials("")
 	}
 	name, _, _ := strings.Cut(headers[0], " ")
 	name = strings.ToLower(name)
 	if known := c.schemes[name]; known != nil && (name == schemeSignature || !r.Signed) {
 		return known(dir, r)
 	}
-	return nil, missing("The Authorization header has a scheme that is not taken here.")
+	return nil, errMissingCredentials("The Authorization header has a scheme that is not taken here.")
 }
 
 // signedQuery reports whether a query string carries a SigV4 signature (a presigned URL).
@@ -92,26 +91,28 @@ func signedQuery(raw string) bool {
 	return false
 }
 
-// unauthenticated is the one answer to every identity that was not proven. What was wrong is its cause.
+// unauthenticated returns the error for any failed authentication. The message is always the same, and the details are
+// in its cause, a *Failure.
 func unauthenticated(kind FailureKind, identity, message, reason string) error {
 	return kms.Errorf(kms.CodeUnauthenticated, "The request is not authenticated: the access key is missing, unknown or disabled, or the proof for it is wrong.").
 		WithCause(&Failure{Kind: kind, Message: message, Identity: identity, Reason: reason})
 }
 
-func missing(reason string) error {
+func errMissingCredentials(reason string) error {
 	return unauthenticated(FailureMissing, "", "Missing Authentication Token", reason)
 }
 
 const invalidToken = "The security token included in the request is invalid."
 
-// Reasons for the log.
+// Failure reasons for the node's log.
 const (
-	noKey       = "There is no such access key."
-	disabledKey = "The access key, its user or its account is disabled."
+	reasonUnknownKey  = "There is no such access key."
+	reasonDisabledKey = "The access key, its user or its account is disabled."
 )
 
-// basic is HTTP Basic authentication (RFC 7617) with an access key id and its secret. The decoded secret stays in
-// one buffer, which is wiped. The access keys of sessions prove nothing without their token.
+// basic implements HTTP Basic authentication (RFC 7617) with an access key ID and its secret. The decoded secret is
+// kept in a single buffer, which is wiped. A session's access key is not accepted, because it is valid only with its
+// token.
 func basic(dir Directory, r *Request) (*Principal, error) {
 	_, encoded, _ := strings.Cut(r.Header["Authorization"][0], " ")
 	encoded = strings.TrimLeft(encoded, " ")
@@ -131,13 +132,13 @@ func basic(dir Directory, r *Request) (*Principal, error) {
 	if !found {
 		return nil, malformed()
 	}
-	return verify(dir, string(id), given)
+	return verifySecret(dir, string(id), given)
 }
 
-// verify compares a given secret. An unknown id is compared with a secret that opens nothing, and
-// both sides are hashed, so that neither existence nor length of a stored secret changes the work.
-// A stored secret that is empty opens nothing either.
-func verify(dir Directory, id string, given []byte) (*Principal, error) {
+// verifySecret checks the secret given for an access key. For an unknown ID it compares against a dummy secret, and it
+// hashes both sides, so the work reveals neither the existence nor the length of a stored secret. An empty stored
+// secret never authenticates.
+func verifySecret(dir Directory, id string, given []byte) (*Principal, error) {
 	var nobody [SecretLength]byte
 	stored, usable := nobody[:], false
 	credential, known := dir.Credential(id)
@@ -147,29 +148,29 @@ func verify(dir Directory, id string, given []byte) (*Principal, error) {
 	want, got := sha256.Sum256(stored), sha256.Sum256(given)
 	switch equal := secret.Equal(want[:], got[:]); {
 	case !known:
-		return nil, unauthenticated(FailureUnknown, id, invalidToken, noKey)
+		return nil, unauthenticated(FailureUnknown, id, invalidToken, reasonUnknownKey)
 	case equal && !usable:
-		return nil, unauthenticated(FailureUnknown, id, invalidToken, disabledKey)
+		return nil, unauthenticated(FailureUnknown, id, invalidToken, reasonDisabledKey)
 	case !equal:
 		return nil, unauthenticated(FailureMismatch, id, "The secret access key is wrong.", "The secret access key is wrong.")
 	}
 	return &credential.Principal, nil
 }
 
-// bearer is a session token by itself (RFC 6750).
+// bearer authenticates a session token that is sent on its own (RFC 6750).
 type bearer struct{ now Clock }
 
 func (b bearer) authenticate(dir Directory, r *Request) (*Principal, error) {
 	_, token, _ := strings.Cut(r.Header["Authorization"][0], " ")
-	s, err := session(dir, strings.TrimLeft(token, " "), b.now)
+	s, err := openSession(dir, strings.TrimLeft(token, " "), b.now)
 	if err != nil {
 		return nil, err
 	}
-	return assumed(dir, s)
+	return sessionPrincipal(dir, s)
 }
 
-// session opens a token and checks that the session is not over.
-func session(dir Directory, token string, now Clock) (*Session, error) {
+// openSession decrypts a session token and checks that the session has not expired.
+func openSession(dir Directory, token string, now Clock) (*Session, error) {
 	var s *Session
 	ok := token != "" && len(token) <= MaxSessionToken
 	if ok {
@@ -178,13 +179,13 @@ func session(dir Directory, token string, now Clock) (*Session, error) {
 	if !ok {
 		return nil, unauthenticated(FailureInvalidToken, "", invalidToken, "The session token is not one of this cluster.")
 	}
-	if s.over(now()) {
+	if s.expired(now()) {
 		return nil, unauthenticated(FailureExpired, s.AccessKeyID, "The security token included in the request is expired", "The session has expired.")
 	}
 	return s, nil
 }
 
-func assumed(dir Directory, s *Session) (*Principal, error) {
+func sessionPrincipal(dir Directory, s *Session) (*Principal, error) {
 	p, ok := dir.Assumed(s)
 	if !ok {
 		return nil, unauthenticated(FailureInvalidToken, s.AccessKeyID, invalidToken, "The session was revoked, or its role, access key or account is deleted or disabled.")
@@ -192,14 +193,14 @@ func assumed(dir Directory, s *Session) (*Principal, error) {
 	return p, nil
 }
 
-// signature is AWS Signature Version 4, see package sigv4.
+// signature authenticates with AWS Signature Version 4. See package sigv4.
 type signature struct {
 	now     Clock
 	regions []string
 }
 
-// required are headers of this product that change what a request does.
-var required = []string{"lockstep-region", "idempotency-key"}
+// mustSignHeaders lists Lockstep's own headers that change what a request does, so a signature must cover them.
+var mustSignHeaders = []string{"lockstep-region", "idempotency-key"}
 
 func (v signature) authenticate(dir Directory, r *Request) (*Principal, error) {
 	in := &sigv4.Request{Method: r.Method, Host: r.Host, RawPath: r.RawPath, RawQuery: r.RawQuery, Header: r.Header, BodySHA256: r.BodySHA256}
@@ -207,14 +208,15 @@ func (v signature) authenticate(dir Directory, r *Request) (*Principal, error) {
 	if regions == nil {
 		regions = v.regions
 	}
-	s, err := sigv4.Parse(in, &sigv4.Rules{Services: r.Services, Regions: regions, Now: v.now(), Required: required, Untyped: r.Untyped})
+	s, err := sigv4.Parse(in, &sigv4.Rules{Services: r.Services, Regions: regions, Now: v.now(),
+		Required: mustSignHeaders, Untyped: r.Untyped})
 	if err != nil {
-		return nil, refuse(err, "")
+		return nil, signatureError(err, "")
 	}
 	if s.SecurityToken != "" {
-		return v.ofSession(dir, in, &s)
+		return v.verifySession(dir, in, &s)
 	}
-	var key secret.Bytes // an empty one takes the same work, and never verifies
+	var key secret.Bytes // An empty key takes the same work and never verifies.
 	credential, known := dir.Credential(s.AccessKeyID)
 	if known {
 		key = credential.Secret
@@ -222,35 +224,36 @@ func (v signature) authenticate(dir Directory, r *Request) (*Principal, error) {
 	err = s.Verify(in, key, dir.SigningKeys())
 	switch {
 	case !known:
-		return nil, unauthenticated(FailureUnknown, s.AccessKeyID, invalidToken, noKey)
+		return nil, unauthenticated(FailureUnknown, s.AccessKeyID, invalidToken, reasonUnknownKey)
 	case err == nil && credential.Disabled:
-		return nil, unauthenticated(FailureUnknown, s.AccessKeyID, invalidToken, disabledKey)
+		return nil, unauthenticated(FailureUnknown, s.AccessKeyID, invalidToken, reasonDisabledKey)
 	case err != nil:
-		return nil, refuse(err, s.AccessKeyID)
+		return nil, signatureError(err, s.AccessKeyID)
 	}
 	return &credential.Principal, nil
 }
 
-// ofSession verifies the signature of a session: its key is in its token.
-func (v signature) ofSession(dir Directory, in *sigv4.Request, s *sigv4.Signature) (*Principal, error) {
-	of, err := session(dir, s.SecurityToken, v.now)
+// verifySession verifies a signature made with a session's secret, which is inside the session token.
+func (v signature) verifySession(dir Directory, in *sigv4.Request, s *sigv4.Signature) (*Principal, error) {
+	of, err := openSession(dir, s.SecurityToken, v.now)
 	if err == nil && of.AccessKeyID != s.AccessKeyID {
 		err = unauthenticated(FailureInvalidToken, s.AccessKeyID, invalidToken, "The session token is of another access key.")
 	}
 	if err != nil {
-		_ = s.Verify(in, nil, dir.SigningKeys()) // the same work as for a wrong signature
+		_ = s.Verify(in, nil, dir.SigningKeys()) // Do the same work as for a wrong signature.
 		return nil, err
 	}
 	if err := s.Verify(in, of.Secret, dir.SigningKeys()); err != nil {
-		return nil, refuse(err, s.AccessKeyID)
+		return nil, signatureError(err, s.AccessKeyID)
 	}
-	return assumed(dir, of)
+	return sessionPrincipal(dir, of)
 }
 
-// refuse is what a failed signature means.
-func refuse(err error, identity string) error {
+// signatureError converts a sigv4 error to an authentication error.
+func signatureError(err error, identity string) error {
 	kind, message := FailureIncomplete, "The signature is malformed."
-	reason := message // that of AWS repeats what is malformed, which may be a secret in the wrong place
+	// Do not log AWS's message, because it quotes the malformed input, which may be a misplaced secret.
+	reason := message
 	if e, ok := errors.AsType[*sigv4.Error](err); ok {
 		message = e.Message
 		switch e.Failure {
@@ -267,8 +270,8 @@ func refuse(err error, identity string) error {
 	return unauthenticated(kind, identity, message, reason)
 }
 
-// ClaimedIdentity returns the identity that a failed request claimed, or "" if it named none. It is for counting failures, never for a
-// decision.
+// ClaimedIdentity returns the identity that a failed request claimed, or "" if it claimed no identity. Use it only to
+// count failures, never for an access decision.
 func ClaimedIdentity(err error) string {
 	var f *Failure
 	if errors.As(err, &f) {
@@ -277,11 +280,12 @@ func ClaimedIdentity(err error) string {
 	return ""
 }
 
-// headerAccount names the account whose trust anchors a client certificate is for.
+// headerAccount is the header that names the account whose trust anchors apply to a client certificate.
 const headerAccount = "Lockstep-Account"
 
-// named returns the account that the request names, or def when it names none. Two names are ambiguous.
-func named(h http.Header, def string) (account string, ok bool) {
+// requestedAccount returns the account named in the headers, or def if no account is named. It returns false if the
+// header occurs more than once.
+func requestedAccount(h http.Header, def string) (account string, ok bool) {
 	switch v := h[headerAccount]; len(v) {
 	case 0:
 		return def, true

@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// with changes a request after it was made.
+// with applies a change to a request and returns it.
 func with(r *Request, change func(*Request)) *Request {
 	change(r)
 	return r
@@ -46,8 +46,8 @@ func TestAuthenticate(t *testing.T) {
 		name     string
 		r        *Request
 		dir      func(*directory)
-		kind     FailureKind // 0 for a principal
-		identity string      // of the principal or the failure
+		kind     FailureKind // 0 if authentication succeeds
+		identity string      // identity reported in the principal or in the failure
 		lookups  int
 	}{
 		{"right", request(good), nil, 0, testID, 1},
@@ -179,7 +179,7 @@ func TestAuthenticate(t *testing.T) {
 	}
 }
 
-// More than one scheme is refused before anything is looked up, whatever the schemes are.
+// A request with more than one authentication scheme is refused before any lookup, whatever the schemes are.
 func TestAuthenticateRefusesTwoSchemes(t *testing.T) {
 	schemes := map[string]string{"basic": basicHeader(testID, testSecret), "bearer": "Bearer " + tokenOf(t, testSession()),
 		"signature": signed(t, signing{id: testID, secret: testSecret}).Header.Get("Authorization"), "unknown": "Digest abc", "empty": ""}
@@ -218,7 +218,7 @@ func TestAuthenticateAnswersTheDirectorysPrincipal(t *testing.T) {
 	}
 }
 
-// No change of one character of a token leaves it valid, and no shorter or longer one is.
+// A token becomes invalid if one character is changed, or if it is shortened or extended.
 func TestAuthenticateRefusesChangedTokens(t *testing.T) {
 	token := tokenOf(t, testSession())
 	a, dir := NewAuthenticator(testOptions()), newDirectory()
@@ -242,7 +242,7 @@ func TestAuthenticateRefusesChangedTokens(t *testing.T) {
 	}
 }
 
-// A key that was cached for a secret must not verify once the secret is another one.
+// A signing key that was cached for a secret must not verify after the secret has changed.
 func TestSignatureAfterTheSecretChanged(t *testing.T) {
 	a, dir := NewAuthenticator(testOptions()), newDirectory()
 	r := signed(t, signing{id: testID, secret: testSecret})
@@ -255,8 +255,8 @@ func TestSignatureAfterTheSecretChanged(t *testing.T) {
 	}
 }
 
-// The work of a refusal must not tell an unknown id from a wrong secret. Time is not asserted;
-// allocations, which stand for the code path taken, are.
+// The work done for a refusal must not reveal whether the id is unknown or the secret is wrong. The test compares
+// allocations, as a proxy for the code path, instead of time.
 func TestRefusalsDoEqualWork(t *testing.T) {
 	wrong := strings.Repeat("x", SecretLength)
 	ids := map[string]string{"wrong secret": testID, "unknown": "AKIAAAAAAAAAAAAAAAAA", "disabled": "AKIADISABLED"}
@@ -278,7 +278,8 @@ func TestRefusalsDoEqualWork(t *testing.T) {
 				t.Errorf("%s, %s: %v allocations, a wrong secret has %v", scheme, name, got, want)
 			}
 		}
-		if scheme == "basic" { // a signature that verifies is cheaper: who made it knows the secret
+		// A valid signature may be cheaper to refuse, because its sender already knows the secret.
+		if scheme == "basic" {
 			if got := count(of("AKIADISABLED", testSecret)); got != want {
 				t.Errorf("disabled with its right secret: %v allocations, a wrong secret has %v", got, want)
 			}
@@ -298,7 +299,7 @@ func FuzzAuthenticate(f *testing.F) {
 	f.Add("AWS4-HMAC-SHA256 Credential=a/b/c/d/aws4_request, SignedHeaders=host, Signature=00", "", "20260304T050607Z", "")
 	f.Add(sigv4.Header.Get("Authorization"), "", sigv4.Header.Get("X-Amz-Date"), "")
 	f.Add(session.Header.Get("Authorization"), "", session.Header.Get("X-Amz-Date"), token)
-	// The signatures of signed's request that the secrets make: no other one can authenticate.
+	// These are the signatures that the real secrets produce for the request. No other signature may authenticate.
 	genuine := []string{}
 	for _, r := range []*Request{sigv4, session} {
 		_, signature, _ := strings.Cut(r.Header.Get("Authorization"), "Signature=")
@@ -352,5 +353,5 @@ func BenchmarkSignature(b *testing.B) {
 	benchmark(b, signed(b, signing{id: testID, secret: testSecret}))
 }
 
-// The directory of these tests opens the token each time; a catalog remembers opened tokens.
+// The test directory decrypts the token every time, whereas a catalog caches decrypted tokens.
 func BenchmarkBearer(b *testing.B) { benchmark(b, request("Bearer "+tokenOf(b, testSession()))) }

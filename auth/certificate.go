@@ -13,19 +13,20 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// A client certificate assumes a role of an account that has a trust anchor for its authority. The TLS handshake has proven that the client
-// has the private key. Whether the account trusts the certificate is checked here, for each request, since trust anchors can change. The
-// account is the one that the request names, or else the operator account. So one account's trust in an authority never leads into
-// another account.
+// A client certificate assumes a role in an account that has a trust anchor for the certificate's authority. The TLS
+// handshake has already proven that the client holds the private key. This file checks that the account trusts the
+// certificate, and does so for every request because trust anchors can change. Only the account named in the request is
+// considered, or the operator account by default, so one account's trust in an authority never gives access to another
+// account.
 
 const (
-	verifications = 1024 // verified certificates that are remembered
-	maxChain      = 4    // certificates of a client, its own included
-	maxTried      = 4    // trust anchors of one request, of those with the authority that its certificates name
+	maxCachedVerifications = 1024 // size of the cache of verified certificates
+	maxChain               = 4    // longest client chain, including the leaf
+	maxAnchorsTried        = 4    // most trust anchors tried per request, among those that match an issuer
 )
 
-// verified names a certificate and the trust anchor, as it is, that it was checked against.
-type verified struct {
+// verificationKey is the cache key for a certificate chain that was verified against one revision of a trust anchor.
+type verificationKey struct {
 	leaf   [32]byte // SHA-256 of the certificates that were sent
 	anchor Ref
 }
@@ -35,29 +36,29 @@ type certificates struct {
 	operator string
 
 	mu    sync.Mutex
-	until map[verified]time.Time // guarded by mu: when the chain ends to be valid
+	until map[verificationKey]time.Time // guarded by mu: when each verified chain expires
 }
 
 func newCertificates(o Options) *certificates {
-	return &certificates{now: o.Now, operator: o.OperatorAccount, until: map[verified]time.Time{}}
+	return &certificates{now: o.Now, operator: o.OperatorAccount, until: map[verificationKey]time.Time{}}
 }
 
 func hasCertificate(r *Request) bool { return r.TLS != nil && len(r.TLS.PeerCertificates) > 0 }
 
 func (c *certificates) authenticate(dir Directory, r *Request) (*Principal, error) {
-	account, ok := named(r.Header, c.operator)
+	account, ok := requestedAccount(r.Header, c.operator)
 	if !ok {
 		return nil, unauthenticated(FailureIncomplete, "", "The request has more than one "+headerAccount+" header.", "The request names more than one account.")
 	}
 	leaf := r.TLS.PeerCertificates[0]
 	tried := 0
-	var valid, invalid *Anchor // the last ones
-	var why error              // of invalid
+	var valid, invalid *Anchor // the last anchors for which verification succeeded and failed
+	var why error              // the error for invalid
 	for _, a := range dir.Anchors(account) {
 		if !a.issued(r.TLS.PeerCertificates) {
 			continue
 		}
-		if tried++; tried > maxTried {
+		if tried++; tried > maxAnchorsTried {
 			break
 		}
 		if err := c.verify(a, r.TLS.PeerCertificates); err != nil {
@@ -66,28 +67,31 @@ func (c *certificates) authenticate(dir Directory, r *Request) (*Principal, erro
 		}
 		valid = a
 		for _, m := range a.Mappings {
-			if Maps(&m, leaf) {
+			if MappingMatches(&m, leaf) {
 				if p, ok := dir.AssumedByCertificate(account, a, m.Role, leaf); ok {
 					return p, nil
 				}
-				return nil, unmapped("The trust anchor " + a.ARN + " maps the client certificate to the role " + m.Role + ", which is not there or does not trust the anchor.")
+				return nil, errUnmapped("The trust anchor " + a.ARN + " maps the client certificate to the role " +
+					m.Role + ", which is not there or does not trust the anchor.")
 			}
 		}
 	}
 	switch {
 	case valid != nil:
-		return nil, unmapped("No mapping of the trust anchor " + valid.ARN + " is for the client certificate.")
+		return nil, errUnmapped("No mapping of the trust anchor " + valid.ARN + " is for the client certificate.")
 	case invalid != nil:
-		return nil, unmapped("The client certificate is not valid for the trust anchor " + invalid.ARN + ": " + why.Error())
+		return nil, errUnmapped("The client certificate is not valid for the trust anchor " + invalid.ARN + ": " +
+			why.Error())
 	}
-	return nil, unmapped("No trust anchor of the account " + account + " has the authority of the client certificate.")
+	return nil, errUnmapped("No trust anchor of the account " + account +
+		" has the authority of the client certificate.")
 }
 
-func unmapped(reason string) error {
+func errUnmapped(reason string) error {
 	return unauthenticated(FailureUnknown, "", "No role is mapped to the client certificate.", reason)
 }
 
-// verify returns why the certificates do not chain to the anchor now, for client authentication (RFC 5280).
+// verify checks that the certificates currently chain to the anchor and are valid for client authentication (RFC 5280).
 func (c *certificates) verify(a *Anchor, chain []*x509.Certificate) error {
 	if len(chain) > maxChain {
 		return errChain
@@ -96,7 +100,7 @@ func (c *certificates) verify(a *Anchor, chain []*x509.Certificate) error {
 	for _, one := range chain {
 		h.Write(one.Raw)
 	}
-	id, now := verified{anchor: a.Ref}, c.now()
+	id, now := verificationKey{anchor: a.Ref}, c.now()
 	h.Sum(id.leaf[:0])
 	c.mu.Lock()
 	until, known := c.until[id]
@@ -116,22 +120,22 @@ func (c *certificates) verify(a *Anchor, chain []*x509.Certificate) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.until) >= verifications {
-		clear(c.until) // those in use come back at once
+	if len(c.until) >= maxCachedVerifications {
+		clear(c.until) // Entries that are still in use are soon added again.
 	}
 	c.until[id] = until
 	return nil
 }
 
-// VerifyClient verifies the certificates that a client sent, its own first, for client authentication (RFC 5280). What
-// it costs is bounded: whoever connects can send certificates.
+// VerifyClient verifies a client's certificate chain, leaf first, for client authentication (RFC 5280). Its cost is
+// bounded, because anyone who can connect can send certificates.
 func VerifyClient(chain []*x509.Certificate, roots *x509.CertPool, now time.Time) ([][]*x509.Certificate, error) {
 	if len(chain) == 0 || len(chain) > maxChain {
 		return nil, errChain
 	}
 	intermediates, seen := x509.NewCertPool(), map[string]bool{}
 	for _, one := range chain[1:] {
-		if seen[string(one.RawSubject)] { // several of one name are several ways to try
+		if seen[string(one.RawSubject)] { // Duplicate subjects would multiply the paths to try.
 			return nil, errChain
 		}
 		seen[string(one.RawSubject)] = true
@@ -143,7 +147,7 @@ func VerifyClient(chain []*x509.Certificate, roots *x509.CertPool, now time.Time
 
 var errChain = errors.New("the certificate chain is not one of different authorities, or too long")
 
-// issued reports whether one of the certificates names an authority of the anchor as its issuer.
+// issued reports whether any certificate in chain names one of the anchor's authorities as its issuer.
 func (a *Anchor) issued(chain []*x509.Certificate) bool {
 	if a.Names == nil {
 		return true
@@ -156,8 +160,9 @@ func (a *Anchor) issued(chain []*x509.Certificate) bool {
 	return false
 }
 
-// Maps reports whether a mapping is for a certificate. A mapping that asks for nothing is for none.
-func Maps(m *kms.CertificateMapping, cert *x509.Certificate) bool {
+// MappingMatches reports whether a mapping applies to a certificate. A mapping without any criteria matches no
+// certificate.
+func MappingMatches(m *kms.CertificateMapping, cert *x509.Certificate) bool {
 	uris := make([]string, len(cert.URIs))
 	for i, u := range cert.URIs {
 		uris[i] = u.String()
@@ -176,7 +181,7 @@ func Maps(m *kms.CertificateMapping, cert *x509.Certificate) bool {
 		asked = true
 		found := false
 		for _, v := range rule.values {
-			found = found || v != "" && matches(rule.pattern, v)
+			found = found || v != "" && wildcardMatch(rule.pattern, v)
 		}
 		if !found {
 			return false
@@ -185,8 +190,9 @@ func Maps(m *kms.CertificateMapping, cert *x509.Certificate) bool {
 	return asked
 }
 
-// matches compares with case; '*' stands for any characters, none included.
-func matches(pattern, s string) bool {
+// wildcardMatch reports whether s matches pattern. The match is case-sensitive, and '*' matches zero or more
+// characters.
+func wildcardMatch(pattern, s string) bool {
 	head, rest, wild := strings.Cut(pattern, "*")
 	if !wild {
 		return pattern == s
@@ -207,8 +213,9 @@ func matches(pattern, s string) bool {
 	}
 }
 
-// CertificateTags are the session tags of a client certificate, as IAM Roles Anywhere names them: of several values the
-// first. https://docs.aws.amazon.com/rolesanywhere/latest/userguide/attribute-mapping.html
+// CertificateTags returns the session tags of a client certificate, named as in IAM Roles Anywhere. If an attribute has
+// several values, the first is used. See
+// https://docs.aws.amazon.com/rolesanywhere/latest/userguide/attribute-mapping.html
 func CertificateTags(cert *x509.Certificate) map[string]string {
 	tags := map[string]string{}
 	set := func(name string, values []string) {
@@ -231,9 +238,9 @@ func CertificateTags(cert *x509.Certificate) map[string]string {
 	return tags
 }
 
-// TrustsCertificate reports whether a role's trust policy lets a trust anchor's certificate assume it: the service
-// rolesanywhere.amazonaws.com may sts:AssumeRole, with the anchor as aws:SourceArn and the certificate's tags as
-// aws:PrincipalTag.
+// TrustsCertificate reports whether a role's trust policy lets a certificate from a trust anchor assume the role. The
+// policy must allow sts:AssumeRole to the service rolesanywhere.amazonaws.com, given the anchor as aws:SourceArn and
+// the certificate's tags as aws:PrincipalTag.
 func TrustsCertificate(trust *policy.Document, role, anchor string, tags map[string]string) bool {
 	if trust == nil {
 		return false

@@ -22,15 +22,15 @@ import (
 
 const anchorARN = "arn:aws:rolesanywhere::000000000000:trust-anchor/build"
 
-// issued is a certificate and its key.
-type issued struct {
+// testCert is a certificate and its key.
+type testCert struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-// issue makes a certificate that is valid from an hour before testNow to an hour after it, unless change says otherwise.
-// It is signed by the parent, by itself when there is none.
-func issue(t testing.TB, parent *issued, change func(*x509.Certificate)) *issued {
+// issue creates a certificate that is valid for an hour before and after testNow, unless change modifies it. It is
+// signed by parent, or self-signed if parent is nil.
+func issue(t testing.TB, parent *testCert, change func(*x509.Certificate)) *testCert {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -41,7 +41,7 @@ func issue(t testing.TB, parent *issued, change func(*x509.Certificate)) *issued
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}, BasicConstraintsValid: true}
 	change(template)
 	if parent == nil {
-		parent = &issued{template, key}
+		parent = &testCert{template, key}
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, parent.cert, key.Public(), parent.key)
 	if err != nil {
@@ -51,7 +51,7 @@ func issue(t testing.TB, parent *issued, change func(*x509.Certificate)) *issued
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &issued{cert, key}
+	return &testCert{cert, key}
 }
 
 func authority(name string) func(*x509.Certificate) {
@@ -63,14 +63,14 @@ func authority(name string) func(*x509.Certificate) {
 
 func plain(*x509.Certificate) {}
 
-func anchor(ca *issued, mappings ...kms.CertificateMapping) *Anchor {
+func anchor(ca *testCert, mappings ...kms.CertificateMapping) *Anchor {
 	pool := x509.NewCertPool()
 	pool.AddCert(ca.cert)
 	return &Anchor{ARN: anchorARN, Roots: pool, Mappings: mappings, Ref: Ref{Kind: 9, ID: "build", Revision: 1}}
 }
 
-// presenting is a request over TLS with client certificates and no Authorization header.
-func presenting(chain ...*issued) *Request {
+// requestWithCerts returns a TLS request with client certificates and no Authorization header.
+func requestWithCerts(chain ...*testCert) *Request {
 	r := request("")
 	r.TLS = &tls.ConnectionState{HandshakeComplete: true}
 	for _, one := range chain {
@@ -81,8 +81,9 @@ func presenting(chain ...*issued) *Request {
 
 const trustText = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"Service":"rolesanywhere.amazonaws.com"},"Action":"sts:AssumeRole"}]}`
 
-// trusting is a directory whose operator account has the anchors, and roles deploy and read that trust them.
-func trusting(t testing.TB, anchors ...*Anchor) *directory {
+// directoryTrusting returns a directory whose operator account has the anchors, and the roles deploy and read, which
+// trust them.
+func directoryTrusting(t testing.TB, anchors ...*Anchor) *directory {
 	d, trust := newDirectory(), parse(t, policy.TrustPolicy, trustText)
 	d.anchors = map[string][]*Anchor{operator: anchors}
 	d.trust = map[string]*policy.Document{"deploy": trust, "read": trust}
@@ -92,52 +93,59 @@ func trusting(t testing.TB, anchors ...*Anchor) *directory {
 var everyone = kms.CertificateMapping{Role: "deploy", CommonName: "*"}
 
 func TestCertificateChains(t *testing.T) {
-	ca, other := issue(t, nil, authority("ca")), issue(t, nil, authority("ca")) // same name, another key
+	ca, other := issue(t, nil, authority("ca")), issue(t, nil, authority("ca")) // same name, different key
 	middle := issue(t, ca, authority("middle"))
 	noCA := issue(t, ca, plain)
 	rootNoCA := issue(t, nil, plain)
 	oldCA := issue(t, nil, func(c *x509.Certificate) { authority("old")(c); c.NotAfter = testNow.Add(-time.Minute) })
 	oldMiddle := issue(t, ca, func(c *x509.Certificate) { authority("middle")(c); c.NotAfter = testNow.Add(-time.Minute) })
 	leaf := issue(t, ca, plain)
-	long := []*issued{leaf}
+	long := []*testCert{leaf}
 	for len(long) < maxChain {
 		long = append(long, issue(t, ca, authority(fmt.Sprint("middle ", len(long)))))
 	}
 	tests := []struct {
 		name string
-		ca   *issued
-		sent []*issued
+		ca   *testCert
+		sent []*testCert
 		want bool
 	}{
-		{"of the authority", ca, []*issued{leaf}, true},
-		{"with an authority that is not needed", ca, []*issued{leaf, middle}, true},
-		{"of an intermediate", ca, []*issued{issue(t, middle, plain), middle}, true},
-		{"of an intermediate, root sent too", ca, []*issued{issue(t, middle, plain), middle, ca}, true},
-		{"valid from now", ca, []*issued{issue(t, ca, func(c *x509.Certificate) { c.NotBefore = testNow })}, true},
-		{"valid until now", ca, []*issued{issue(t, ca, func(c *x509.Certificate) { c.NotAfter = testNow })}, true},
-		{"for every use", ca, []*issued{issue(t, ca, func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageAny} })}, true},
+		{"of the authority", ca, []*testCert{leaf}, true},
+		{"with an authority that is not needed", ca, []*testCert{leaf, middle}, true},
+		{"of an intermediate", ca, []*testCert{issue(t, middle, plain), middle}, true},
+		{"of an intermediate, root sent too", ca, []*testCert{issue(t, middle, plain), middle, ca}, true},
+		{"valid from now", ca, []*testCert{issue(t, ca, func(c *x509.Certificate) { c.NotBefore = testNow })}, true},
+		{"valid until now", ca, []*testCert{issue(t, ca, func(c *x509.Certificate) { c.NotAfter = testNow })}, true},
+		{"for every use", ca, []*testCert{issue(t, ca, func(c *x509.Certificate) {
+			c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageAny}
+		})}, true},
 		{"as many as are read", ca, long, true},
 
 		{"more than are read", ca, append(slices.Clone(long), middle), false},
-		{"two authorities of one name", ca, []*issued{leaf, middle, issue(t, ca, authority("middle"))}, false},
-		{"intermediate is not sent", ca, []*issued{issue(t, middle, plain)}, false},
-		{"of another authority", ca, []*issued{issue(t, other, plain)}, false},
-		{"of another authority that is sent", ca, []*issued{issue(t, other, plain), other}, false},
-		{"of itself", ca, []*issued{issue(t, nil, plain)}, false},
-		{"expired", ca, []*issued{issue(t, ca, func(c *x509.Certificate) { c.NotAfter = testNow.Add(-time.Second) })}, false},
-		{"not yet valid", ca, []*issued{issue(t, ca, func(c *x509.Certificate) { c.NotBefore = testNow.Add(time.Second) })}, false},
-		{"for servers", ca, []*issued{issue(t, ca, func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} })}, false},
-		{"of no authority", ca, []*issued{issue(t, noCA, plain), noCA}, false},
-		{"anchor is no authority", rootNoCA, []*issued{issue(t, rootNoCA, plain)}, false},
-		{"anchor expired", oldCA, []*issued{issue(t, oldCA, plain)}, false},
-		{"intermediate expired", ca, []*issued{issue(t, oldMiddle, plain), oldMiddle}, false},
+		{"two authorities of one name", ca, []*testCert{leaf, middle, issue(t, ca, authority("middle"))}, false},
+		{"intermediate is not sent", ca, []*testCert{issue(t, middle, plain)}, false},
+		{"of another authority", ca, []*testCert{issue(t, other, plain)}, false},
+		{"of another authority that is sent", ca, []*testCert{issue(t, other, plain), other}, false},
+		{"of itself", ca, []*testCert{issue(t, nil, plain)}, false},
+		{"expired", ca, []*testCert{issue(t, ca, func(c *x509.Certificate) { c.NotAfter = testNow.Add(-time.Second) })},
+			false},
+		{"not yet valid", ca, []*testCert{issue(t, ca, func(c *x509.Certificate) {
+			c.NotBefore = testNow.Add(time.Second)
+		})}, false},
+		{"for servers", ca, []*testCert{issue(t, ca, func(c *x509.Certificate) {
+			c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+		})}, false},
+		{"of no authority", ca, []*testCert{issue(t, noCA, plain), noCA}, false},
+		{"anchor is no authority", rootNoCA, []*testCert{issue(t, rootNoCA, plain)}, false},
+		{"anchor expired", oldCA, []*testCert{issue(t, oldCA, plain)}, false},
+		{"intermediate expired", ca, []*testCert{issue(t, oldMiddle, plain), oldMiddle}, false},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			dir := trusting(t, anchor(tt.ca, everyone))
+			dir := directoryTrusting(t, anchor(tt.ca, everyone))
 			a := NewAuthenticator(testOptions())
-			for range 2 { // the second time it may be remembered
-				p, err := a.Authenticate(dir, presenting(tt.sent...))
+			for range 2 { // The second pass may use the cache.
+				p, err := a.Authenticate(dir, requestWithCerts(tt.sent...))
 				if (err == nil) != tt.want || (p != nil) != tt.want {
 					t.Fatalf("got %v and %v", p, err)
 				}
@@ -150,30 +158,30 @@ func TestCertificateChains(t *testing.T) {
 	}
 }
 
-// A header that proves something else wins over the certificate, and so does one that proves nothing.
+// An Authorization header takes precedence over the certificate, even if the header is invalid.
 func TestCertificateBesideAHeader(t *testing.T) {
 	ca := issue(t, nil, authority("ca"))
 	leaf := issue(t, ca, plain)
 	for header, want := range map[string]string{basicHeader(testID, testSecret): testID, "Bearer " + tokenOf(t, testSession()): sessionID,
 		basicHeader(testID, "wrong"): "", "Digest abc": "", "Bearer x": ""} {
-		r := presenting(leaf)
+		r := requestWithCerts(leaf)
 		r.Header["Authorization"] = []string{header}
-		dir := trusting(t, anchor(ca, everyone))
+		dir := directoryTrusting(t, anchor(ca, everyone))
 		p, err := NewAuthenticator(testOptions()).Authenticate(dir, r)
 		if want == "" && kms.CodeOf(err) != kms.CodeUnauthenticated || want != "" && (err != nil || p.AccessKeyID != want) {
 			t.Errorf("%s: got %+v and %v", header, p, err)
 		}
 	}
-	r := presenting()
+	r := requestWithCerts()
 	if _, err := NewAuthenticator(testOptions()).Authenticate(newDirectory(), r); kms.CodeOf(err) != kms.CodeUnauthenticated {
 		t.Errorf("TLS without a certificate: %v", err)
 	}
 }
 
-// Where certificates are no proof none is one, whatever anchors there are.
+// If certificate authentication is off, no certificate is accepted, whatever anchors exist.
 func TestCertificatesAreOff(t *testing.T) {
 	ca := issue(t, nil, authority("ca"))
-	dir, r := trusting(t, anchor(ca, everyone)), presenting(issue(t, ca, plain))
+	dir, r := directoryTrusting(t, anchor(ca, everyone)), requestWithCerts(issue(t, ca, plain))
 	o := testOptions()
 	if _, err := NewAuthenticator(o).Authenticate(dir, r); err != nil {
 		t.Fatal(err)
@@ -184,13 +192,14 @@ func TestCertificatesAreOff(t *testing.T) {
 	}
 }
 
-// An anchor whose authorities have other names than a certificate says is not looked at.
+// An anchor is skipped if none of its CAs has the name of the certificate's issuer.
 func TestAnchorsOfOtherNames(t *testing.T) {
 	ca := issue(t, nil, authority("ca"))
 	leaf, a := issue(t, ca, plain), anchor(ca, everyone)
 	for name, want := range map[string]bool{string(ca.cert.RawSubject): true, "another": false} {
 		a.Names = map[string]struct{}{name: {}}
-		if _, err := NewAuthenticator(testOptions()).Authenticate(trusting(t, a), presenting(leaf)); (err == nil) != want {
+		if _, err := NewAuthenticator(testOptions()).Authenticate(directoryTrusting(t, a),
+			requestWithCerts(leaf)); (err == nil) != want {
 			t.Errorf("named %q: %v", name, err)
 		}
 	}
@@ -203,7 +212,7 @@ func TestCertificateAccount(t *testing.T) {
 		name     string
 		headers  []string
 		operator string
-		want     string // account, "" when refused
+		want     string // the account, or "" if refused
 		kind     FailureKind
 		lookups  int
 	}{
@@ -219,9 +228,9 @@ func TestCertificateAccount(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			dir := trusting(t, anchor(ca, everyone))
+			dir := directoryTrusting(t, anchor(ca, everyone))
 			dir.anchors[tenant] = dir.anchors[operator]
-			r := presenting(leaf)
+			r := requestWithCerts(leaf)
 			r.Header["Lockstep-Account"] = tt.headers
 			p, err := NewAuthenticator(Options{Now: testClock, OperatorAccount: tt.operator, Certificates: true}).Authenticate(dir, r)
 			if dir.lookups != tt.lookups {
@@ -256,7 +265,7 @@ func TestCertificateMapping(t *testing.T) {
 	}
 	tests := []struct {
 		mapping kms.CertificateMapping
-		want    bool // of full
+		want    bool // whether the mapping matches the full certificate
 	}{
 		{m(func(*kms.CertificateMapping) {}), false},
 		{m(func(m *kms.CertificateMapping) { m.CommonName = "build-7" }), true},
@@ -282,10 +291,10 @@ func TestCertificateMapping(t *testing.T) {
 		{m(func(m *kms.CertificateMapping) { m.CommonName, m.Unit = "dev-*", "Ops" }), false},
 	}
 	for _, tt := range tests {
-		if got := Maps(&tt.mapping, full.cert); got != tt.want {
+		if got := MappingMatches(&tt.mapping, full.cert); got != tt.want {
 			t.Errorf("%+v: %v", tt.mapping, got)
 		}
-		if Maps(&tt.mapping, bare.cert) { // what is not there matches nothing, not even *
+		if MappingMatches(&tt.mapping, bare.cert) { // A missing attribute matches nothing, not even *.
 			t.Errorf("%+v is for a certificate that says nothing", tt.mapping)
 		}
 	}
@@ -300,7 +309,8 @@ func TestCertificateMapping(t *testing.T) {
 		{[][]kms.CertificateMapping{{none, second, first}}, "deploy"},
 		{[][]kms.CertificateMapping{{none}, {first}}, "read"},
 		{[][]kms.CertificateMapping{{none}}, ""},
-		{[][]kms.CertificateMapping{{gone, first}}, ""}, // the first that matches counts, even for a role that is not there
+		// The first matching mapping applies, even if its role does not exist.
+		{[][]kms.CertificateMapping{{gone, first}}, ""},
 		{[][]kms.CertificateMapping{{gone}, {first}}, ""},
 		{[][]kms.CertificateMapping{{}}, ""},
 	} {
@@ -310,7 +320,7 @@ func TestCertificateMapping(t *testing.T) {
 			a.Ref.ID = fmt.Sprint(i)
 			anchors = append(anchors, a)
 		}
-		p, err := NewAuthenticator(testOptions()).Authenticate(trusting(t, anchors...), presenting(full))
+		p, err := NewAuthenticator(testOptions()).Authenticate(directoryTrusting(t, anchors...), requestWithCerts(full))
 		if tt.want == "" && err == nil || tt.want != "" && (err != nil || p.Name != tt.want) {
 			t.Errorf("%v: got %+v and %v", tt.anchors, p, err)
 		}
@@ -325,27 +335,28 @@ func TestMatches(t *testing.T) {
 		{"", "", true}, {"", "a", false}, {"*", "", true}, {"**", "a", true}, {"a*a", "a", false}, {"a*a", "aa", true}, {"a*b*c", "aXbYbZc", true},
 		{"a*b*c", "aXcYb", false}, {"*b", "abab", true}, {"*ab", "aab", true}, {"a?", "ab", false}, {"a?", "a?", true}, {"a*", "ba", false}, {"*a*", "bab", true},
 	} {
-		if got := matches(tt.pattern, tt.s); got != tt.want {
+		if got := wildcardMatch(tt.pattern, tt.s); got != tt.want {
 			t.Errorf("%q on %q: %v", tt.pattern, tt.s, got)
 		}
 	}
 }
 
-// What was verified is remembered for the trust anchor as it is, so a change of it counts at once.
+// A verification is cached for one revision of the trust anchor, so a change to the anchor takes effect immediately.
 func TestCertificateCache(t *testing.T) {
 	ca, other := issue(t, nil, authority("ca")), issue(t, nil, authority("other"))
 	leaf := issue(t, ca, plain)
 	now := testNow
 	a := NewAuthenticator(Options{Now: func() time.Time { return now }, OperatorAccount: operator, Certificates: true})
 	try := func(one *Anchor) bool {
-		_, err := a.Authenticate(trusting(t, one), presenting(leaf))
+		_, err := a.Authenticate(directoryTrusting(t, one), requestWithCerts(leaf))
 		return err == nil
 	}
 	first := anchor(ca, everyone)
 	if !try(first) {
 		t.Fatal("refused")
 	}
-	// The same Ref says that nothing changed. Roots that cannot have verified it show that it was not verified again.
+	// An anchor with the same Ref counts as unchanged. Its roots could not verify the certificate, so success proves
+	// that the cache was used.
 	same := anchor(other, everyone)
 	if !try(same) {
 		t.Error("verified twice")
@@ -366,7 +377,7 @@ func TestCertificateCache(t *testing.T) {
 		t.Error("forgotten before its end")
 	}
 	now = leaf.cert.NotAfter
-	if !try(first) { // the last second is verified anew
+	if !try(first) { // In its last second, the certificate is verified again.
 		t.Error("refused in its last second")
 	}
 	now = leaf.cert.NotAfter.Add(time.Second)
@@ -374,24 +385,24 @@ func TestCertificateCache(t *testing.T) {
 		t.Error("taken after its end")
 	}
 	now = testNow
-	if _, err := a.Authenticate(trusting(t, same), presenting(issue(t, ca, plain))); err == nil {
+	if _, err := a.Authenticate(directoryTrusting(t, same), requestWithCerts(issue(t, ca, plain))); err == nil {
 		t.Error("another certificate is taken for the one that is remembered")
 	}
 }
 
-// The chain ends with the first of its certificates.
+// A cached chain expires when its earliest certificate expires.
 func TestCertificateCacheEndsWithTheChain(t *testing.T) {
 	ca := issue(t, nil, authority("ca"))
 	middle := issue(t, ca, func(c *x509.Certificate) { authority("middle")(c); c.NotAfter = testNow.Add(time.Minute) })
 	leaf := issue(t, middle, plain)
 	now := testNow
 	a := NewAuthenticator(Options{Now: func() time.Time { return now }, OperatorAccount: operator, Certificates: true})
-	dir := trusting(t, anchor(ca, everyone))
-	if _, err := a.Authenticate(dir, presenting(leaf, middle)); err != nil {
+	dir := directoryTrusting(t, anchor(ca, everyone))
+	if _, err := a.Authenticate(dir, requestWithCerts(leaf, middle)); err != nil {
 		t.Fatal(err)
 	}
 	now = testNow.Add(2 * time.Minute)
-	if _, err := a.Authenticate(dir, presenting(leaf, middle)); err == nil {
+	if _, err := a.Authenticate(dir, requestWithCerts(leaf, middle)); err == nil {
 		t.Error("taken after the end of the intermediate")
 	}
 }
@@ -400,15 +411,15 @@ func TestCertificateCacheIsBounded(t *testing.T) {
 	ca := issue(t, nil, authority("ca"))
 	leaf := issue(t, ca, plain)
 	c := newCertificates(Options{Now: testClock})
-	for i := range verifications + 10 {
+	for i := range maxCachedVerifications + 10 {
 		a := anchor(ca)
 		a.Ref.Revision = uint64(i)
-		c.until[verified{anchor: a.Ref}] = testNow
-		if i >= verifications-1 && c.verify(a, []*x509.Certificate{leaf.cert}) != nil {
+		c.until[verificationKey{anchor: a.Ref}] = testNow
+		if i >= maxCachedVerifications-1 && c.verify(a, []*x509.Certificate{leaf.cert}) != nil {
 			t.Fatal("refused")
 		}
 	}
-	if len(c.until) > verifications {
+	if len(c.until) > maxCachedVerifications {
 		t.Errorf("%d are remembered", len(c.until))
 	}
 }
@@ -478,7 +489,8 @@ func TestTrustsCertificate(t *testing.T) {
 
 func BenchmarkCertificate(b *testing.B) {
 	ca := issue(b, nil, authority("ca"))
-	a, dir, r := NewAuthenticator(testOptions()), trusting(b, anchor(ca, everyone)), presenting(issue(b, ca, plain))
+	a, dir, r := NewAuthenticator(testOptions()), directoryTrusting(b, anchor(ca, everyone)),
+		requestWithCerts(issue(b, ca, plain))
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := a.Authenticate(dir, r); err != nil {

@@ -21,20 +21,20 @@ func (c *principalContext) Lookup(name, sub string) (policy.Values, bool) {
 	switch name {
 	case "aws:principalarn":
 		if p.Role != "" {
-			return policy.One(p.Role), true // of a session the role's, not the session's
+			return policy.One(p.Role), true // For a role session, this is the role's ARN, not the session's.
 		}
-		return present(p.ARN)
+		return valueIfSet(p.ARN)
 	case "aws:principalaccount", "kms:calleraccount":
-		return present(p.Account)
+		return valueIfSet(p.Account)
 	case "aws:principaltype":
-		return present(principalType(p.Type))
+		return valueIfSet(principalType(p.Type))
 	case "aws:userid":
-		return present(p.UserID)
+		return valueIfSet(p.UserID)
 	case "aws:username":
 		if p.Type != kms.TypeUser {
 			return policy.Values{}, false
 		}
-		return present(p.Name)
+		return valueIfSet(p.Name)
 	case "aws:principaltag":
 		v, ok := c.tags.Find(p.Tags, sub)
 		return policy.One(v), ok
@@ -51,7 +51,7 @@ func (c *principalContext) Lookup(name, sub string) (policy.Values, bool) {
 		if p.Session == nil {
 			return policy.Values{}, false
 		}
-		return present(p.Session.Federated)
+		return valueIfSet(p.Session.Federated)
 	}
 	if c.request == nil {
 		return policy.Values{}, false
@@ -73,4 +73,4 @@ func principalType(kind string) string {
 	return ""
 }
 
-func present(v string) (policy.Values, bool) { return policy.One(v), v != "" }
+func valueIfSet(v string) (policy.Values, bool) { return policy.One(v), v != "" }

@@ -1,11 +1,11 @@
-// Package auth says who a caller is and what the caller may do. Authenticators prove a Principal
-// from what a request carries; Decide is the one gate, a pure function from a Query to a Decision.
+// Package auth authenticates callers and decides what they may do. An Authenticator derives a Principal from the
+// credentials in a request. Decide makes every authorization decision, as a pure function from a Query to a Decision.
 //
-// It promises that a request carries exactly one proof of identity, that an unknown access key, a
-// disabled one and a wrong secret cost the same work and give one identical error, and that Decide
-// allows nothing that it does not understand. It does not promise freshness: a verdict is as old as
-// the directory and the policy it was given, and the caller confirms refusals and leases.
+// A request must carry exactly one proof of identity. An unknown access key, a disabled access key and a wrong secret
+// all cost the same work and return the same error. Decide denies any query that it does not understand. The package
+// does not guarantee freshness: a decision is only as current as the directory and the policy that it was given, so the
+// caller must confirm denials and check the lease.
 //
-// The invariant that matters most: Decide reads nothing but its Query and reports every record behind its verdict, so that a write can
-// guard the rights it was allowed by.
+// The most important invariant is that Decide reads only its Query and reports every record that its decision depends
+// on, so that a write can guard the permissions that allowed it.
 package auth

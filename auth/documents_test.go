@@ -6,7 +6,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/policy"
 )
 
-// A policy that several groups of a user have is evaluated once; each one that cannot be read counts.
+// A policy that several of a user's groups share is evaluated only once. Every unreadable policy is counted.
 func TestDocumentsOfAPrincipal(t *testing.T) {
 	d, err := policy.Parse(policy.IdentityPolicy, `{"Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}`)
 	if err != nil {
@@ -14,7 +14,7 @@ func TestDocumentsOfAPrincipal(t *testing.T) {
 	}
 	p := &Principal{Identity: []Policy{{ID: "a", Document: d}, {ID: "group"}, {ID: "a", Document: d}}}
 	p.Complete(nil)
-	if len(p.documents) != 2 || p.documents[0] != d || p.documents[1] != nil {
-		t.Errorf("%v", p.documents)
+	if len(p.identityDocuments) != 2 || p.identityDocuments[0] != d || p.identityDocuments[1] != nil {
+		t.Errorf("%v", p.identityDocuments)
 	}
 }

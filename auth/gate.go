@@ -7,29 +7,29 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Query is everything a decision may depend on. The caller fills it from one view of the catalog.
+// Query holds all inputs of a decision. The caller fills it from a single view of the catalog.
 type Query struct {
 	Principal *Principal
 	Operation *kms.Operation
 	Action    string // the policy action when one operation needs several; "" means Operation.Action
-	Door      string // that the request came through
+	Door      string // the door through which the request arrived
 
 	Resource        string // the ARN that is acted on, or * for none
 	ResourceAccount string // the account that Resource belongs to
-	Key             bool   // Resource is a key, which always has a policy
+	Key             bool   // Resource is a key, and so always has a policy
 	Policy          *policy.Document
-	PolicyRef       Ref // the record of that policy
+	PolicyRef       Ref // the record that holds Policy
 
-	Context policy.Context // condition keys of the request; those of the principal are added here
-	Grants  policy.Grants  // of the key; nil: none
-	Work    *policy.Work   // what the request's decisions may still cost; nil: as much as one request's
+	Context policy.Context // the request's condition keys; Decide adds those of the principal
+	Grants  policy.Grants  // the key's grants; nil if there are none
+	Work    *policy.Work   // remaining evaluation budget of the request; nil means a full budget
 
-	// What Decide works in, so that it allocates nothing when the query is kept for the next one.
+	// These fields are scratch space, so that Decide does not allocate when a Query is reused.
 	context principalContext
 	query   policy.Query
 }
 
-// The reasons of decisions that no policy is asked about.
+// These are the reasons for decisions that are made without evaluating any policy.
 const (
 	ReasonEveryone    = "open to every authenticated principal"
 	ReasonNoRule      = "no rule names what the query asks about"
@@ -40,17 +40,19 @@ const (
 	ReasonConsole     = "a session of the console counts at no other door"
 )
 
-// Decision is the gate's verdict.
+// Decision is the result of Decide.
 type Decision struct {
-	policy.Decision        // why, when policies were asked
-	Reason          string // one sentence; for log, audit and simulation, never for the caller: it may tell what a foreign account holds
+	policy.Decision // the result of policy evaluation, if it took place
+	// Reason is one sentence for logs, audit records and simulations. It must not be shown to the caller, because it
+	// may reveal the contents of another account.
+	Reason string
 
 	principal *Principal
 	policy    Ref
 }
 
-// Read returns the records the verdict depends on: those of the principal and, when the verdict
-// looked at one, the key policy. A write guards all of them, and the grant that Decision.Grant names.
+// Read returns the records that the decision depends on: the principal's records and, if it was consulted, the key
+// policy. A write must guard all of them, as well as the grant that Decision.Grant names.
 func (d *Decision) Read() []Ref {
 	if d.principal == nil {
 		return nil
@@ -63,13 +65,14 @@ func (d *Decision) Read() []Ref {
 	return refs
 }
 
-// PolicyID names the policy that decided, "" when none did or it was the resource's own.
+// PolicyID returns the ID of the policy that determined the decision. It returns "" if no policy did, or if the
+// resource's own policy did.
 func (d *Decision) PolicyID() string {
 	p := d.principal
 	if d.Document == nil || p == nil {
 		return ""
 	}
-	for _, all := range [][]Policy{p.Identity, p.sessions} {
+	for _, all := range [][]Policy{p.Identity, p.sessionPolicies} {
 		for i := range all {
 			if all[i].Document == d.Document {
 				return all[i].ID
@@ -82,19 +85,19 @@ func (d *Decision) PolicyID() string {
 	return ""
 }
 
-// Decide is the gate. It is pure, and these are its rules:
+// Decide makes an authorization decision. It is a pure function with these rules:
 //
-//   - GetCallerIdentity is open to every principal, and GetSessionToken to users and roots that are in no session: it
-//     gives nothing that they do not have.
-//   - A session that a user or root got so calls nothing of IAM, and of STS only what asks for roles.
+//   - Every principal may call GetCallerIdentity. Users and roots that are not using a session may call
+//     GetSessionToken, because it gives them no new permissions.
+//   - A session from GetSessionToken may not call IAM, and may call STS only to assume roles. See
 //     https://docs.aws.amazon.com/STS/latest/APIReference/API_GetSessionToken.html
-//     One that was made by signing in to the console may, but counts at no other door.
-//   - lockstep:* actions, which are all that acts on the cluster and what lets LookupEvents see other accounts, are for the
-//     operator account only.
-//   - Everything else, and within the operator account those too, is as the policies say, see policy.Evaluate.
+//   - A session from a console sign-in is exempt from the previous rule, but is not valid at any other door.
+//   - Only the operator account may use lockstep:* actions. These cover all operations on the cluster and the
+//     permission to see other accounts in LookupEvents.
+//   - Policies decide everything else, including lockstep:* actions within the operator account. See policy.Evaluate.
 //
-// What no rule allows is denied: a query that lacks a field, an action of an unknown service, a key whose policy
-// cannot be read.
+// Anything that no rule allows is denied, such as a query with a missing field, an action of an unknown service, or a
+// key whose policy cannot be read.
 func Decide(q *Query) Decision {
 	p, op := q.Principal, q.Operation
 	if p == nil || op == nil {
@@ -114,7 +117,7 @@ func Decide(q *Query) Decision {
 		return d
 	}
 	service, _, _ := strings.Cut(action, ":")
-	own := strings.EqualFold(service, "lockstep") // policies compare actions without case
+	own := strings.EqualFold(service, "lockstep") // Policies compare actions case-insensitively.
 	readsAudit := op == kms.OpLookupEvents && strings.EqualFold(action, kms.ActionReadAudit)
 	switch {
 	case p.Session != nil && p.Session.Issuer == kms.ConsoleDoor && q.Door != kms.ConsoleDoor:
@@ -136,7 +139,7 @@ func Decide(q *Query) Decision {
 	return d
 }
 
-// beyondOwnSession reports whether an action is not for a user's or root's own session.
+// beyondOwnSession reports whether an action is forbidden to a user's or root's own session.
 func beyondOwnSession(service, action string) bool {
 	switch strings.ToLower(service) {
 	case "iam", "rolesanywhere":
@@ -147,14 +150,15 @@ func beyondOwnSession(service, action string) bool {
 	return false
 }
 
-// evaluate asks the policies.
+// evaluate evaluates the policies and stores the result in d.
 func (d *Decision) evaluate(q *Query, action string) {
 	p := q.Principal
 	q.context = principalContext{principal: p, request: q.Context}
 	q.query = policy.Query{
 		Request:         policy.Request{Action: action, Resource: q.Resource, Caller: p.caller(), Context: &q.context},
 		ResourceAccount: q.ResourceAccount, KeyPolicy: q.Policy,
-		Identity: p.documents, Session: p.session, HasSession: len(p.session) > 0, Grants: q.Grants, Work: q.Work,
+		Identity: p.identityDocuments, Session: p.sessionDocuments, HasSession: len(p.sessionDocuments) > 0,
+		Grants: q.Grants, Work: q.Work,
 	}
 	if p.Boundary != nil {
 		q.query.Bounded, q.query.Boundary = true, p.Boundary.Document
@@ -163,8 +167,8 @@ func (d *Decision) evaluate(q *Query, action string) {
 	d.Reason = d.Decision.Reason.String()
 }
 
-// DefaultKeyPolicy returns the policy document that a key gets when its creator gives none, as AWS
-// KMS defines it, in canonical JSON: names sorted, no blank.
+// DefaultKeyPolicy returns the policy document that a key gets if its creator supplies no policy. It is AWS KMS's
+// default policy, as canonical JSON with sorted names and no whitespace. See
 // https://docs.aws.amazon.com/kms/latest/developerguide/key-policy-default.html
 func DefaultKeyPolicy(partition, account string) string {
 	return `{"Id":"key-default-1","Statement":[{"Action":"kms:*","Effect":"Allow","Principal":{"AWS":"arn:` + partition + `:iam::` + account +

@@ -23,7 +23,7 @@ func root(account string, isOperator bool) *Principal {
 		Operator: isOperator, Refs: []Ref{{Kind: 5, ID: "credential", Revision: 7}, {Kind: 3, ID: "account", Revision: 2}}}
 }
 
-// user is a user of an account with identity policies, which are named p0, p1 and so on.
+// user returns a user of an account with identity policies named p0, p1 and so on.
 func user(account string, isOperator bool, policies ...*policy.Document) *Principal {
 	p := &Principal{Account: account, ARN: "arn:aws:iam::" + account + ":user/alice", UserID: "AIDAALICE", Type: kms.TypeUser, Name: "alice",
 		Operator: isOperator, Refs: []Ref{{Kind: 5, ID: "user", Revision: 1}}}
@@ -34,20 +34,20 @@ func user(account string, isOperator bool, policies ...*policy.Document) *Princi
 	return p
 }
 
-// roleSession is a session of a role that is not completed yet.
+// roleSession returns the principal of a role session, without any policies yet.
 func roleSession() *Principal {
 	return &Principal{Account: tenant, ARN: "arn:aws:sts::111122223333:assumed-role/deploy/build-7", UserID: "AROAX:build-7", Type: TypeAssumedRole,
 		Name: "deploy", Role: roleARN, Session: testSession(), Tags: map[string]string{"Team": "blue"}}
 }
 
-// statement is an identity policy of one statement.
+// statement returns an identity policy with one statement.
 func statement(t testing.TB, effect, action string) *policy.Document {
 	t.Helper()
 	return parse(t, policy.IdentityPolicy, `{"Version":"2012-10-17","Statement":[{"Effect":"`+effect+`","Action":"`+action+`","Resource":"*"}]}`)
 }
 
-// naming is a key policy of one statement that allows a principal kms:*.
-func naming(t testing.TB, principal string) *policy.Document {
+// keyPolicyAllowing returns a key policy with one statement that allows kms:* for a principal.
+func keyPolicyAllowing(t testing.TB, principal string) *policy.Document {
 	t.Helper()
 	return parse(t, policy.KeyPolicy, `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"`+principal+`"},"Action":"kms:*","Resource":"*"}]}`)
 }
@@ -105,7 +105,8 @@ func TestDecide(t *testing.T) {
 		{"root, policy of another account", onKey(root(tenant, false), defaultPolicy(t, operator)), false, of(policy.KeyPolicySilent), ""},
 		{"root, policy of another partition", onKey(root(tenant, false), parse(t, policy.KeyPolicy, DefaultKeyPolicy("aws-cn", tenant))), false, of(policy.KeyPolicySilent), ""},
 		{"operator's root, foreign key", onKey(root(operator, true), own), false, of(policy.KeyPolicySilent), ""},
-		{"operator's root, foreign key that lets it in", onKey(root(operator, true), naming(t, operator)), true, of(policy.BothAccountsAllow), ""},
+		{"operator's root, foreign key that lets it in", onKey(root(operator, true), keyPolicyAllowing(t, operator)),
+			true, of(policy.BothAccountsAllow), ""},
 		{"root, no key policy", onKey(root(tenant, false), nil), false, ReasonUnreadable, ""},
 		{"root, key policy that is empty", onKey(root(tenant, false), &policy.Document{}), false, of(policy.UnreadablePolicy), ""},
 		{"root, no resource", change(onKey(root(tenant, false), own), func(q *Query) { q.Resource = "" }), false, of(policy.MalformedQuery), ""},
@@ -113,29 +114,39 @@ func TestDecide(t *testing.T) {
 		{"root, foreign alias", change(onKey(root(operator, true), nil), func(q *Query) { q.Operation, q.Resource, q.Key = kms.OpDeleteAlias, aliasARN, false }), false, of(policy.ForeignWithoutPolicy), ""},
 
 		{"user without policies", onKey(user(tenant, false), own), false, of(policy.DelegatedButIdentitySilent), ""},
-		{"user that the key names", onKey(user(tenant, false), naming(t, userARN)), true, of(policy.KeyPolicyAllows), ""},
+		{"user that the key names", onKey(user(tenant, false), keyPolicyAllowing(t, userARN)), true,
+			of(policy.KeyPolicyAllows), ""},
 		{"user with a policy", onKey(user(tenant, false, encrypt), own), true, of(policy.DelegatedToIdentity), "p0"},
-		{"user with a policy, key that does not delegate", onKey(user(tenant, false, encrypt), naming(t, roleARN)), false, of(policy.KeyPolicySilent), ""},
+		{"user with a policy, key that does not delegate",
+			onKey(user(tenant, false, encrypt), keyPolicyAllowing(t, roleARN)), false, of(policy.KeyPolicySilent), ""},
 		{"user with the second policy", onKey(user(tenant, false, seal, encrypt), own), true, of(policy.DelegatedToIdentity), "p1"},
 		{"user with another action", change(onKey(user(tenant, false, encrypt), own), func(q *Query) { q.Operation = kms.OpDecrypt }), false, of(policy.DelegatedButIdentitySilent), ""},
-		{"user with a deny", onKey(user(tenant, false, all, denied), naming(t, userARN)), false, of(policy.DeniedByStatement), "p1"},
-		{"user with a policy that cannot be read", onKey(user(tenant, false, all, broken), naming(t, userARN)), false, of(policy.UnreadablePolicy), ""},
+		{"user with a deny", onKey(user(tenant, false, all, denied), keyPolicyAllowing(t, userARN)), false,
+			of(policy.DeniedByStatement), "p1"},
+		{"user with a policy that cannot be read", onKey(user(tenant, false, all, broken),
+			keyPolicyAllowing(t, userARN)), false, of(policy.UnreadablePolicy), ""},
 		{"user of another account", onKey(user(operator, true, all), own), false, of(policy.KeyPolicySilent), ""},
 		{"user within its boundary", onKey(bounded(user(tenant, false, all), encrypt), own), true, of(policy.DelegatedToIdentity), "p0"},
 		{"user outside of its boundary", onKey(bounded(user(tenant, false, all), seal), own), false, of(policy.LimitedByBoundary), ""},
-		{"user whose boundary denies", onKey(bounded(user(tenant, false, all), denied), naming(t, userARN)), false, of(policy.DeniedByStatement), "bound"},
-		{"user whose boundary cannot be read", onKey(bounded(user(tenant, false, all), nil), naming(t, userARN)), false, of(policy.UnreadableBoundary), ""},
+		{"user whose boundary denies", onKey(bounded(user(tenant, false, all), denied), keyPolicyAllowing(t, userARN)),
+			false, of(policy.DeniedByStatement), "bound"},
+		{"user whose boundary cannot be read", onKey(bounded(user(tenant, false, all), nil),
+			keyPolicyAllowing(t, userARN)), false, of(policy.UnreadableBoundary), ""},
 
 		{"role", onKey(assumed(encrypt), own), true, of(policy.DelegatedToIdentity), "p0"},
 		{"role within its session policy", onKey(assumed(all, encrypt), own), true, of(policy.DelegatedToIdentity), "p0"},
 		{"role outside of its session policy", onKey(assumed(all, seal), own), false, of(policy.LimitedBySession), ""},
 		{"role within one of its session policies", onKey(assumed(all, seal, encrypt), own), true, of(policy.DelegatedToIdentity), "p0"},
 		{"role whose session policy denies", onKey(assumed(all, all, denied), own), false, of(policy.DeniedByStatement), "s1"},
-		{"role whose session policy cannot be read", onKey(assumed(all, broken), naming(t, roleARN)), false, of(policy.UnreadablePolicy), ""},
-		{"role that the key names, outside of its session policy", onKey(assumed(all, seal), naming(t, roleARN)), false, of(policy.LimitedBySession), ""},
-		{"role that the key names", onKey(assumed(seal), naming(t, roleARN)), true, of(policy.KeyPolicyAllows), ""},
+		{"role whose session policy cannot be read", onKey(assumed(all, broken), keyPolicyAllowing(t, roleARN)), false,
+			of(policy.UnreadablePolicy), ""},
+		{"role that the key names, outside of its session policy",
+			onKey(assumed(all, seal), keyPolicyAllowing(t, roleARN)), false, of(policy.LimitedBySession), ""},
+		{"role that the key names", onKey(assumed(seal), keyPolicyAllowing(t, roleARN)), true,
+			of(policy.KeyPolicyAllows), ""},
 		{"web identity", onKey(&Principal{Account: tenant, Type: TypeWebIdentity, ARN: "arn:aws:iam::111122223333:oidc-provider/x", Federated: "arn:aws:iam::111122223333:oidc-provider/x"}, own), false, of(policy.KeyPolicySilent), ""},
-		{"unknown type", onKey(&Principal{Account: tenant, Type: "Group", ARN: userARN}, naming(t, "*")), false, of(policy.MalformedQuery), ""},
+		{"unknown type", onKey(&Principal{Account: tenant, Type: "Group", ARN: userARN}, keyPolicyAllowing(t, "*")),
+			false, of(policy.MalformedQuery), ""},
 
 		{"operator's root seals", onCluster(root(operator, true), ""), true, of(policy.RootOfOwner), ""},
 		{"tenant's root seals", onCluster(root(tenant, false), ""), false, ReasonNotOperator, ""},
@@ -171,7 +182,7 @@ func TestDecide(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			for range 2 { // a query may be used again
+			for range 2 { // A query may be reused.
 				d := Decide(&tt.q)
 				if d.Allow() != tt.allow || d.Reason != tt.reason || d.PolicyID() != tt.policy {
 					t.Errorf("got %v (%s) by %q, want %v (%s) by %q", d.Allow(), d.Reason, d.PolicyID(), tt.allow, tt.reason, tt.policy)
@@ -181,8 +192,8 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// Every operation is decided on purpose: the root of an account may do everything of its own, the
-// cluster aside, and nothing of another account.
+// Every operation has an intended decision. An account's root may do everything in its own account except cluster
+// operations, and nothing in another account.
 func TestDecideEveryOperation(t *testing.T) {
 	resources := map[kms.ResourceKind]string{kms.ResourceNone: "*", kms.ResourceKey: keyARN, kms.ResourceAlias: aliasARN,
 		kms.ResourceAccount: "*", kms.ResourceCluster: "*", kms.ResourceIdentity: userARN, kms.ResourceRole: roleARN,
@@ -198,7 +209,7 @@ func TestDecideEveryOperation(t *testing.T) {
 			q.Key, q.Policy = true, defaultPolicy(t, tenant)
 		case kms.ResourceRole:
 			q.Policy = trust
-		case kms.ResourceNone: // of nobody, so of the caller
+		case kms.ResourceNone: // Without an owner, the resource belongs to the caller's account.
 			q.ResourceAccount = ""
 		}
 		if q.Resource == "" {
@@ -227,7 +238,7 @@ func TestDecideEveryOperation(t *testing.T) {
 	}
 }
 
-// grants is one grant to whoever asks.
+// grants is a single grant that matches every request.
 type grants string
 
 // Granted implements policy.Grants.
@@ -260,7 +271,7 @@ func TestDecisionReportsWhatItRead(t *testing.T) {
 		}
 	}
 	read("allowed", want)
-	q.Policy = naming(t, roleARN)
+	q.Policy = keyPolicyAllowing(t, roleARN)
 	read("denied by the policy", want)
 	q.Policy = nil
 	read("policy that cannot be read", want)
@@ -290,7 +301,7 @@ func TestDefaultKeyPolicy(t *testing.T) {
 	parse(t, policy.KeyPolicy, got)
 }
 
-// requestContext is a request's own keys. It says that it is someone else, which must not count.
+// requestContext holds a request's own condition keys. They claim a different principal, which must be ignored.
 type requestContext map[string]string
 
 // Lookup implements policy.Context.
@@ -348,7 +359,7 @@ func TestPrincipalContext(t *testing.T) {
 	}
 }
 
-// A policy that lets in by the principal's keys sees those of the principal, not those of the request.
+// A policy with conditions on principal keys sees the principal's values, not values supplied by the request.
 func TestDecideByPrincipalKeys(t *testing.T) {
 	p := roleSession()
 	p.Identity = []Policy{{ID: "p0", Document: parse(t, policy.IdentityPolicy, `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"kms:Encrypt",
@@ -367,7 +378,8 @@ func TestDecideByPrincipalKeys(t *testing.T) {
 	}
 }
 
-// tenStatements is a query on a key whose policy has ten statements, the last of which allows it under a condition.
+// tenStatements returns a query on a key whose policy has ten statements. Only the last statement allows the query,
+// under a condition.
 func tenStatements(t testing.TB) *Query {
 	var all []string
 	for i := range 9 {
@@ -412,7 +424,8 @@ func BenchmarkDecide(b *testing.B) {
 	}
 }
 
-// A session of a user or root itself acts on no identities, and asks for no sessions but of roles, whatever policies allow.
+// The own session of a user or root cannot act on identities and can request only role sessions, whatever the policies
+// allow.
 func TestDecideOwnSession(t *testing.T) {
 	trust := parse(t, policy.TrustPolicy, `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::111122223333:root"},"Action":"sts:*"}]}`)
 	for name, who := range map[string]*Principal{"root": root(tenant, false), "user": user(tenant, false, statement(t, "Allow", "*"))} {

@@ -37,10 +37,11 @@ var testNow = time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC)
 
 func testClock() time.Time { return testNow }
 
-// directory is a Directory over maps, counting what it is asked. Its tokens are sealed, so a changed one does not open.
+// directory is a map-based Directory that counts lookups. Its tokens are encrypted, so a modified token fails to
+// decrypt.
 type directory struct {
 	keys    map[string]*Credential
-	revoked bool // every session
+	revoked bool // whether all sessions are revoked
 	signing *sigv4.Keys
 	anchors map[string][]*Anchor        // by account
 	trust   map[string]*policy.Document // trust policies by the role's name
@@ -75,7 +76,8 @@ func tokenCipher() cipher.AEAD {
 	return aead
 }
 
-// tokenOf seals a session. The nonce is always the same: processes that share seeds of a fuzz target make one token.
+// tokenOf encrypts a session into a token. The nonce is fixed, so that all processes that share a fuzz target's seeds
+// produce the same token.
 func tokenOf(t testing.TB, s *Session) string {
 	t.Helper()
 	plain, err := s.Encode()
@@ -130,13 +132,13 @@ func (d *directory) AssumedByCertificate(account string, a *Anchor, role string,
 	return &Principal{Account: account, Type: TypeAssumedRole, Name: role, Role: arn}, true
 }
 
-// testSession is a session that ends an hour after testNow.
+// testSession returns a session that expires an hour after testNow.
 func testSession() *Session {
 	return &Session{Schema: 1, AccessKeyID: sessionID, Secret: kms.Sensitive(sessionSecret), Account: tenant, Role: "deploy", RoleID: "AROAABCDEFGHIJKLMNOPQ",
 		Generation: 3, Name: "build-7", Issued: testNow.UnixMilli(), Expires: testNow.Add(time.Hour).UnixMilli(), Issuer: "arn:aws:iam::111122223333:user/ci"}
 }
 
-// request is a request as it arrives with one Authorization header, with none when it is "".
+// request returns an incoming request with the given Authorization header, or without one if it is "".
 func request(authorization string) *Request {
 	r := &Request{Method: "POST", Host: "kms.example", RawPath: "/", Header: http.Header{}, Services: []string{"kms"}, Source: "192.0.2.1"}
 	if authorization != "" {
@@ -149,7 +151,7 @@ func basicHeader(id, sec string) string {
 	return "Basic " + base64.StdEncoding.EncodeToString([]byte(id+":"+sec))
 }
 
-// signing is what a client of SigV4 is told.
+// signing holds the parameters of a SigV4 client.
 type signing struct {
 	id, secret, token string
 	at                time.Time // testNow when zero
@@ -157,7 +159,7 @@ type signing struct {
 	header            http.Header
 }
 
-// signed is a request signed by the signer of the AWS SDK for Go, as it arrives.
+// signed returns an incoming request that was signed by the AWS SDK for Go.
 func signed(t testing.TB, s signing) *Request {
 	t.Helper()
 	const body = `{"KeyId":"alias/orders"}`
@@ -184,12 +186,12 @@ func signed(t testing.TB, s signing) *Request {
 	}
 	r := request("")
 	r.Header = req.Header
-	r.Header.Set("Content-Length", "24") // net/http adds it; the signer signed it
+	r.Header.Set("Content-Length", "24") // net/http would add this header, and the signer has signed it.
 	r.BodySHA256 = func() [32]byte { return sum }
 	return r
 }
 
-// testOptions are a chain at testNow.
+// testOptions returns the options of an Authenticator whose clock is at testNow.
 func testOptions() Options {
 	return Options{Now: testClock, Regions: []string{"us-east-1"}, OperatorAccount: operator, Certificates: true}
 }

@@ -8,11 +8,12 @@ import (
 	"unicode/utf8"
 )
 
-// Names finds values by names that are part of a condition key: they are equal without regard to case, and one that is spelled as
-// asked comes first. Policies may ask thousands of times, so that other spellings are sorted out once. The zero value is ready, for one map.
+// Names looks up map entries by a name taken from a condition key. The lookup is case-insensitive, but an exact match
+// takes precedence. Policies may look up thousands of names, so the case-folded map is built only once. The zero value
+// is ready to use, and must always be used with the same map.
 type Names struct{ folded map[string]string }
 
-// Find returns the value of a name in all.
+// Find returns the value for name in the map all.
 func (n *Names) Find(all map[string]string, name string) (string, bool) {
 	if v, ok := all[name]; ok || len(all) == 0 {
 		return v, ok
@@ -24,7 +25,8 @@ func (n *Names) Find(all map[string]string, name string) (string, bool) {
 	return v, ok
 }
 
-// FoldKeys returns a map by folded keys. Of those that become one the first in their order counts.
+// FoldKeys returns a copy of m with case-folded keys. If several keys fold to the same string, the first in sorted
+// order wins.
 func FoldKeys[V any](m map[string]V) map[string]V {
 	folded := make(map[string]V, len(m))
 	for _, k := range slices.Sorted(maps.Keys(m)) {
@@ -36,10 +38,11 @@ func FoldKeys[V any](m map[string]V) map[string]V {
 	return folded
 }
 
-// Fold returns the one spelling of all texts that are equal without regard to case, as strings.EqualFold has it.
+// Fold returns the canonical form of s. Two strings have the same canonical form if they are equal under
+// strings.EqualFold.
 func Fold(s string) string {
 	return strings.Map(func(r rune) rune {
-		if r < utf8.RuneSelf { // a letter's capital is the least of those that are equal to it
+		if r < utf8.RuneSelf { // For an ASCII letter, the upper case is the smallest equivalent rune.
 			if 'a' <= r && r <= 'z' {
 				r -= 'a' - 'A'
 			}

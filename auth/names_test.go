@@ -8,7 +8,7 @@ import (
 	"unicode"
 )
 
-// Texts fold to one spelling when they are equal without regard to case, and only then.
+// Two strings fold to the same spelling if and only if they are equal ignoring case.
 func TestFold(t *testing.T) {
 	for r := range rune(0x1ffff) {
 		if r >= 0xd800 && r < 0xe000 {
@@ -35,7 +35,8 @@ func TestNames(t *testing.T) {
 		key, want string
 		ok        bool
 	}{
-		{"Team", "1", true}, {"team", "2", true}, {"tEAM", "3", true}, // of several the first in order
+		// Of several matches, the first in sort order wins.
+		{"Team", "1", true}, {"team", "2", true}, {"tEAM", "3", true},
 		{"Cost", "", true}, {"cost", "", true}, {"x509subject/cn", "build-7", true}, {"Teams", "", false}, {"", "", false},
 	} {
 		if v, ok := names.Find(tags, tt.key); ok != tt.ok || v != tt.want {
@@ -47,7 +48,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// Another spelling is found among many names as fast as among few.
+// A case-insensitive lookup is as fast among many names as among few.
 func TestNamesAreNotSearched(t *testing.T) {
 	took := func(n int) time.Duration {
 		all := map[string]string{}
@@ -55,7 +56,7 @@ func TestNamesAreNotSearched(t *testing.T) {
 			all[fmt.Sprintf("Tag%06d", i)] = "v"
 		}
 		var names Names
-		names.Find(all, "tag") // which sorts them out
+		names.Find(all, "tag") // The first call builds the index.
 		least := time.Hour
 		for range 5 {
 			start := time.Now()

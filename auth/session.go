@@ -14,63 +14,71 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Session is what a session token holds. The token is all there is of a session: no node keeps it. Tokens are
-// CBOR with integer keys, sealed under a keyring term; sessions that are decoded are immutable.
+// Session is the content of a session token. The token holds all of the session's state; no node stores it. A token is
+// CBOR with integer keys, encrypted under a keyring term. A decoded Session is immutable.
 type Session struct {
-	Schema      uint8             `cbor:"0,keyasint"` // 1
+	Schema      uint8             `cbor:"0,keyasint"` // always 1
 	AccessKeyID string            `cbor:"1,keyasint"` // "ASIA..."
 	Secret      kms.Sensitive     `cbor:"2,keyasint"`
-	Account     string            `cbor:"3,keyasint"` // of the role, or of the user or root
-	Role        string            `cbor:"4,keyasint"` // name
-	RoleID      string            `cbor:"5,keyasint"` // a role that was made anew has another one
-	Generation  uint32            `cbor:"6,keyasint"` // of the role when the session was issued
+	Account     string            `cbor:"3,keyasint"` // account of the role, user or root
+	Role        string            `cbor:"4,keyasint"` // the role's name
+	RoleID      string            `cbor:"5,keyasint"` // differs if the role is deleted and recreated
+	Generation  uint32            `cbor:"6,keyasint"` // the role's generation when the session was issued
 	Name        string            `cbor:"7,keyasint"`
 	Issued      int64             `cbor:"8,keyasint"` // log time, Unix milliseconds
 	Expires     int64             `cbor:"9,keyasint"` // Unix milliseconds
 	Tags        map[string]string `cbor:"10,keyasint,omitempty"`
 	Policy      string            `cbor:"11,keyasint,omitempty"` // session policy
 	PolicyARNs  []string          `cbor:"12,keyasint,omitempty"` // managed policies as session policies
-	Issuer      string            `cbor:"13,keyasint,omitempty"` // ARN of who assumed the role; with OfKey, kms.ConsoleDoor or ""
-	Federated   string            `cbor:"14,keyasint,omitempty"` // of a web identity: the provider's ARN
-	Subject     string            `cbor:"15,keyasint,omitempty"` // of a web identity
-	Certificate bool              `cbor:"16,keyasint,omitempty"` // never in a token: the session is a certificate's, for one request
-	OfKey       string            `cbor:"17,keyasint,omitempty"` // the access key of the user or root whose own session it is; then there is no role
-	Transitive  []string          `cbor:"18,keyasint,omitempty"` // keys of Tags that sessions inherit which this one asks for; see level.SessionTags
+	// ARN of the principal that assumed the role; if OfKey is set, kms.ConsoleDoor or ""
+	Issuer    string `cbor:"13,keyasint,omitempty"`
+	Federated string `cbor:"14,keyasint,omitempty"` // the provider's ARN, for a web identity
+	Subject   string `cbor:"15,keyasint,omitempty"` // the subject of a web identity
+	// a one-request session for a client certificate; never set in a token
+	Certificate bool `cbor:"16,keyasint,omitempty"`
+	// OfKey is the access key that requested the session, if this is a user's or root's own session. Such a session has
+	// no role.
+	OfKey string `cbor:"17,keyasint,omitempty"`
+	// Transitive lists the keys of the Tags that pass to sessions created from this session. See level.SessionTags.
+	Transitive []string `cbor:"18,keyasint,omitempty"`
 
-	document *policy.Document // Policy
-	kept     atomic.Pointer[kept]
+	document *policy.Document // Policy, parsed
+	cached   atomic.Pointer[cachedPrincipal]
 }
 
-// kept is the principal of a session on one state. It does not keep the state itself.
-type kept struct {
+// cachedPrincipal is a session's principal as of one version of the state. It holds no reference to the state itself.
+type cachedPrincipal struct {
 	epoch, index uint64
 	principal    *Principal
 }
 
-// Kept returns the principal that Keep was given last, if it is from the same state.
-func (s *Session) Kept(epoch, index uint64) *Principal {
-	if k := s.kept.Load(); k != nil && k.epoch == epoch && k.index == index {
+// CachedPrincipal returns the principal last passed to CachePrincipal, or nil if that was for a different epoch or
+// index.
+func (s *Session) CachedPrincipal(epoch, index uint64) *Principal {
+	if k := s.cached.Load(); k != nil && k.epoch == epoch && k.index == index {
 		return k.principal
 	}
 	return nil
 }
 
-// Keep keeps the session's principal for the next request on the state.
-func (s *Session) Keep(epoch, index uint64, p *Principal) { s.kept.Store(&kept{epoch, index, p}) }
+// CachePrincipal caches the session's principal for later requests at the same epoch and index.
+func (s *Session) CachePrincipal(epoch, index uint64, p *Principal) {
+	s.cached.Store(&cachedPrincipal{epoch, index, p})
+}
 
-// Bounds of sessions.
+// Limits on sessions.
 const (
 	MaxSessionToken  = 8192 // characters
 	MaxSessionPolicy = 2048 // characters of the document
 	sessionSchema    = 1
 )
 
-// NewSessionKey is NewAccessKey for a session.
+// NewSessionKey is like NewAccessKey, but generates the access key of a session.
 func NewSessionKey(random io.Reader) (id string, sec secret.Bytes, err error) {
 	return newAccessKey(random, "ASIA")
 }
 
-// Encode returns the plaintext of a token, which the caller wipes.
+// Encode returns the plaintext of the session's token. The caller must wipe it.
 func (s *Session) Encode() ([]byte, error) {
 	mode, err := cbor.CoreDetEncOptions().UserBufferEncMode()
 	if err != nil {
@@ -82,13 +90,13 @@ func (s *Session) Encode() ([]byte, error) {
 	return b.Bytes(), err
 }
 
-var errForm = errors.New("the session token is of another form")
+var errMalformedSession = errors.New("the session token is of another form")
 
-// DecodeSession reads the plaintext of a token. The error says only where the content is malformed, and is for callers that have the key of
-// tokens.
+// DecodeSession parses the plaintext of a token. The error says only where the content is malformed, and is meant for
+// callers that hold the token encryption key.
 func DecodeSession(plain []byte) (*Session, error) {
-	if len(plain) > MaxSessionToken { // the token is longer than what is in it
-		return nil, errForm
+	if len(plain) > MaxSessionToken { // The plaintext is always shorter than its token.
+		return nil, errMalformedSession
 	}
 	mode, err := cbor.DecOptions{DupMapKey: cbor.DupMapKeyEnforcedAPF, IndefLength: cbor.IndefLengthForbidden, TagsMd: cbor.TagsForbidden,
 		ExtraReturnErrors: cbor.ExtraDecErrorUnknownField, MaxNestedLevels: 4, MaxMapPairs: 64, MaxArrayElements: 64}.DecMode()
@@ -105,20 +113,20 @@ func DecodeSession(plain []byte) (*Session, error) {
 	}
 	for _, key := range s.Transitive {
 		if _, ok := s.Tags[key]; !ok {
-			return nil, errForm
+			return nil, errMalformedSession
 		}
 	}
 	if s.Schema != sessionSchema || s.Certificate || s.AccessKeyID == "" || len(s.Secret) == 0 || s.Account == "" || !whose || s.Expires <= s.Issued {
-		return nil, errForm
+		return nil, errMalformedSession
 	}
 	if s.Policy != "" {
-		// One that does not parse was not sealed by this release; Limits then denies everything.
+		// A policy that does not parse was issued by another release. Its nil document then denies everything.
 		s.document, _ = policy.Parse(policy.IdentityPolicy, s.Policy)
 	}
 	return s, nil
 }
 
-// Inherited returns the tags of sessions that this one asks for, whatever else they are tagged with.
+// Inherited returns the transitive tags, which sessions created from this session get in addition to their own tags.
 func (s *Session) Inherited() map[string]string {
 	tags := make(map[string]string, len(s.Transitive))
 	for _, key := range s.Transitive {
@@ -127,7 +135,7 @@ func (s *Session) Inherited() map[string]string {
 	return tags
 }
 
-// Limits returns the inline session policy, when there is one.
+// Limits returns the inline session policy, or nil if the session has no such policy.
 func (s *Session) Limits() []Policy {
 	if s.Policy == "" {
 		return nil
@@ -135,13 +143,14 @@ func (s *Session) Limits() []Policy {
 	return []Policy{{ID: "session policy", Document: s.document}}
 }
 
-// over reports whether the session has expired.
-func (s *Session) over(now time.Time) bool { return now.UnixMilli() >= s.Expires }
+// expired reports whether the session has expired at time now.
+func (s *Session) expired(now time.Time) bool { return now.UnixMilli() >= s.Expires }
 
-// IssuedAhead is how far in the future a session may have been issued, in ms. Signatures allow the same skew.
+// IssuedAhead is how far in the future a session's issue time may lie, in ms. Signatures allow the same clock skew.
 const IssuedAhead = 5 * 60_000
 
-// CheckIssued refuses a session that wrong clocks have dated after now, in ms: it would outlast its duration.
+// CheckIssued rejects a session whose issue time lies too far after now, in ms. Such a session was issued by clocks
+// that were ahead, and would outlast its duration.
 func (s *Session) CheckIssued(now int64) error {
 	if s.Certificate || s.Issued <= now+IssuedAhead {
 		return nil

@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// fullSession has every field that a token has.
+// fullSession returns a session with every field that a token can hold.
 func fullSession() *Session {
 	s := testSession()
 	s.Tags, s.Transitive = map[string]string{"Team": "blue", "Cost": "7"}, []string{"Team"}
@@ -27,7 +27,7 @@ func fullSession() *Session {
 	return s
 }
 
-// ownSession is one of a user itself.
+// ownSession returns a user's own session, as opposed to a role session.
 func ownSession() *Session {
 	s := testSession()
 	s.Role, s.RoleID, s.Name, s.Generation, s.Tags, s.Issuer = "", "", "", 0, nil, ""
@@ -35,8 +35,8 @@ func ownSession() *Session {
 	return s
 }
 
-// fields is what of a session its token has.
-func fields(s *Session) *Session {
+// tokenFields returns a copy of a session with only the fields that its token holds.
+func tokenFields(s *Session) *Session {
 	return &Session{Schema: s.Schema, AccessKeyID: s.AccessKeyID, Secret: s.Secret, Account: s.Account, Role: s.Role, RoleID: s.RoleID,
 		Generation: s.Generation, Name: s.Name, Issued: s.Issued, Expires: s.Expires, Tags: s.Tags, Policy: s.Policy,
 		PolicyARNs: s.PolicyARNs, Issuer: s.Issuer, Federated: s.Federated, Subject: s.Subject, Certificate: s.Certificate, OfKey: s.OfKey, Transitive: s.Transitive}
@@ -52,13 +52,13 @@ func TestSessionRoundTrip(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		if want := fields(s); !reflect.DeepEqual(fields(got), want) {
-			t.Errorf("%s: got %+v, want %+v", name, fields(got), want)
+		if want := tokenFields(s); !reflect.DeepEqual(tokenFields(got), want) {
+			t.Errorf("%s: got %+v, want %+v", name, tokenFields(got), want)
 		}
 	}
 }
 
-// A field that is added to Session must be added to fullSession, so that round trips and the vector have it.
+// Every new field of Session must be set in fullSession, so that the round-trip tests and the golden vector cover it.
 func TestFullSessionIsFull(t *testing.T) {
 	v := reflect.ValueOf(fullSession()).Elem()
 	for i := range v.NumField() {
@@ -68,7 +68,7 @@ func TestFullSessionIsFull(t *testing.T) {
 	}
 }
 
-// Without transitive tags a token is one that release 1 knows.
+// A token without transitive tags has the format of release 1.
 func TestSessionGoldenVectors(t *testing.T) {
 	first := fullSession()
 	first.Transitive = nil
@@ -92,14 +92,14 @@ func TestSessionGoldenVectors(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", file, err)
 		}
-		if want := fields(s); !reflect.DeepEqual(fields(got), want) {
-			t.Errorf("%s: decoded to %+v", file, fields(got))
+		if want := tokenFields(s); !reflect.DeepEqual(tokenFields(got), want) {
+			t.Errorf("%s: decoded to %+v", file, tokenFields(got))
 		}
 	}
 }
 
-// pairs is the map of a session's encoding.
-func pairs(t testing.TB, s *Session) map[int]any {
+// encodedMap returns a session's encoding as a CBOR map.
+func encodedMap(t testing.TB, s *Session) map[int]any {
 	t.Helper()
 	plain, err := s.Encode()
 	if err != nil {
@@ -142,7 +142,7 @@ func TestDecodeSessionRefuses(t *testing.T) {
 		tests[fmt.Sprint("cut at ", n)] = good[:n]
 	}
 	change := func(name string, f func(map[int]any)) {
-		all := pairs(t, testSession())
+		all := encodedMap(t, testSession())
 		f(all)
 		tests[name] = encoded(t, all)
 	}
@@ -153,7 +153,7 @@ func TestDecodeSessionRefuses(t *testing.T) {
 	change("a transitive tag that is not there", func(m map[int]any) { m[18] = []string{"a"} })
 	change("of a role and a key", func(m map[int]any) { m[17] = "AKIAOWNER" })
 	for key, value := range map[int]any{4: "deploy", 5: "AROA", 7: "build", 10: map[string]string{"a": "b"}, 11: "{}", 12: []string{"arn"}} {
-		all := pairs(t, ownSession())
+		all := encodedMap(t, ownSession())
 		all[key] = value
 		tests[fmt.Sprint("of a key, with field ", key)] = encoded(t, all)
 	}
@@ -173,12 +173,12 @@ func TestDecodeSessionRefuses(t *testing.T) {
 			t.Errorf("%s: decoded to %+v", name, s)
 		}
 	}
-	if _, err := DecodeSession(encoded(t, pairs(t, testSession()))); err != nil {
+	if _, err := DecodeSession(encoded(t, encodedMap(t, testSession()))); err != nil {
 		t.Errorf("unchanged: %v", err)
 	}
 }
 
-// The session of a certificate lives for one request: it must not come back as a token, however it got encoded.
+// A certificate's session lasts for one request. It must never be accepted as a token, even if it somehow gets encoded.
 func TestSessionOfCertificateIsNoToken(t *testing.T) {
 	s := testSession()
 	s.Certificate = true
@@ -223,11 +223,12 @@ func TestSessionPolicyThatDoesNotParseDeniesEverything(t *testing.T) {
 
 func TestSessionKeepsThePrincipalOfOneState(t *testing.T) {
 	s, p := testSession(), &Principal{}
-	if s.Kept(0, 0) != nil {
+	if s.CachedPrincipal(0, 0) != nil {
 		t.Error("kept before it was told")
 	}
-	s.Keep(1, 2, p)
-	if s.Kept(1, 2) != p || s.Kept(1, 3) != nil || s.Kept(2, 2) != nil || s.Kept(0, 0) != nil {
+	s.CachePrincipal(1, 2, p)
+	if s.CachedPrincipal(1, 2) != p || s.CachedPrincipal(1, 3) != nil || s.CachedPrincipal(2, 2) != nil ||
+		s.CachedPrincipal(0, 0) != nil {
 		t.Error("not kept for its state alone")
 	}
 }
@@ -245,13 +246,13 @@ func TestSessionNeverShowsItsSecret(t *testing.T) {
 func TestSessionIsOverAtItsMillisecond(t *testing.T) {
 	s := testSession()
 	for offset, want := range map[int64]bool{math.MinInt32: false, -1: false, 0: true, 1: true} {
-		if got := s.over(time.UnixMilli(s.Expires + offset)); got != want {
+		if got := s.expired(time.UnixMilli(s.Expires + offset)); got != want {
 			t.Errorf("%d ms: over %v", offset, got)
 		}
 	}
 }
 
-// What decodes is a whole session, and its encoding is one too.
+// Any input that decodes is a complete session, and that session encodes and decodes again.
 func FuzzDecodeSession(f *testing.F) {
 	for _, s := range []*Session{testSession(), fullSession(), ownSession()} {
 		plain, err := s.Encode()
@@ -268,14 +269,14 @@ func FuzzDecodeSession(f *testing.F) {
 			return
 		}
 		if s.Schema != 1 || s.Certificate || s.AccessKeyID == "" || len(s.Secret) == 0 || (s.RoleID == "") == (s.OfKey == "") || s.Expires <= s.Issued {
-			t.Fatalf("%x decodes to %+v", plain, fields(s))
+			t.Fatalf("%x decodes to %+v", plain, tokenFields(s))
 		}
 		again, err := s.Encode()
 		if err != nil {
 			t.Fatal(err)
 		}
 		if len(again) > MaxSessionToken {
-			return // a longer form of its numbers
+			return // Re-encoding can use a longer form for numbers.
 		}
 		back, err := DecodeSession(again)
 		if err != nil {

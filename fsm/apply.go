@@ -6,31 +6,31 @@ import (
 	"slices"
 )
 
-// What one command does at most beside its transactions, so that no command takes long after a
-// pause. What is left over is done by the next one.
+// Limits on the cleanup work of one command, so that no command is slow after an idle period. The next command
+// continues the remaining work.
 const (
-	maxExpire = 4096 // memos forgotten
-	maxDrop   = 4096 // tombstones dropped
+	maxExpire = 4096 // memos expired per command
+	maxDrop   = 4096 // tombstones dropped per command
 )
 
-// begin takes the index and the time of a command.
+// begin starts a command: it advances the state's index and log time, and expires old memos.
 func (s *state) begin(index uint64, stamp int64) {
 	s.index = index
 	if s.level >= ClockLevel && stamp-s.logTime > ClockSlack {
-		// The clocks may have jumped. Then no time has passed for a caller who retries.
+		// The clocks may have jumped. Restamp the memos, because no time has passed for a caller who retries.
 		s.restampMemos(func(int64) int64 { return stamp })
 	}
 	s.logTime = max(s.logTime, stamp)
 	s.expire()
 }
 
-// expire forgets the memos whose window is over, oldest first. A memo that is due and still there is
-// honoured: being remembered longer breaks nothing.
+// expire removes the memos whose retry window has ended, oldest first. An expired memo that has not been removed yet is
+// still honored, which is harmless.
 func (s *state) expire() {
 	left := maxExpire
 	for i := range s.queues {
 		q := &s.queues[i]
-		for m := q.first(); m != nil && left > 0 && s.logTime-m.stamp >= memory(m.long); m = q.first() {
+		for m := q.first(); m != nil && left > 0 && s.logTime-m.stamp >= memoRetention(m.long); m = q.first() {
 			q.pop()
 			s.memos.Delete(m.id)
 			s.sum.sub(s.hashMemo(m))
@@ -39,15 +39,15 @@ func (s *state) expire() {
 	}
 }
 
-// commit applies one checked transaction of a command with that stamp, wholly or not at all.
+// commit applies one validated transaction, completely or not at all. stamp is the timestamp of its command.
 func (s *state) commit(t *Txn, stamp int64) Outcome {
 	if m, ok := s.memos.Get(t.ID); ok {
-		return m.answer(t.Request, s.index)
+		return m.repeatOutcome(t.Request, s.index)
 	}
-	if status, detail := s.refuse(t); status != Applied {
+	if status, detail := s.checkApplicable(t); status != Applied {
 		return Outcome{Status: status, Index: s.index, Detail: detail}
 	}
-	if body := t.switchOf(); body != nil {
+	if body := t.switchBody(); body != nil {
 		next, err := s.replacement(body)
 		if err != nil {
 			return Outcome{Status: Conflict, Index: s.index, Detail: err.Error()}
@@ -71,12 +71,12 @@ func (s *state) commit(t *Txn, stamp int64) Outcome {
 	return Outcome{Status: Applied, Index: s.index, Refs: refs}
 }
 
-// refuse says why the transaction may not be applied to this state, or Applied.
-func (s *state) refuse(t *Txn) (Status, string) {
-	if age := s.logTime - t.Based; age < -BasedAhead || age >= memory(t.Long)-BasedAhead {
+// checkApplicable returns the reason why the transaction cannot be applied to this state, or Applied if it can.
+func (s *state) checkApplicable(t *Txn) (Status, string) {
+	if age := s.logTime - t.Based; age < -BasedAhead || age >= memoRetention(t.Long)-BasedAhead {
 		return Stale, fmt.Sprintf("based on a log time %d ms old, out of its window", age)
 	}
-	if s.memos.Len() >= s.room(t) {
+	if s.memos.Len() >= s.memoLimit(t) {
 		return Full, "the retry memory is full"
 	}
 	for i := range t.Guards {
@@ -111,16 +111,16 @@ func (s *state) refuse(t *Txn) (Status, string) {
 	if s.fences(t) {
 		return Conflict, "a restore is about to replace the state"
 	}
-	if why := s.refuseTerms(t); why != "" {
+	if why := s.termConflict(t); why != "" {
 		return Conflict, why
 	}
 	return Applied, ""
 }
 
-// room is how many transactions may be remembered before t is refused. What is remembered for long
-// leaves an eighth of the memory to what is not, and membership may always be put in order: its
-// changes are few.
-func (s *state) room(t *Txn) int {
+// memoLimit returns the number of memos at which t is refused. Transactions with a long retry window leave an eighth of
+// the memos free for the others. Membership changes are never refused, because they are rare and must always be
+// possible.
+func (s *state) memoLimit(t *Txn) int {
 	switch {
 	case len(t.Writes) > 0 && !slices.ContainsFunc(t.Writes, func(w Write) bool { return w.Kind != KindNode }):
 		return math.MaxInt
@@ -130,38 +130,38 @@ func (s *state) room(t *Txn) int {
 	return s.limit
 }
 
-// write puts one record and moves its scopes.
+// write stores one record and updates its scopes.
 func (s *state) write(w *Write) {
 	e := newEntry(w.Revision, w.Term, w.Delete, s.logTime, w.Body, w.Scopes)
 	old, replaced := s.records[w.Kind].Set(w.ID, e)
 	if replaced {
-		s.forget(w.Kind, w.ID, old)
+		s.removeDerived(w.Kind, w.ID, old)
 	}
-	s.note(w.Kind, w.ID, e)
+	s.addDerived(w.Kind, w.ID, e)
 	if replaced {
 		for i := range old.scopes() {
 			if id := old.scope(i); !e.inScope(id) {
-				s.move(id, -1)
+				s.updateScope(id, -1)
 			}
 		}
 	}
 	for _, id := range w.Scopes {
 		if replaced && old.inScope(id) {
-			s.move(id, 0)
+			s.updateScope(id, 0)
 		} else {
-			s.move(id, 1)
+			s.updateScope(id, 1)
 		}
 	}
 }
 
-// move changes a scope's members by delta and its revision to the command's index.
-func (s *state) move(id ScopeID, delta int) {
+// updateScope adds delta to a scope's record count and sets the scope's revision to the command's index.
+func (s *state) updateScope(id ScopeID, delta int) {
 	sc, _ := s.scopes.Get(id)
 	s.putScope(id, scope{revision: s.index, members: sc.members + uint64(delta)})
 }
 
-// dropTombstones drops the oldest tombstones that are old enough, and raises the floors above them,
-// so that no id ever comes back with a revision it had.
+// dropTombstones drops the tombstones that are old enough, oldest first. It raises the revision floor of their kinds,
+// so that a recreated id never reuses a revision.
 func (s *state) dropTombstones() Dropped {
 	var d Dropped
 	for {
@@ -174,7 +174,7 @@ func (s *state) dropTombstones() Dropped {
 			return d
 		}
 		e, _ := s.records[t.kind].Delete(t.id)
-		s.forget(t.kind, t.id, e)
+		s.removeDerived(t.kind, t.id, e)
 		s.floors[t.kind] = max(s.floors[t.kind], e.revision)
 		d.Count++
 	}

@@ -53,7 +53,7 @@ func TestGuards(t *testing.T) {
 			if _, ok := before.Get(KindKey, "new"); ok {
 				t.Fatal("an old view changed")
 			}
-			audit(t, n.View())
+			checkInvariants(t, n.View())
 		})
 	}
 }
@@ -64,17 +64,17 @@ func TestRevisionsOnlyRise(t *testing.T) {
 	n.commit(Stale, txn(2, key("a", 5)))
 	n.commit(Stale, txn(3, key("a", 4)))
 	n.commit(Applied, txn(4, drop(key("a", 6))))
-	n.commit(Stale, txn(5, key("a", 6))) // over a tombstone too
+	n.commit(Stale, txn(5, key("a", 6))) // The rule also applies to a tombstone.
 	n.commit(Stale, txn(6, key("new", 9), key("a", 3)))
 	if _, ok := n.View().Get(KindKey, "new"); ok {
 		t.Fatal("half of a transaction was applied")
 	}
 	n.commit(Applied, txn(7, key("a", 7)))
-	audit(t, n.View())
+	checkInvariants(t, n.View())
 }
 
-// A decision that read a scope must fail when the scope was emptied and filled again since; one that
-// read an empty scope need not, since it is empty again.
+// TestEmptiedScopes checks that a decision that read a scope fails if the scope was emptied and refilled since. A
+// decision that read an empty scope may succeed if the scope is empty again.
 func TestEmptiedScopes(t *testing.T) {
 	n := newNode(t)
 	s := scopeID(1)
@@ -92,7 +92,7 @@ func TestEmptiedScopes(t *testing.T) {
 	x = txn(6, key("c", 7))
 	x.ScopeGuards = []ScopeGuard{{Scope: s, Exact: true}}
 	n.commit(Applied, x)
-	audit(t, n.View())
+	checkInvariants(t, n.View())
 }
 
 func TestScopesFollowTheirRecords(t *testing.T) {
@@ -108,7 +108,7 @@ func TestScopesFollowTheirRecords(t *testing.T) {
 			t.Errorf("scope %v: %d, %d", want.scope, revision, members)
 		}
 	}
-	audit(t, n.View())
+	checkInvariants(t, n.View())
 }
 
 func TestRetriesAreAnsweredFromTheFirst(t *testing.T) {
@@ -121,7 +121,7 @@ func TestRetriesAreAnsweredFromTheFirst(t *testing.T) {
 		t.Fatalf("%v", first)
 	}
 	other := x
-	other.Writes = []Write{key("b", 2)} // a retry that decided again made other ids
+	other.Writes = []Write{key("b", 2)} // A retry that was decided again has generated different ids.
 	o := n.commit(Repeated, other)
 	if o.Index != first[0].Index || len(o.Refs) != 2 || o.Refs[0] != (Ref{KindKey, "a"}) || o.Refs[1] != (Ref{KindMaterial, "m"}) {
 		t.Fatalf("%+v", o)
@@ -134,7 +134,7 @@ func TestRetriesAreAnsweredFromTheFirst(t *testing.T) {
 	if o, ok := n.View().Txn(x.ID, x.Request); !ok || o.Status != Repeated || o.Index != 1 {
 		t.Fatalf("%+v", o)
 	}
-	audit(t, n.View())
+	checkInvariants(t, n.View())
 }
 
 func TestRefusedTransactionsAreNotRemembered(t *testing.T) {
@@ -152,23 +152,24 @@ func TestRetryMemoryForgetsByLogTime(t *testing.T) {
 		x := txn(1, key("a", 1))
 		x.Long, x.Based = long, n.now
 		n.commit(Applied, x)
-		n.now = start + memory(long) - 1
+		n.now = start + memoRetention(long) - 1
 		n.commit(Repeated, x)
-		n.now-- // an earlier stamp does not turn log time back
+		n.now-- // An earlier timestamp does not turn log time back.
 		n.commit(Repeated, x)
-		n.now = start + memory(long)
-		n.commit(Stale, x) // forgotten, but too old to be applied twice
+		n.now = start + memoRetention(long)
+		n.commit(Stale, x) // The transaction is forgotten, but is too old to be applied twice.
 		if n.View().Remembered() != 0 {
 			t.Fatal("still remembered")
 		}
 		x.Based = n.now
 		x.Writes = []Write{key("a", 9)}
 		n.commit(Applied, x)
-		audit(t, n.View())
+		checkInvariants(t, n.View())
 	}
 }
 
-// Whatever its proposer's clock said, a transaction that was forgotten is never applied again.
+// TestNothingIsAppliedTwice checks that a forgotten transaction is never applied again, whatever its proposer's clock
+// said.
 func TestNothingIsAppliedTwice(t *testing.T) {
 	for _, long := range []bool{false, true} {
 		for _, ahead := range []int64{-BasedAhead, -1, 0, 1, BasedAhead, BasedAhead + 1} {
@@ -180,7 +181,7 @@ func TestNothingIsAppliedTwice(t *testing.T) {
 			} else if o.Status != Applied {
 				t.Fatalf("ahead %d: %v", ahead, o)
 			}
-			for now := int64(start); now < start+memory(long)+4*BasedAhead; now += 500 {
+			for now := int64(start); now < start+memoRetention(long)+4*BasedAhead; now += 500 {
 				n.now = now
 				again := x
 				again.Writes = []Write{key("a", n.revision())}
@@ -227,11 +228,11 @@ func TestRetryMemoryIsBounded(t *testing.T) {
 	if n.View().Remembered() != 1 {
 		t.Fatalf("%d remembered", n.View().Remembered())
 	}
-	audit(t, n.View())
+	checkInvariants(t, n.View())
 }
 
-// TestMemoryKeepsRoom fills the memory with what is remembered for long: short transactions still have
-// their share of it, and membership is never refused.
+// TestMemoryKeepsRoom fills the retry memory with long-lived transactions. Short-lived transactions still get their
+// share of it, and membership changes are never refused.
 func TestMemoryKeepsRoom(t *testing.T) {
 	n := newNodeOf(t, Options{RetryLimit: 16})
 	long := func(i int) Txn {
@@ -248,7 +249,7 @@ func TestMemoryKeepsRoom(t *testing.T) {
 	n.commit(Full, txn(18, key("too many", 1)))
 	n.commit(Applied, txn(19, Write{Kind: KindNode, ID: "node-9", Revision: 1, Body: []byte("x")}))
 	n.commit(Full, txn(20))
-	audit(t, n.View())
+	checkInvariants(t, n.View())
 }
 
 func TestExpiryIsBoundedPerCommand(t *testing.T) {
@@ -268,12 +269,12 @@ func TestExpiryIsBoundedPerCommand(t *testing.T) {
 	if got := n.View().Remembered(); got != total-maxExpire {
 		t.Fatalf("%d remembered after one command, of %d", got, total)
 	}
-	audit(t, n.View())
+	checkInvariants(t, n.View())
 	n.run(EncodeCheckpoint(n.now))
 	if got := n.View().Remembered(); got != 0 {
 		t.Fatalf("%d remembered", got)
 	}
-	audit(t, n.View())
+	checkInvariants(t, n.View())
 }
 
 func TestTombstones(t *testing.T) {
@@ -301,19 +302,20 @@ func TestTombstones(t *testing.T) {
 	if _, ok := v.GetAny(KindKey, "young"); !ok {
 		t.Fatal("a young tombstone was dropped")
 	}
-	audit(t, v)
+	checkInvariants(t, v)
 	n.now = v.LogTime()
 	n.commit(Stale, txn(4, key("old", 40)))
 	n.commit(Stale, txn(5, key("never seen", 40)))
 	n.commit(Applied, txn(6, key("old", 41)))
 }
 
-// The place in the order of age is kept when a tombstone replaces one of the same log time.
+// TestTombstoneOverTombstone checks that a tombstone keeps its position in the age order when it replaces a tombstone
+// of the same log time.
 func TestTombstoneOverTombstone(t *testing.T) {
 	n := newNode(t)
 	n.commit(Applied, txn(1, drop(key("a", 1))))
 	n.commit(Applied, txn(2, drop(key("a", 2))))
-	audit(t, n.View())
+	checkInvariants(t, n.View())
 }
 
 func TestDroppingIsBoundedPerCommand(t *testing.T) {
@@ -334,7 +336,7 @@ func TestDroppingIsBoundedPerCommand(t *testing.T) {
 	if d := n.run(EncodeDropTombstones(n.now)).(Dropped); d.Count != i-maxDrop || d.More {
 		t.Fatalf("%+v", d)
 	}
-	audit(t, n.View())
+	checkInvariants(t, n.View())
 }
 
 func TestCheckpointIsThisNodesOwn(t *testing.T) {
@@ -355,7 +357,7 @@ func TestCheckpointIsThisNodesOwn(t *testing.T) {
 	}
 }
 
-// damage is a command that must stop the node, and what its message must say.
+// TestUnknownCommandStopsTheNode checks that a damaged or unknown command stops the node with the expected message.
 func TestUnknownCommandStopsTheNode(t *testing.T) {
 	good := EncodeCheckpoint(start)
 	for name, test := range map[string]struct {

@@ -5,9 +5,9 @@ import (
 	"errors"
 )
 
-// The wire is the deterministic subset of CBOR (RFC 8949, section 4.2.1): definite lengths and the
-// shortest head, and of that only unsigned integers, byte and text strings, arrays and booleans.
-// One value has one encoding, so what decodes encodes to the same bytes again.
+// The encoding is a subset of deterministic CBOR (RFC 8949, section 4.2.1), with definite lengths and shortest-form
+// heads. Only unsigned integers, byte and text strings, arrays and booleans are used. Every value has exactly one
+// encoding, so decoding and encoding again yields the same bytes.
 const (
 	majorUint  = 0 << 5
 	majorBytes = 2 << 5
@@ -69,15 +69,15 @@ func appendBool(dst []byte, b bool) []byte {
 func stringSize(n int) int { return headSize(uint64(n)) + n }
 
 var (
-	errShort   = errors.New("it ends in the middle of a value")
-	errShape   = errors.New("a value is not of the type that belongs there")
-	errLong    = errors.New("a number is not in its shortest form")
-	errBounds  = errors.New("a value is out of its bounds")
-	errTrailer = errors.New("bytes follow the last value")
+	errTruncated     = errors.New("it ends in the middle of a value")
+	errWrongType     = errors.New("a value is not of the type that belongs there")
+	errNotShortest   = errors.New("a number is not in its shortest form")
+	errBounds        = errors.New("a value is out of its bounds")
+	errTrailingBytes = errors.New("bytes follow the last value")
 )
 
-// reader decodes the subset. The first error stays: every later read returns zero values, so a
-// caller checks err once, and before it trusts a count in a loop that allocates.
+// reader decodes the CBOR subset. The first error is sticky, and every later read returns zero values. A caller must
+// check err at the end, and also before it uses a count in a loop that allocates.
 type reader struct {
 	data []byte
 	err  error
@@ -90,26 +90,26 @@ func (r *reader) fail(err error) {
 	}
 }
 
-// head reads the head of a value of the major type and returns its number, at most max.
+// head reads the head of a value of the given major type and returns the number in it, which must not exceed max.
 func (r *reader) head(major byte, max uint64) uint64 {
 	if len(r.data) == 0 {
-		r.fail(errShort)
+		r.fail(errTruncated)
 		return 0
 	}
 	first := r.data[0]
 	if first&0xe0 != major {
-		r.fail(errShape)
+		r.fail(errWrongType)
 		return 0
 	}
 	n, size := uint64(first&0x1f), 1
 	if n >= 24 {
 		if n > 27 {
-			r.fail(errShape)
+			r.fail(errWrongType)
 			return 0
 		}
 		width := 1 << (n - 24)
 		if len(r.data) < 1+width {
-			r.fail(errShort)
+			r.fail(errTruncated)
 			return 0
 		}
 		n = 0
@@ -119,7 +119,7 @@ func (r *reader) head(major byte, max uint64) uint64 {
 		size += width
 	}
 	if headSize(n) != size {
-		r.fail(errLong)
+		r.fail(errNotShortest)
 		return 0
 	}
 	if n > max {
@@ -132,14 +132,14 @@ func (r *reader) head(major byte, max uint64) uint64 {
 
 func (r *reader) uint(max uint64) uint64 { return r.head(majorUint, max) }
 
-// string reads a byte or text string of min to max bytes. It shares the reader's data.
+// string reads a byte or text string of min to max bytes. The result aliases the reader's data.
 func (r *reader) string(major byte, min, max int) []byte {
 	n := int(r.head(major, uint64(max)))
 	if r.err == nil && n < min {
 		r.fail(errBounds)
 	}
 	if n > len(r.data) {
-		r.fail(errShort)
+		r.fail(errTruncated)
 	}
 	if r.err != nil {
 		return nil
@@ -154,12 +154,12 @@ func (r *reader) bytes(min, max int) []byte { return r.string(majorBytes, min, m
 // fixed reads a byte string of exactly len(dst) bytes into dst.
 func (r *reader) fixed(dst []byte) { copy(dst, r.bytes(len(dst), len(dst))) }
 
-// array reads the head of an array of at most max elements, each of which takes a byte at least:
-// a count that the remaining data cannot hold is refused here, before anything is allocated.
+// array reads the head of an array of at most max elements. Every element takes at least one byte, so a count that
+// exceeds the remaining data is rejected before anything is allocated.
 func (r *reader) array(max int) int {
 	n := int(r.head(majorArray, uint64(max)))
 	if n > len(r.data) {
-		r.fail(errShort)
+		r.fail(errTruncated)
 	}
 	if r.err != nil {
 		return 0
@@ -170,18 +170,18 @@ func (r *reader) array(max int) int {
 // tuple reads the head of an array of exactly n elements.
 func (r *reader) tuple(n int) {
 	if got := r.array(n); r.err == nil && got != n {
-		r.fail(errShape)
+		r.fail(errWrongType)
 	}
 }
 
 func (r *reader) bool() bool {
 	if len(r.data) == 0 {
-		r.fail(errShort)
+		r.fail(errTruncated)
 		return false
 	}
 	b := r.data[0]
 	if b != cborFalse && b != cborTrue {
-		r.fail(errShape)
+		r.fail(errWrongType)
 		return false
 	}
 	r.data = r.data[1:]
@@ -191,7 +191,7 @@ func (r *reader) bool() bool {
 // end returns the first error, or an error when data is left.
 func (r *reader) end() error {
 	if len(r.data) != 0 {
-		r.fail(errTrailer)
+		r.fail(errTrailingBytes)
 	}
 	return r.err
 }

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// check says what makes a transaction one that no state could apply. It looks at the transaction
-// alone, so the node that builds it, the leader that packs it and every node that applies it agree.
+// check returns an error if the transaction is malformed, so that no state could apply it. The result depends only on
+// the transaction, so the node that builds it, the leader that batches it and every node that applies it all agree.
 func (t *Txn) check() error {
 	if t.ID == (TxnID{}) {
 		return fmt.Errorf("fsm: the transaction has no id")
@@ -78,7 +78,7 @@ func (w *Write) check() error {
 	return checkRecord(w.Kind, w.ID, w.Revision, w.Term, w.Body, w.Scopes)
 }
 
-// checkRecord holds for every record of a state, written or restored.
+// checkRecord validates the invariants of every record in a state, whether it is written or restored.
 func checkRecord(kind Kind, id ID, revision uint64, term uint32, body []byte, scopes []ScopeID) error {
 	if err := checkRef(kind, id); err != nil {
 		return err

@@ -2,38 +2,41 @@ package fsm
 
 import "slices"
 
-// ClockID is the id of the record that holds the Clock. It is of kind node, so a restore leaves it alone.
+// ClockID is the id of the record that holds the Clock. The record has kind KindNode, so a restore does not replace it.
 const ClockID ID = "*clock"
 
-// ClockLevel is the level from which the Clock is stored, and log time can be set back.
+// ClockLevel is the first format level at which the Clock is stored and log time can be set back.
 const ClockLevel = 3
 
-// Bounds of the Clock, in ms.
+// Limits of the Clock. Durations are in ms.
 const (
-	// ClockStep is how often the leader notes the time.
+	// ClockStep is the interval at which the leader records the time.
 	ClockStep = 5 * 60_000
-	// ClockSlack is the longest stretch that counts as time passed although no leader measured it.
+	// ClockSlack is the longest interval that counts as elapsed even though no leader observed it.
 	ClockSlack = 15 * 60_000
 
 	maxGaps = 100
 )
 
-// Clock says which stretches of time the cluster has not seen pass. A date alone does not prove that a waiting period
-// is over: the clocks may have jumped, or the cluster was off and nobody could object. All times are in ms, by the
-// voters' clocks. The record is
+// Clock records the intervals of time that the cluster did not observe. A date alone does not prove that a waiting
+// period is over: the clocks may have jumped, or the cluster may have been down so that nobody could cancel the action.
+// All times are in ms, by the voters' clocks. The record is encoded as
 //
 //	[seen, recovered, agreed, [[from, to]...]]
 type Clock struct {
-	Seen      int64 // when an unsealed leader last noted the time; 0: there is no record yet
-	Recovered int64 // waits that began up to this time may have been cancelled in what a recovery lost; 0: none
-	Agreed    int64 // a person has agreed to everything that was due up to this time
-	Gaps      []Gap // in the order in which they were noticed
+	Seen int64 // when an unsealed leader last recorded the time; 0 if there is no record yet
+	// Recovered is 0 unless the cluster was recovered. Waits that began up to this time may have been canceled by
+	// changes that the recovery lost.
+	Recovered int64
+	Agreed    int64 // an operator has approved everything that was due up to this time
+	Gaps      []Gap // in the order in which they were detected
 }
 
-// Gap is a stretch by which the clocks went on while no unsealed leader measured it.
+// Gap is an interval by which the clocks advanced while no unsealed leader observed it.
 type Gap struct{ From, To int64 }
 
-// Clock returns the state's Clock. A record that cannot be read holds every wait until a person releases it.
+// Clock returns the state's Clock. If the record cannot be decoded, the returned Clock holds every wait until an
+// operator releases it.
 func (v *View) Clock() Clock {
 	e, ok := v.t.records[KindNode].Get(ClockID)
 	if !ok || e.deleted() {
@@ -53,9 +56,10 @@ func (v *View) Clock() Clock {
 	return c
 }
 
-// ClockAt is Clock, and without that record what the state itself shows at now. A date that is more than ClockSlack ago
-// was missed by the scheduler. The record of the log's beginning has the time of the last recovery, and that of the
-// last release says up to when a person has agreed.
+// ClockAt is like Clock, but if there is no Clock record it derives a Clock for time now from the rest of the state. A
+// due date more than ClockSlack in the past counts as missed by the scheduler. The record of the log's first epoch
+// gives the time of the last recovery, and the record of the last release gives the time up to which an operator has
+// approved.
 func (v *View) ClockAt(now int64) Clock {
 	c := v.Clock()
 	if c.Seen > 0 {
@@ -67,13 +71,13 @@ func (v *View) ClockAt(now int64) Clock {
 	if released.Stamp <= now+TimeAhead {
 		c.Agreed = released.Stamp
 	}
-	if began, ok := v.Get(KindNode, beganID); ok && released.Stamp <= began.Stamp {
+	if began, ok := v.Get(KindNode, logEpochID); ok && released.Stamp <= began.Stamp {
 		c.Recovered = began.Stamp + BasedAhead
 	}
 	return c
 }
 
-// PutClock returns the write of a Clock, and the guard that the view's is still the latest.
+// PutClock returns the write that stores c, and a guard that the Clock has not changed since this view.
 func (v *View) PutClock(c Clock) (Write, Guard) {
 	b := appendArray(nil, 4)
 	for _, t := range []int64{c.Seen, c.Recovered, c.Agreed} {
@@ -88,22 +92,24 @@ func (v *View) PutClock(c Clock) (Write, Guard) {
 		Guard{Kind: KindNode, ID: ClockID, Revision: revision}
 }
 
-// Noted returns the Clock after a leader has read now from the clocks, where it had reason to expect another time.
+// Noted returns the Clock after a leader has read the time now from the clocks. If now is more than ClockSlack later
+// than the leader expected, the difference is recorded as a gap.
 func (c Clock) Noted(expected, now int64) Clock {
 	c.Seen, c.Agreed = now, min(c.Agreed, now)
 	if now-expected <= ClockSlack {
 		return c
 	}
 	c.Gaps = append(slices.Clone(c.Gaps), Gap{From: expected, To: now})
-	if g := c.Gaps; len(g) > maxGaps { // the two oldest become one, which includes the time between them
+	if g := c.Gaps; len(g) > maxGaps { // Merge the two oldest gaps, including the time between them.
 		g[1] = Gap{From: min(g[0].From, g[1].From), To: max(g[0].To, g[1].To)}
 		c.Gaps = g[1:]
 	}
 	return c
 }
 
-// Released returns the Clock after a person has agreed to what is due at now. Gaps that end later were jumps that the
-// clocks have come back from. The others still prolong the waits that are not over.
+// Released returns the Clock after an operator has approved everything that is due at now. Gaps that end later are
+// dropped, because they were clock jumps that have since been corrected. The other gaps still extend the waits that are
+// not over.
 func (c Clock) Released(now int64) Clock {
 	c.Recovered, c.Agreed = 0, now
 	c.Gaps = slices.DeleteFunc(slices.Clone(c.Gaps), func(g Gap) bool { return g.To > now+ClockSlack })
@@ -113,8 +119,8 @@ func (c Clock) Released(now int64) Clock {
 	return c
 }
 
-// Holds reports whether a wait from one time until another ends only when a person agrees: it began before a recovery,
-// or its end fell into a gap.
+// Holds reports whether the wait between from and until needs an operator's approval to end. This is the case if the
+// wait began before a recovery, or if its end fell into a gap.
 func (c Clock) Holds(from, until int64) bool {
 	if c.Recovered > 0 && from <= c.Recovered {
 		return true
@@ -122,7 +128,7 @@ func (c Clock) Holds(from, until int64) bool {
 	return until > c.Agreed && slices.ContainsFunc(c.Gaps, func(g Gap) bool { return until <= g.To })
 }
 
-// End returns when a wait from one time until another is over, if gaps do not count.
+// End returns the time at which the wait between from and until is over, once it is extended by the gaps.
 func (c Clock) End(from, until int64) int64 {
 	for _, g := range c.Gaps {
 		until += max(0, g.To-max(g.From, from))
@@ -130,16 +136,17 @@ func (c Clock) End(from, until int64) int64 {
 	return until
 }
 
-// Elapsed reports whether the cluster has seen a wait from one time until another pass, to within ClockSlack. The
-// caller also asks a clock whether End has come. Without a record nothing is known against it.
+// Elapsed reports whether the cluster has observed the whole wait between from and until, to within ClockSlack. The
+// caller must also check that the time returned by End has come. If there is no Clock record, Elapsed returns true.
 func (c Clock) Elapsed(from, until int64) bool {
 	return c.Seen == 0 || c.End(from, until) <= c.Seen+ClockSlack
 }
 
-// holdAfterRecovery holds every wait that is in the state. A proposer's date can be up to BasedAhead after its stamp.
+// holdAfterRecovery puts every wait in the state on hold. It adds BasedAhead because a date chosen by a proposer can be
+// that much later than the transaction's stamp.
 func (s *state) holdAfterRecovery() {
 	if s.level < ClockLevel {
-		return // see ClockAt
+		return // Below ClockLevel, ClockAt derives the hold from other records.
 	}
 	v := s.snapshot()
 	c := v.Clock()
@@ -151,8 +158,8 @@ func (s *state) holdAfterRecovery() {
 	s.write(&w)
 }
 
-// ChangedAt returns the log time, in ms, of the last write of a record other than the Clock, which is written while
-// nothing else happens.
+// ChangedAt returns the log time, in ms, of the last write to any record. It ignores the Clock, which is written even
+// when the cluster is idle.
 func (v *View) ChangedAt() (last int64) {
 	for kind, table := range v.t.records {
 		table.All(func(id ID, e *entry) bool {

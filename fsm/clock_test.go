@@ -74,7 +74,7 @@ func TestLogTimeIsSetBack(t *testing.T) {
 	for name, mend := range map[string]func(*node) Txn{"release": release, "restore": restore} {
 		for level, want := range map[uint32]int64{ClockLevel - 1: start + 8*day, ClockLevel: start} {
 			n := newNode(t)
-			n.commit(Applied, txn(1, taken(level, 1), key("a", 1), key("b", 1)))
+			n.commit(Applied, txn(1, levelWrite(level, 1), key("a", 1), key("b", 1)))
 			n.now += 8 * day
 			n.commit(Applied, txn(2, key("a", 2, scopeID(1)), drop(key("b", 2))))
 			n.now = start
@@ -83,7 +83,7 @@ func TestLogTimeIsSetBack(t *testing.T) {
 			n.commit(Applied, x)
 			n.commit(Repeated, x)
 			v := n.View()
-			audit(t, v)
+			checkInvariants(t, v)
 			a, _ := v.Get(KindKey, "a")
 			if _, oldest := v.Tombstones(); v.LogTime() != want || a.Stamp != want || oldest != want {
 				t.Errorf("%s at level %d: log time %d, stamps %d, %d", name, level, v.LogTime(), a.Stamp, oldest)
@@ -96,11 +96,12 @@ func TestLogTimeIsSetBack(t *testing.T) {
 	}
 }
 
-// A retry that comes seconds after its first try is recognized, although the clocks have jumped in between.
+// TestRetryMemoryOutlastsAJump checks that a retry seconds after the first attempt is recognized, even if the clocks
+// jumped in between.
 func TestRetryMemoryOutlastsAJump(t *testing.T) {
 	for level, remembered := range map[uint32]bool{ClockLevel - 1: false, ClockLevel: true} {
 		n := newNode(t)
-		first := txn(1, taken(level, 1), key("a", 1))
+		first := txn(1, levelWrite(level, 1), key("a", 1))
 		n.commit(Applied, first)
 		n.now += 8 * day
 		n.commit(Applied, txn(2, key("b", 1)))
@@ -121,7 +122,7 @@ func TestRetryMemoryOutlastsAJump(t *testing.T) {
 
 func TestHoldsBelowTheLevelOfTheClock(t *testing.T) {
 	n := newNode(t)
-	n.commit(Applied, txn(1, taken(ClockLevel-1, 1), key("a", 1)))
+	n.commit(Applied, txn(1, levelWrite(ClockLevel-1, 1), key("a", 1)))
 	holds := func(now int64) bool { return n.View().ClockAt(now).Holds(start, start+7*day) }
 	if holds(start+7*day+ClockStep) || !holds(start+8*day) {
 		t.Error("a date is held if, and only if, the scheduler has missed it")

@@ -7,12 +7,12 @@ import (
 	"slices"
 )
 
-// A command is the data of one Raft log entry:
+// A command is the data of one Raft log entry. A number after a name is its size in bytes:
 //
 //	version 1 | kind 1 | payload
 //
 //	batch            [stamp, [txn...]]
-//	short batch      the same, but a transaction whose two lists of guards equal those of the one before leaves them out
+//	short batch      like batch, but a txn omits its two guard lists if they equal the previous txn's
 //	checkpoint       [stamp]
 //	drop tombstones  [stamp]
 //
@@ -21,8 +21,8 @@ import (
 //	scope guard [scope 16, exact, revision when exact, else below]
 //	write       [kind, id, revision, term, delete, body, [scope 16...]]
 //
-// Payloads are the CBOR subset of cbor.go; stamps are milliseconds since 1970 UTC. There is no room
-// for anything unknown: a new field is a new version or a new kind, which an old node stops at.
+// Payloads use the CBOR subset of cbor.go, and stamps are milliseconds since 1970 UTC. The format allows no unknown
+// fields. Adding a field requires a new version or a new kind, at which an older node stops.
 const commandVersion = 1
 
 // CommandKind says what a command does.
@@ -30,9 +30,9 @@ type CommandKind uint8
 
 // The kinds of commands.
 const (
-	CommandBatch          CommandKind = 1 // apply transactions, each all or nothing, in order
-	CommandCheckpoint     CommandKind = 2 // note the state digest at this index
-	CommandDropTombstones CommandKind = 3 // drop tombstones older than TombstoneAge
+	CommandBatch          CommandKind = 1 // applies transactions in order, each atomically
+	CommandCheckpoint     CommandKind = 2 // records the state digest at this index
+	CommandDropTombstones CommandKind = 3 // drops tombstones older than TombstoneAge
 	CommandShortBatch     CommandKind = 4 // a batch that does not repeat guards
 )
 
@@ -55,35 +55,37 @@ func (k CommandKind) String() string {
 type Command struct {
 	Kind  CommandKind
 	Stamp int64 // the leader's time, ms
-	Txns  []Txn // of a batch
+	Txns  []Txn // set only for a batch
 }
 
-// BatchOverhead is what a batch of any number of transactions costs beside what EncodeTxn returns for each: the sum of
-// both may not exceed MaxCommand.
+// BatchOverhead is the number of bytes that a batch needs in addition to the EncodeTxn output of its transactions. The
+// total must not exceed MaxCommand.
 const BatchOverhead = 2 + 1 + 9 + 3
 
 const maxTime = math.MaxInt64
 
-// maxRevision leaves room above every revision, so that a higher one can always be chosen.
+// maxRevision is the highest valid revision. It is low enough that a higher number can always be computed without
+// overflow.
 const maxRevision = math.MaxInt64
 
 // ErrTooLarge says that a command would exceed MaxCommand or MaxTxns.
 var ErrTooLarge = errors.New("fsm: the command is too large")
 
-// EncodeBatch returns the command that applies txns. Errors: ErrTooLarge, or what is wrong with a
-// transaction.
+// EncodeBatch returns the command that applies txns. It returns ErrTooLarge if the batch is too large, or the
+// validation error of a malformed transaction.
 func EncodeBatch(stamp int64, txns []Txn) ([]byte, error) {
 	return encodeBatch(CommandBatch, stamp, txns)
 }
 
-// EncodeShortBatch is EncodeBatch in a form that release 1 cannot read. Changes of one caller mostly have the same guards, which are
-// a quarter of a new key's bytes. The limits are those of the long form.
+// EncodeShortBatch is like EncodeBatch, but omits guards that repeat those of the previous transaction. Release 1
+// cannot read this form. One caller's changes usually have the same guards, and guards make up a quarter of the bytes
+// needed to create a key. Size limits still apply to the long form.
 func EncodeShortBatch(stamp int64, txns []Txn) ([]byte, error) {
 	return encodeBatch(CommandShortBatch, stamp, txns)
 }
 
-// before returns the transaction whose guards the one at i does not repeat, or nil.
-func (k CommandKind) before(txns []Txn, i int) *Txn {
+// previousTxn returns the transaction whose guards txns[i] may reuse, or nil if there is none.
+func (k CommandKind) previousTxn(txns []Txn, i int) *Txn {
 	if k != CommandShortBatch || i == 0 {
 		return nil
 	}
@@ -112,12 +114,12 @@ func encodeBatch(kind CommandKind, stamp int64, txns []Txn) ([]byte, error) {
 	b = appendUint(b, uint64(stamp))
 	b = appendArray(b, len(txns))
 	for i := range txns {
-		b = txns[i].append(b, kind.before(txns, i))
+		b = txns[i].append(b, kind.previousTxn(txns, i))
 	}
 	return b, nil
 }
 
-// EncodeCheckpoint returns the command that notes the state digest. A negative stamp counts as 0.
+// EncodeCheckpoint returns the command that records the state digest. A negative stamp counts as 0.
 func EncodeCheckpoint(stamp int64) []byte { return encodeStamped(CommandCheckpoint, stamp) }
 
 // EncodeDropTombstones returns the command that drops old tombstones. A negative stamp counts as 0.
@@ -128,8 +130,8 @@ func encodeStamped(kind CommandKind, stamp int64) []byte {
 	return appendUint(b, uint64(max(stamp, 0)))
 }
 
-// DecodeCommand decodes and checks a command. Bodies share data. It refuses whatever EncodeBatch
-// and its like would not have written, byte for byte.
+// DecodeCommand decodes and validates a command. The returned bodies alias data. It accepts only the exact bytes that
+// the Encode functions would produce.
 func DecodeCommand(data []byte) (Command, error) {
 	if len(data) > MaxCommand {
 		return Command{}, ErrTooLarge
@@ -148,7 +150,7 @@ func DecodeCommand(data []byte) (Command, error) {
 		c.Stamp = int64(r.uint(maxTime))
 		c.Txns = make([]Txn, r.array(MaxTxns))
 		for i, size := 0, BatchOverhead; i < len(c.Txns) && r.err == nil; i++ {
-			c.Txns[i].read(&r, c.Kind.before(c.Txns, i))
+			c.Txns[i].read(&r, c.Kind.previousTxn(c.Txns, i))
 			if size += c.Txns[i].size(); size > MaxCommand && c.Kind == CommandShortBatch {
 				return Command{}, ErrTooLarge
 			}
@@ -170,7 +172,7 @@ func DecodeCommand(data []byte) (Command, error) {
 	return c, nil
 }
 
-// EncodeTxn returns the transaction alone, as a batch holds it, for forwarding to the leader.
+// EncodeTxn encodes a single transaction as it appears in a batch, for forwarding to the leader.
 func EncodeTxn(t *Txn) ([]byte, error) {
 	if err := t.check(); err != nil {
 		return nil, err
@@ -182,7 +184,7 @@ func EncodeTxn(t *Txn) ([]byte, error) {
 	return t.append(make([]byte, 0, size), nil), nil
 }
 
-// DecodeTxn decodes and checks what EncodeTxn returned. Bodies share data.
+// DecodeTxn decodes and validates the output of EncodeTxn. The returned bodies alias data.
 func DecodeTxn(data []byte) (*Txn, error) {
 	if len(data) > MaxCommand-BatchOverhead {
 		return nil, ErrTooLarge
@@ -199,7 +201,7 @@ func DecodeTxn(data []byte) (*Txn, error) {
 	return t, nil
 }
 
-// size returns how many bytes append appends, with all guards.
+// size returns the encoded size of t in bytes, including all guards.
 func (t *Txn) size() int {
 	n := 1 + stringSize(len(t.ID)) + stringSize(len(t.Request)) + stringSize(len(t.Event)) + headSize(uint64(t.Based)) + 1
 	n += headSize(uint64(len(t.Guards)))
@@ -209,7 +211,7 @@ func (t *Txn) size() int {
 	}
 	n += headSize(uint64(len(t.ScopeGuards)))
 	for i := range t.ScopeGuards {
-		n += 1 + stringSize(len(ScopeID{})) + 1 + headSize(t.ScopeGuards[i].number())
+		n += 1 + stringSize(len(ScopeID{})) + 1 + headSize(t.ScopeGuards[i].operand())
 	}
 	n += headSize(uint64(len(t.Writes)))
 	for i := range t.Writes {
@@ -220,8 +222,8 @@ func (t *Txn) size() int {
 	return n
 }
 
-// number is the number the guard compares with.
-func (g *ScopeGuard) number() uint64 {
+// operand returns the value that the guard compares against: Revision if the guard is exact, and otherwise Below.
+func (g *ScopeGuard) operand() uint64 {
 	if g.Exact {
 		return g.Revision
 	}
@@ -230,10 +232,10 @@ func (g *ScopeGuard) number() uint64 {
 
 const txnFields, shortTxnFields = 8, 6
 
-// fields says how many of its fields t has after another transaction, which may be nil.
-func (t *Txn) fields(before *Txn) int {
+// fieldCount returns the number of fields in t's encoding when t follows the transaction before, which may be nil.
+func (t *Txn) fieldCount(before *Txn) int {
 	same := func(a, b ScopeGuard) bool {
-		return a.Scope == b.Scope && a.Exact == b.Exact && a.number() == b.number()
+		return a.Scope == b.Scope && a.Exact == b.Exact && a.operand() == b.operand()
 	}
 	if before != nil && slices.Equal(t.Guards, before.Guards) && slices.EqualFunc(t.ScopeGuards, before.ScopeGuards, same) {
 		return shortTxnFields
@@ -242,7 +244,7 @@ func (t *Txn) fields(before *Txn) int {
 }
 
 func (t *Txn) append(b []byte, before *Txn) []byte {
-	fields := t.fields(before)
+	fields := t.fieldCount(before)
 	b = appendArray(b, fields)
 	b = appendBytes(b, t.ID[:])
 	b = appendBytes(b, t.Request[:])
@@ -282,7 +284,7 @@ func (t *Txn) appendGuards(b []byte) []byte {
 		b = appendArray(b, 3)
 		b = appendBytes(b, g.Scope[:])
 		b = appendBool(b, g.Exact)
-		b = appendUint(b, g.number())
+		b = appendUint(b, g.operand())
 	}
 	return b
 }
@@ -308,13 +310,13 @@ func (t *Txn) read(r *reader, before *Txn) {
 		t.Guards = readList(r, MaxGuards, (*Guard).read)
 		t.ScopeGuards = readList(r, MaxScopeGuards, (*ScopeGuard).read)
 	}
-	if fields != t.fields(before) {
-		r.fail(errShape)
+	if fields != t.fieldCount(before) {
+		r.fail(errWrongType)
 	}
 	t.Writes = readList(r, MaxWrites, (*Write).read)
 }
 
-// readList reads an array of at most max elements. An empty one is nil.
+// readList reads an array of at most max elements. It returns nil for an empty array.
 func readList[T any](r *reader, max int, read func(*T, *reader)) []T {
 	n := r.array(max)
 	if n == 0 {

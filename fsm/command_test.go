@@ -15,7 +15,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// sample is a command with every field in use. Its bytes are testdata/batch.hex.
+// sample returns a command that uses every field. Its encoding is in testdata/batch.hex.
 func sample() (stamp int64, txns []Txn) {
 	full := Txn{
 		ID: TxnID{1, 2, 3}, Request: [32]byte{4, 5, 6}, Event: "key.created", Based: start - 5, Long: true,
@@ -42,7 +42,7 @@ func golden(t testing.TB, name string) []byte {
 	return data
 }
 
-// The bytes of version 1 are what every later release must go on reading.
+// TestCommandGolden checks the encoding of version 1, which every later release must be able to read.
 func TestCommandGolden(t *testing.T) {
 	stamp, txns := sample()
 	batch, err := EncodeBatch(stamp, txns)
@@ -74,9 +74,9 @@ func drawBytes(t *rapid.T, min, max int, label string) []byte {
 	return rapid.SliceOfN(rapid.Byte(), min, max).Draw(t, label)
 }
 
-// anyTxn draws any transaction that passes check.
+// anyTxn generates arbitrary transactions that pass check.
 func anyTxn() *rapid.Generator[Txn] {
-	kind := rapid.Map(rapid.IntRange(1, kinds-1), func(k int) Kind { return Kind(k) })
+	kind := rapid.Map(rapid.IntRange(1, numKinds-1), func(k int) Kind { return Kind(k) })
 	scope := rapid.Map(rapid.IntRange(0, 255), func(i int) ScopeID { return scopeID(i) })
 	number := rapid.Uint64Range(0, maxRevision)
 	return rapid.Custom(func(t *rapid.T) Txn {
@@ -176,7 +176,7 @@ func TestTransactionsThatNoStateCouldApply(t *testing.T) {
 		"long event":            func(x *Txn) { x.Event = strings.Repeat("e", MaxEvent+1) },
 		"negative base":         func(x *Txn) { x.Based = -1 },
 		"guard of no kind":      func(x *Txn) { x.Guards[0].Kind = 0 },
-		"guard of unknown kind": func(x *Txn) { x.Guards[0].Kind = Kind(kinds) },
+		"guard of unknown kind": func(x *Txn) { x.Guards[0].Kind = Kind(numKinds) },
 		"guard of no id":        func(x *Txn) { x.Guards[0].ID = "" },
 		"guard revision":        func(x *Txn) { x.Guards[0].Revision = maxRevision + 1 },
 		"write of unknown kind": func(x *Txn) { x.Writes[0].Kind = 200 },
@@ -213,7 +213,7 @@ func TestTransactionsThatNoStateCouldApply(t *testing.T) {
 		if x.Based < 0 || x.size() > MaxCommand {
 			continue
 		}
-		raw := x.append(nil, nil) // what a node without the check would send
+		raw := x.append(nil, nil) // This is what a node without the check would send.
 		if _, err := DecodeTxn(raw); err == nil {
 			t.Errorf("%s: decoded", name)
 		}
@@ -235,7 +235,7 @@ func TestTransactionsThatNoStateCouldApply(t *testing.T) {
 	}
 }
 
-// Whatever is not written exactly as this package writes it is refused.
+// TestOneEncoding checks that every encoding other than this package's canonical one is rejected.
 func TestOneEncoding(t *testing.T) {
 	for name, payload := range map[string]string{
 		"long stamp":         "81 1800",
@@ -263,12 +263,13 @@ func TestOneEncoding(t *testing.T) {
 }
 
 func TestHugeCountsAllocateNothing(t *testing.T) {
-	data := []byte{1, byte(CommandBatch), 0x82, 0x00, 0x99, 0x04, 0x00} // 1,024 transactions, and no more bytes
+	// declares 1,024 transactions, but has no more bytes
+	data := []byte{1, byte(CommandBatch), 0x82, 0x00, 0x99, 0x04, 0x00}
 	const runs = 100
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	for range runs {
-		if _, err := DecodeCommand(data); !errors.Is(err, errShort) {
+		if _, err := DecodeCommand(data); !errors.Is(err, errTruncated) {
 			t.Fatal(err)
 		}
 	}
@@ -307,7 +308,7 @@ func FuzzCommand(f *testing.F) {
 		}
 		n := newNode(t)
 		n.run(data)
-		audit(t, n.View())
+		checkInvariants(t, n.View())
 	})
 }
 

@@ -2,9 +2,9 @@ package fsm
 
 import "fmt"
 
-// Continues returns nil when v can be a later state of the history that old is of: what old has is there, was written again, or was
-// deleted so long ago that its tombstone was dropped. An error names what is missing.
-// After a restore it goes on another way, in the same log.
+// Continues returns nil if v could be a later state in the same history as old. Every record of old must still be in v,
+// have a newer revision, or have been deleted so long ago that its tombstone was dropped. Otherwise the error says what
+// is missing. A state that was restored within the same log also counts as a continuation, although its records differ.
 func (v *View) Continues(old *View) error {
 	if v.t.epoch > old.t.epoch && (v.Began() == old.Began() || !old.t.hasKeys()) {
 		return nil
@@ -17,7 +17,7 @@ func (v *View) Continues(old *View) error {
 		lost := 0
 		old.t.records[kind].All(func(id ID, e *entry) bool {
 			now, there := v.t.records[kind].Get(id)
-			since := old.t.logTime // when it was deleted, at the earliest
+			since := old.t.logTime // the earliest time at which the record can have been deleted
 			if e.deleted() {
 				since = e.stamp
 			}

@@ -9,14 +9,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// hashID is an id as catalogs make them: 32 bytes in no order.
+// hashID returns an id like those of the catalog: 32 pseudo-random bytes.
 func hashID(kind Kind, i int) ID {
 	h := sha256.Sum256(binary.BigEndian.AppendUint64([]byte{byte(kind)}, uint64(i)))
 	return ID(h[:])
 }
 
-// creation is what creating one key writes.
-func creation(i int, revision uint64) Txn {
+// keyCreationTxn returns the transaction that creates one key.
+func keyCreationTxn(i int, revision uint64) Txn {
 	account, own := ScopeID{1}, ScopeID([]byte(hashID(0, i))[:16])
 	x := Txn{
 		ID: txnID(i), Event: "key.created", Based: start,
@@ -36,14 +36,14 @@ func creation(i int, revision uint64) Txn {
 	return x
 }
 
-// filled returns a state machine with that many keys, and the index it is at.
-func filled(t testing.TB, keys int) (*FSM, uint64) {
+// fsmWithKeys returns a state machine with the given number of keys, and its index.
+func fsmWithKeys(t testing.TB, keys int) (*FSM, uint64) {
 	f := New(Options{Fatal: func(err error) { t.Fatal(err) }})
 	var index uint64
 	for i := 0; i < keys; {
 		var txns []Txn
 		for ; len(txns) < 100 && i < keys; i++ {
-			txns = append(txns, creation(i, index+1))
+			txns = append(txns, keyCreationTxn(i, index+1))
 		}
 		index++
 		if o := f.Apply(command(t, index, start, txns...)).([]Outcome); o[0].Status != Applied {
@@ -61,15 +61,16 @@ func command(t testing.TB, index uint64, stamp int64, txns ...Txn) *raft.Log {
 	return &raft.Log{Index: index, Type: raft.LogCommand, Data: data}
 }
 
-// A commit costs what it changes, not what there is.
+// TestCommitAllocations checks that the cost of a commit depends on the size of the change, not on the size of the
+// state.
 func TestCommitAllocations(t *testing.T) {
 	count := func(keys int) float64 {
-		f, index := filled(t, keys)
+		f, index := fsmWithKeys(t, keys)
 		i := keys
 		const runs = 200
-		logs := make([]*raft.Log, runs+1) // AllocsPerRun runs once more, to warm up
+		logs := make([]*raft.Log, runs+1) // AllocsPerRun makes one extra run to warm up.
 		for j := range logs {
-			logs[j] = command(t, index+uint64(j)+1, start, creation(i+j, index+uint64(j)+1))
+			logs[j] = command(t, index+uint64(j)+1, start, keyCreationTxn(i+j, index+uint64(j)+1))
 		}
 		j := 0
 		return testing.AllocsPerRun(runs, func() {
@@ -90,12 +91,12 @@ func BenchmarkApplyCreate(b *testing.B) {
 		size int
 	}{{"batch=1", 1}, {"batch=32", 32}, {"batch=100", 100}} {
 		b.Run(batch.name, func(b *testing.B) {
-			f, index := filled(b, 10_000)
+			f, index := fsmWithKeys(b, 10_000)
 			logs := make([]*raft.Log, (b.N+batch.size-1)/batch.size)
 			for j := range logs {
 				var txns []Txn
 				for k := range batch.size {
-					txns = append(txns, creation(10_000+j*batch.size+k, index+uint64(j)+1))
+					txns = append(txns, keyCreationTxn(10_000+j*batch.size+k, index+uint64(j)+1))
 				}
 				logs[j] = command(b, index+uint64(j)+1, start, txns...)
 			}
@@ -109,7 +110,7 @@ func BenchmarkApplyCreate(b *testing.B) {
 }
 
 func BenchmarkDecodeCreate(b *testing.B) {
-	l := command(b, 1, start, creation(1, 1))
+	l := command(b, 1, start, keyCreationTxn(1, 1))
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := DecodeCommand(l.Data); err != nil {
@@ -119,7 +120,7 @@ func BenchmarkDecodeCreate(b *testing.B) {
 }
 
 func BenchmarkGet(b *testing.B) {
-	f, _ := filled(b, 100_000)
+	f, _ := fsmWithKeys(b, 100_000)
 	v := f.View()
 	id := hashID(KindMaterial, 77)
 	b.ReportAllocs()
@@ -130,13 +131,13 @@ func BenchmarkGet(b *testing.B) {
 	}
 }
 
-// BenchmarkMemory reports bytes of heap for each key (three records, their bodies and a scope) with
-// the retry memory full of their creations and after it forgot them.
+// BenchmarkMemory reports the heap bytes per key (three records, their bodies and a scope). It measures while the retry
+// memory still holds the creations, and again after they have expired.
 func BenchmarkMemory(b *testing.B) {
 	const keys = 100_000
 	for b.Loop() {
 		before := heapInUse()
-		f, index := filled(b, keys)
+		f, index := fsmWithKeys(b, keys)
 		fresh := heapInUse()
 		for i := range uint64(keys/maxExpire + 1) {
 			f.Apply(&raft.Log{Index: index + i + 1, Type: raft.LogCommand, Data: EncodeCheckpoint(start + ShortMemory)})
@@ -155,7 +156,7 @@ func heapInUse() uint64 {
 }
 
 func BenchmarkRestore(b *testing.B) {
-	f, _ := filled(b, 100_000)
+	f, _ := fsmWithKeys(b, 100_000)
 	data := persist(b, f)
 	b.SetBytes(int64(len(data)))
 	for b.Loop() {
@@ -166,7 +167,7 @@ func BenchmarkRestore(b *testing.B) {
 }
 
 func BenchmarkPersist(b *testing.B) {
-	f, _ := filled(b, 100_000)
+	f, _ := fsmWithKeys(b, 100_000)
 	b.SetBytes(int64(len(persist(b, f))))
 	for b.Loop() {
 		persist(b, f)

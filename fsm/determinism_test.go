@@ -14,30 +14,31 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// imported is what the state machine and its trees may import. None of it knows the time, the
-// machine or chance; what is not here is an error, so nothing that does can come in unseen.
-var imported = []string{
+// allowedImports lists the packages that the state machine and its trees may import. None of them depends on the time,
+// the machine or randomness. Any other import is an error, so that nondeterminism cannot creep in unnoticed.
+var allowedImports = []string{
 	"bytes", "cmp", "container/heap", "context", "crypto/sha256", "encoding/binary", "encoding/hex", "errors",
 	"fmt", "io", "log/slog", "math", "math/bits", "slices", "strconv", "strings", "sync", "sync/atomic",
 	"github.com/hashicorp/raft", "github.com/tidwall/btree", "github.com/lockstep-kms/lockstep/storage",
-	"github.com/lockstep-kms/lockstep/internal/parallel", // it uses goroutines, but yields in order
+	"github.com/lockstep-kms/lockstep/internal/parallel", // It uses goroutines, but yields results in order.
 }
 
-// waiting is the files of which nothing is called by apply but to wake who waits: only they may
-// select, and none may start a goroutine.
-var waiting = []string{"feed.go", "wait.go"}
+// filesThatMaySelect lists the files that apply calls only to wake waiters. Only these files may use select, and no
+// file may start a goroutine.
+var filesThatMaySelect = []string{"feed.go", "wait.go"}
 
-// storageTree is all of storage that the state machine may use: other files there do know the machine.
+// storageTree lists the names in package storage that the state machine may use. The rest of that package depends on
+// the machine.
 var storageTree = []string{"Tree", "NewTree", "NewTreeFunc", "NewTreeOfStrings", "Get", "Set", "Load", "Delete", "Len", "Min", "Ascend", "All", "Snapshot"}
 
-// lint returns what in the file could make two nodes differ.
+// lint returns the constructs in the file that could make two nodes diverge.
 func lint(fset *token.FileSet, file *ast.File, info *types.Info) (found []string) {
 	name := filepath.Base(fset.Position(file.Pos()).Filename)
 	report := func(at ast.Node, format string, args ...any) {
 		found = append(found, fmt.Sprintf("%s: %s", fset.Position(at.Pos()), fmt.Sprintf(format, args...)))
 	}
 	for _, spec := range file.Imports {
-		if path := strings.Trim(spec.Path.Value, `"`); !slices.Contains(imported, path) {
+		if path := strings.Trim(spec.Path.Value, `"`); !slices.Contains(allowedImports, path) {
 			report(spec, "imports %s", path)
 		}
 	}
@@ -53,7 +54,7 @@ func lint(fset *token.FileSet, file *ast.File, info *types.Info) (found []string
 		case *ast.GoStmt:
 			report(n, "starts a goroutine")
 		case *ast.SelectStmt:
-			if !slices.Contains(waiting, name) {
+			if !slices.Contains(filesThatMaySelect, name) {
 				report(n, "selects")
 			}
 		case *ast.BasicLit:
@@ -75,7 +76,7 @@ func lint(fset *token.FileSet, file *ast.File, info *types.Info) (found []string
 	return found
 }
 
-// Apply may use nothing but the state and the command: see the package comment.
+// TestDeterminism checks that Apply uses nothing but the state and the command. See the package comment.
 func TestDeterminism(t *testing.T) {
 	pkgs, err := packages.Load(&packages.Config{
 		Mode: packages.NeedName | packages.NeedFiles | packages.NeedSyntax | packages.NeedTypes | packages.NeedTypesInfo | packages.NeedImports,
@@ -105,7 +106,7 @@ func TestDeterminism(t *testing.T) {
 	}
 }
 
-// The lint finds what it is there for.
+// TestLintFinds checks that lint detects each kind of nondeterminism.
 func TestLintFinds(t *testing.T) {
 	for _, test := range []struct{ source, want string }{
 		{`import "time"; var x = time.Now()`, "imports time"},

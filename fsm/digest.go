@@ -6,16 +6,16 @@ import (
 	"math/bits"
 )
 
-// The state digest is a multiset hash: the sum, modulo 2^256, of one SHA-256 for every element of
-// the state, hashed once more together with what is not a set:
+// The state digest is a multiset hash. Every element of the state is hashed with SHA-256, and the hashes are summed
+// modulo 2^256. The sum is then hashed together with the parts of the state that are not sets:
 //
 //	element  SHA-256(label | CBOR of the element)
 //	digest   SHA-256("lockstep/fsm/state/1" 0x00 | sum 32, big-endian | CBOR of [epoch, index, log time, [floor...],
 //	         records, scopes, remembered transactions])
 //
-// A write subtracts the old element and adds the new one, so the digest costs what changed. The
-// elements are encoded exactly as in a snapshot. It finds damage and divergence; it is no
-// commitment against someone who can choose records at will.
+// A write subtracts the old element and adds the new element, so the cost of updating the digest is proportional to the
+// change. Elements are encoded exactly as in a snapshot. The digest detects corruption and divergence, but it is not
+// secure against an attacker who can choose records freely.
 const (
 	labelRecord = "lockstep/fsm/record/1\x00"
 	labelScope  = "lockstep/fsm/scope/1\x00"
@@ -55,7 +55,8 @@ func (t *tables) digest() [32]byte {
 	return sha256.Sum256(t.appendMeta(b))
 }
 
-// appendMeta appends what of the state is in no table. It is the meta section of a snapshot too.
+// appendMeta appends the parts of the state that are not in any table. The same bytes form the meta section of a
+// snapshot.
 func (t *tables) appendMeta(b []byte) []byte {
 	b = appendArray(b, 7)
 	b = appendUint(b, t.epoch)
@@ -71,11 +72,11 @@ func (t *tables) appendMeta(b []byte) []byte {
 	return appendUint(b, uint64(t.memos.Len()))
 }
 
-// appendFloors appends the floors of the kinds, those of kinds that came after the first release only up
-// to the last that is not 0: releases that know different kinds agree about a state that all of them know.
+// appendFloors appends the revision floor of each kind. Trailing zero floors of kinds added after the first release are
+// omitted, so that releases that know different kinds encode the same state identically.
 func (t *tables) appendFloors(b []byte) []byte {
-	n := kinds
-	for n > firstKinds && t.floors[n-1] == 0 {
+	n := numKinds
+	for n > numKindsRelease1 && t.floors[n-1] == 0 {
 		n--
 	}
 	b = appendArray(b, n)
@@ -85,7 +86,7 @@ func (t *tables) appendFloors(b []byte) []byte {
 	return b
 }
 
-// hasher hashes elements.
+// hasher hashes the elements of the state for the digest, reusing one buffer.
 type hasher struct{ scratch []byte }
 
 func (s *hasher) hashRecord(kind Kind, id ID, e *entry) [32]byte {

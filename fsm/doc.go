@@ -1,17 +1,21 @@
-// Package fsm is the replicated state machine: it turns the Raft log into records, and nothing else.
+// Package fsm is the replicated state machine. Its only job is to turn the Raft log into records.
 //
-// A record is (kind, id) -> (revision, sealed body). A transaction writes several records when every
-// guard on what its decision read still holds, and does nothing otherwise.
+// A record maps (kind, id) to (revision, encrypted body). A transaction writes its records only if all of its guards
+// still hold, and otherwise does nothing. Guards cover the data that the transaction's decision read.
 //
-// It promises: the same log gives the same state and the same digest on every node; a transaction is
-// applied wholly or not at all, and once however often it is proposed within its window; no (kind,
-// id, revision) is ever written twice; a View never changes and never shows a command half applied;
-// a snapshot is restored wholly verified or not at all.
+// The package guarantees that:
+//   - The same log produces the same state and the same digest on every node.
+//   - A transaction is applied completely or not at all, and only once, however often it is proposed within its retry
+//     window.
+//   - No (kind, id, revision) is ever written twice.
+//   - A View never changes and never shows a partly applied command.
+//   - A snapshot is restored only if all of it has been verified.
 //
-// It does not promise confidentiality (bodies come sealed), meaning (it knows no key, name or
-// policy) or time (log time is what the leader stamped, never going back).
+// The package does not provide confidentiality: bodies arrive already encrypted. It does not interpret records, so it
+// knows nothing of keys, names or policies. It does not keep time: log time is the leader's timestamp, and it never
+// goes back.
 //
-// The invariant that matters most: applying uses nothing but the state and the command. No clock, no randomness, no map order, no
-// configuration, nothing of this node. determinism_test.go reads the source for it. A command that this release does not know stops the
-// node: guessing would split the cluster's state silently.
+// The most important invariant is that applying a command depends only on the state and the command. It must not use a
+// clock, randomness, map order, configuration or anything else local to the node. determinism_test.go scans the source
+// for violations. An unknown command stops the node, because guessing would silently make the nodes' states diverge.
 package fsm

@@ -11,29 +11,31 @@ var ErrClosed = errors.New("fsm: the feed is closed")
 // defaultFeedLimit is how many changes a feed holds when Subscribe is given no limit.
 const defaultFeedLimit = 8192
 
-// Feed is one subscriber's queue of changes. Applying never waits for it: a subscriber that falls
-// more than its limit behind gets one Reset in place of what it missed.
+// Feed is one subscriber's queue of changes. The state machine never blocks on a feed. A subscriber that falls further
+// behind than its limit gets a single Reset instead of the changes it missed.
 type Feed struct {
 	fsm   *FSM
 	limit int
 	wake  chan struct{} // capacity 1
 
-	// guarded by fsm.mu
-	changes []Change // not yet delivered, in the order of the log
+	// The following fields are guarded by fsm.mu.
+	changes []Change // undelivered changes, in log order
 	reset   bool
-	moved   bool // the view moved since the last delivery
+	moved   bool // whether the view has advanced since the last delivery
 	closed  bool
 }
 
-// Batch is what happened since the last call of Feed.Next.
+// Batch holds the changes since the previous call to Feed.Next.
 type Batch struct {
 	View    *View    // the state after the last of Changes
-	Changes []Change // applied transactions, in the order of the log; may be empty when only the index moved
-	Reset   bool     // changes were missed or a snapshot was installed: read everything from View
+	Changes []Change // applied transactions in log order; may be empty if only the index advanced
+	// Reset means that changes were missed or a snapshot was installed. The subscriber must reload everything from
+	// View.
+	Reset bool
 }
 
-// Subscribe returns a feed that holds up to limit undelivered changes (0: a default). Its first
-// batch is a Reset.
+// Subscribe returns a feed that holds up to limit undelivered changes, or a default number if limit is 0. The feed's
+// first batch is a Reset.
 func (f *FSM) Subscribe(limit int) *Feed {
 	if limit <= 0 {
 		limit = defaultFeedLimit
@@ -45,9 +47,9 @@ func (f *FSM) Subscribe(limit int) *Feed {
 	return d
 }
 
-// Next waits until the state moves past what the last call returned. Errors: ctx's, ErrClosed, and
-// what stopped the state machine once everything before it is delivered. Only one goroutine may
-// call it at a time.
+// Next blocks until the state has advanced beyond the previous batch. It fails with ctx's error, with ErrClosed or,
+// after all earlier changes have been delivered, with the error that stopped the state machine. Only one goroutine may
+// call Next at a time.
 func (d *Feed) Next(ctx context.Context) (Batch, error) {
 	for {
 		b, ready, err := d.take()

@@ -19,8 +19,8 @@ func next(t *testing.T, d *Feed) Batch {
 	return b
 }
 
-// idle wants that nothing is ready.
-func idle(t *testing.T, d *Feed) {
+// wantIdle fails the test if the feed has a batch ready.
+func wantIdle(t *testing.T, d *Feed) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -39,7 +39,7 @@ func TestFeed(t *testing.T) {
 	if b := next(t, d); !b.Reset || b.View != n.View() || b.Changes != nil {
 		t.Fatalf("first batch: %+v", b)
 	}
-	idle(t, d)
+	wantIdle(t, d)
 	n.now++
 	x := txn(2, key("b", 2), drop(key("a", 2)))
 	x.Event = "key.replaced"
@@ -56,11 +56,11 @@ func TestFeed(t *testing.T) {
 	if b.Changes[1].Index != 4 {
 		t.Fatalf("%+v", b.Changes[1])
 	}
-	n.run(EncodeCheckpoint(n.now)) // moves the index alone
+	n.run(EncodeCheckpoint(n.now)) // This moves only the index.
 	if b := next(t, d); b.Reset || len(b.Changes) != 0 || b.View.Index() != 5 {
 		t.Fatalf("%+v", b)
 	}
-	idle(t, d)
+	wantIdle(t, d)
 }
 
 func TestFeedOverflowResets(t *testing.T) {
@@ -133,7 +133,8 @@ func TestFeedTellsOfTheStop(t *testing.T) {
 	}
 }
 
-// A subscriber that follows the feed alone has what the view has, whatever it was late for.
+// TestFeedFollowsEverything checks that a subscriber that follows only the feed ends up with the contents of the view,
+// even if it falls behind.
 func TestFeedFollowsEverything(t *testing.T) {
 	n := newNode(t)
 	d := n.Subscribe(8)
@@ -232,7 +233,7 @@ func TestWaitEndsWithTheStop(t *testing.T) {
 	}
 }
 
-// A batch is one step: nobody sees the state between its entries.
+// TestBatchIsOneView checks that a batch is applied atomically, so that no reader sees the state between its entries.
 func TestBatchIsOneView(t *testing.T) {
 	n := newNode(t)
 	d := n.Subscribe(0)

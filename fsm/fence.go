@@ -2,9 +2,9 @@ package fsm
 
 import "slices"
 
-// FenceID is the id of the record of kind restore that fences the state before a restore. While it is live, no key
-// material and no secret value is written. So a backup that is made behind the fence lacks none that the switch undoes.
-// Other changes go on, revocations above all.
+// FenceID is the id of the KindRestore record that fences the state before a restore. While the record is live, no key
+// material or secret value can be written. A backup taken after the fence is set therefore contains all the material
+// and secret values that the restore will undo. Other changes, most importantly revocations, are still allowed.
 const FenceID ID = "fence"
 
 // Fences reports whether the state refuses the transaction because a restore is about to replace it.
@@ -19,11 +19,12 @@ func (t *tables) fences(txn *Txn) bool {
 	})
 }
 
-// DeletionsKnownSince returns the log time, in ms, since which every deleted record of a kind still has its tombstone.
+// DeletionsKnownSince returns a log time, in ms, such that every record of the kind that was deleted since then still
+// has its tombstone.
 func (v *View) DeletionsKnownSince(kind Kind) int64 {
 	since := v.t.logTime - TombstoneAge
-	// An epoch begins with equal floors, and no account is ever deleted. So a floor above that of accounts means that a
-	// record was deleted in this epoch and its tombstone was dropped.
+	// An epoch begins with equal floors, and accounts are never deleted. A floor above the floor of accounts therefore
+	// means that a record was deleted in this epoch and its tombstone was dropped.
 	if v.Floor(kind) > v.Floor(KindAccount) {
 		return since
 	}

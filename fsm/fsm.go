@@ -10,35 +10,35 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// DefaultRetryLimit is how many transactions the retry memory holds. It decides outcomes, so every
-// node of a cluster must have the same.
+// DefaultRetryLimit is the number of transactions that the retry memory holds. The limit affects outcomes, so it must
+// be the same on every node of a cluster.
 const DefaultRetryLimit = 1 << 20
 
-// Options are for New.
+// Options configures an FSM.
 type Options struct {
-	// Fatal is called once, when the log holds a command that this release does not know or that is
-	// damaged. From then on nothing is applied. It should take the node out of service; nil panics.
+	// Fatal is called once if the log contains a command that is damaged or unknown to this release. Nothing more is
+	// applied after that, so Fatal should take the node out of service. If Fatal is nil, the FSM panics.
 	Fatal func(error)
 
 	// RetryLimit replaces DefaultRetryLimit, for tests.
 	RetryLimit int
 
-	Logger *slog.Logger // nil: silent
+	Logger *slog.Logger // nil discards all output
 }
 
-// FSM is the replicated state machine of one node. It implements raft.FSM and raft.BatchingFSM;
-// those methods are Raft's alone to call, the others are safe for everyone.
+// FSM is the replicated state machine of one node. It implements raft.FSM and raft.BatchingFSM. Only Raft may call the
+// methods of those interfaces. The other methods are safe for concurrent use.
 type FSM struct {
 	fatal func(error)  // immutable
 	log   *slog.Logger // immutable
 
 	state   *state   // owned by Raft's apply goroutine
-	changes []Change // of the batch being applied; owned by Raft's apply goroutine
+	changes []Change // changes of the batch being applied; owned by Raft's apply goroutine
 
 	view atomic.Pointer[View] // written under mu
 
 	mu      sync.Mutex
-	err     error   // guarded by mu: what stopped it
+	err     error   // the error that stopped the state machine; guarded by mu
 	feeds   []*Feed // guarded by mu
 	waiters waiters // guarded by mu
 }
@@ -63,10 +63,10 @@ func New(o Options) *FSM {
 	return f
 }
 
-// View returns the state after the last batch of commands, without a lock.
+// View returns the state after the last batch of commands. It takes no lock.
 func (f *FSM) View() *View { return f.view.Load() }
 
-// Err returns what stopped the state machine, or nil.
+// Err returns the error that stopped the state machine, or nil if it is running.
 func (f *FSM) Err() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -76,10 +76,14 @@ func (f *FSM) Err() error {
 // Apply applies one log entry. See ApplyBatch.
 func (f *FSM) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
-// ApplyBatch applies log entries in order and publishes one View for all of them before it returns.
-// The answer to a batch command is []Outcome, one for each transaction; to a checkpoint Checkpoint;
-// to dropping tombstones Dropped; to an entry that is no command nil; and, once the state machine
-// stopped, the error that stopped it.
+// ApplyBatch applies log entries in order and publishes one View for all of them before it returns. The result for each
+// entry is:
+//
+//   - []Outcome, with one element per transaction, for a batch command
+//   - Checkpoint for a checkpoint command
+//   - Dropped for a command that drops tombstones
+//   - nil for an entry that is not a command
+//   - the error that stopped the state machine, once it has stopped
 func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	answers := make([]any, len(logs))
 	err := f.Err()
@@ -131,7 +135,7 @@ func (f *FSM) apply(index uint64, data []byte) (any, error) {
 	return outcomes, nil
 }
 
-// publish makes the state the current View and tells everyone who waits for it.
+// publish makes the working state the current View and notifies feeds and waiters.
 func (f *FSM) publish(reset bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -148,7 +152,8 @@ func (f *FSM) publish(reset bool) {
 	f.wakeWaiters(v.Index(), nil)
 }
 
-// stop ends the state machine: the first error is kept, told to the node and to everyone who waits.
+// stop stops the state machine. The first error is stored, and is reported to all feeds and waiters and to
+// Options.Fatal.
 func (f *FSM) stop(err error) {
 	f.mu.Lock()
 	first := f.err == nil
@@ -166,8 +171,8 @@ func (f *FSM) stop(err error) {
 	}
 }
 
-// Snapshot returns the state as it is, in O(1). It refuses once the state machine stopped: Raft would
-// take it to include the entry that was not applied.
+// Snapshot captures the current state in O(1). It fails once the state machine has stopped, because Raft would assume
+// that the snapshot includes the entry that could not be applied.
 func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	if err := f.Err(); err != nil {
 		return nil, err
@@ -182,7 +187,7 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 	if err := f.Err(); err != nil {
 		return err
 	}
-	s, err := readSnapshot(r, f.state.limit, whole)
+	s, err := readSnapshot(r, f.state.limit, keepWholeEntry)
 	if err != nil {
 		return err
 	}

@@ -11,16 +11,16 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// start is the log time that tests begin at.
+// start is the log time at which tests begin.
 const start = 1_800_000_000_000
 
-// tester is what *testing.T and *rapid.T share.
+// tester is the interface that *testing.T and *rapid.T share.
 type tester interface {
 	Helper()
 	Fatalf(string, ...any)
 }
 
-// node is a state machine under test with a log of what it was given.
+// node is a state machine under test, with a log of the entries that it was given.
 type node struct {
 	t tester
 	*FSM
@@ -47,7 +47,7 @@ func (n *node) entry(data []byte) *raft.Log {
 	return l
 }
 
-// run applies one command and returns the answer.
+// run applies one command and returns its result.
 func (n *node) run(data []byte) any {
 	n.t.Helper()
 	answer := n.Apply(n.entry(data))
@@ -67,7 +67,7 @@ func (n *node) batch(txns ...Txn) []Outcome {
 	return n.run(data).([]Outcome)
 }
 
-// commit applies one transaction, based on now when it says nothing else, and wants a status.
+// commit applies one transaction and expects the given status. If txn.Based is 0, it is set to the node's current time.
 func (n *node) commit(want Status, txn Txn) Outcome {
 	n.t.Helper()
 	if txn.Based == 0 {
@@ -80,10 +80,10 @@ func (n *node) commit(want Status, txn Txn) Outcome {
 	return o
 }
 
-// revision is what a proposer would choose for a write now.
+// revision returns the revision that a proposer would choose for a write now.
 func (n *node) revision() uint64 { return n.View().Index() + 1 }
 
-// txnID numbers transactions.
+// txnID returns the id of transaction number i.
 func txnID(i int) (id TxnID) {
 	binary.BigEndian.PutUint64(id[8:], uint64(i)+1)
 	return id
@@ -94,7 +94,7 @@ func scopeID(i int) (id ScopeID) {
 	return id
 }
 
-// key is a write of a key record.
+// key returns a write of a key record.
 func key(id ID, revision uint64, scopes ...ScopeID) Write {
 	return Write{Kind: KindKey, ID: id, Revision: revision, Term: 1, Body: []byte("sealed " + id), Scopes: scopes}
 }
@@ -108,8 +108,8 @@ func txn(i int, writes ...Write) Txn {
 	return Txn{ID: txnID(i), Event: "key.created", Writes: writes}
 }
 
-// audit recomputes everything that the view keeps incrementally and compares.
-func audit(t tester, v *View) {
+// checkInvariants recomputes everything that the view maintains incrementally, and compares the results.
+func checkInvariants(t tester, v *View) {
 	t.Helper()
 	s := newState(0)
 	s.epoch, s.index, s.logTime, s.floors = v.t.epoch, v.t.index, v.t.logTime, v.t.floors
@@ -149,7 +149,8 @@ func audit(t tester, v *View) {
 		s.putScope(id, sc)
 		return true
 	})
-	for kept, counted := range map[*storage.Tree[uint32, uint64]]map[uint32]uint64{v.t.terms: terms, v.t.buried: buried} {
+	for kept, counted := range map[*storage.Tree[uint32, uint64]]map[uint32]uint64{v.t.terms: terms,
+		v.t.tombstoneTerms: buried} {
 		if kept.Len() != len(counted) {
 			t.Fatalf("%d terms, counted %d", kept.Len(), len(counted))
 		}
@@ -162,7 +163,7 @@ func audit(t tester, v *View) {
 	for i, q := range v.t.queues {
 		last, seen := int64(0), 0
 		q.all(func(m *memo) bool {
-			if other, ok := v.t.memos.Get(m.id); !ok || other != m || class(m.long) != i || m.stamp < last {
+			if other, ok := v.t.memos.Get(m.id); !ok || other != m || queueIndex(m.long) != i || m.stamp < last {
 				t.Fatalf("memo %v of queue %d", m.id, i)
 			}
 			s.memos.Set(m.id, m)
@@ -183,7 +184,7 @@ func audit(t tester, v *View) {
 	}
 }
 
-// sink is a snapshot sink in memory. It fails after limit bytes when limit is not 0.
+// sink is an in-memory snapshot sink. If limit is not 0, it fails after limit bytes.
 type sink struct {
 	bytes.Buffer
 	limit             int

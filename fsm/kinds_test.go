@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A kind without a name is none.
+// TestEveryKindHasAName checks that every declared kind has a name, because a kind without a name is invalid.
 func TestEveryKindHasAName(t *testing.T) {
 	source, err := os.ReadFile("types.go")
 	if err != nil {
@@ -19,7 +19,7 @@ func TestEveryKindHasAName(t *testing.T) {
 	}
 	for _, kind := range declared {
 		n, err := strconv.Atoi(string(kind[2]))
-		if err != nil || n >= kinds || kindNames[n] == "" {
+		if err != nil || n >= numKinds || kindNames[n] == "" {
 			t.Errorf("%s has no name in kindNames, so no record of it is taken", kind[1])
 		}
 	}

@@ -6,23 +6,25 @@ import (
 	"slices"
 )
 
-// The level of a state says what may be in it: the kinds of records and commands, their fields, whatever nodes
-// write for each other. Package level has the table. A state begins at FirstLevel; taking a higher one is a record of
-// kind level whose id is its number, and whose body says nothing that is read. Such a record is never deleted, so a
-// level never falls. A release that does not know the level stops at that record, in a log and in a snapshot, before
-// it meets anything that the level allows; the first release does since it does not know the kind.
+// A state's format level determines what the state may contain: the kinds of records and commands, their fields, and
+// any other data that nodes write for each other. Package level has the table of levels.
+//
+// A state begins at FirstLevel. The cluster moves to a higher level by writing a KindLevel record whose id is the
+// level's number and whose body is ignored. Such a record is never deleted, so the level never decreases. A release
+// that does not know the level stops at that record, in a log or in a snapshot, before it sees any data of that level.
+// The first release stops there because it does not know the kind.
 const (
 	FirstLevel  = 1
-	NewestLevel = 3 // the highest that this release knows
+	NewestLevel = 3 // the highest level that this release supports
 )
 
-// LevelID is the id of the record that says that a level was taken.
+// LevelID returns the id of the record that marks a format level as reached.
 func LevelID(level uint32) ID { return ID(binary.BigEndian.AppendUint32(nil, level)) }
 
 // levelOf is the inverse of LevelID.
 func levelOf(id ID) uint32 { return binary.BigEndian.Uint32([]byte(id)) }
 
-// TakesLevel reports whether the transaction takes a level.
+// TakesLevel reports whether the transaction moves the cluster to a new format level.
 func (t *Txn) TakesLevel() bool {
 	return slices.ContainsFunc(t.Writes, func(w Write) bool { return w.Kind == KindLevel })
 }
@@ -38,5 +40,6 @@ func checkLevel(id ID) error {
 	return nil
 }
 
-// Level returns the level of the state: what a higher one adds must not be written yet. It costs no look-up.
+// Level returns the format level of the state. Data that needs a higher level must not be written yet. Level is cheap
+// because it looks up no record.
 func (v *View) Level() uint32 { return max(FirstLevel, v.t.level) }

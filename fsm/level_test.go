@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func taken(level uint32, revision uint64) Write {
+func levelWrite(level uint32, revision uint64) Write {
 	return Write{Kind: KindLevel, ID: LevelID(level), Revision: revision, Body: []byte{0}}
 }
 
@@ -15,18 +15,18 @@ func TestLevelRisesAndNeverFalls(t *testing.T) {
 		t.Fatalf("a state begins at %d", n.View().Level())
 	}
 	before := n.View()
-	n.commit(Applied, txn(1, taken(NewestLevel, 1)))
+	n.commit(Applied, txn(1, levelWrite(NewestLevel, 1)))
 	if n.View().Level() != NewestLevel || before.Level() != FirstLevel {
 		t.Fatalf("%d after it was taken, %d before", n.View().Level(), before.Level())
 	}
-	gone := taken(NewestLevel, 2)
+	gone := levelWrite(NewestLevel, 2)
 	gone.Delete = true
 	x := txn(2, gone)
 	x.Based = n.now
 	if _, err := EncodeBatch(n.now, []Txn{x}); err == nil || !strings.Contains(err.Error(), "not given back") {
 		t.Fatalf("a level may be deleted: %v", err)
 	}
-	n.commit(Applied, txn(3, taken(NewestLevel, 2))) // again changes nothing
+	n.commit(Applied, txn(3, levelWrite(NewestLevel, 2))) // Taking the level again changes nothing.
 	other := newNode(t)
 	mustRestore(t, other.FSM, persist(t, n.FSM))
 	sameState(t, n.View(), other.View())
@@ -35,10 +35,11 @@ func TestLevelRisesAndNeverFalls(t *testing.T) {
 	}
 }
 
-// TestUnknownLevelStops holds that a release stops at a level above its own, before it meets what that allows.
+// TestUnknownLevelStops checks that a node stops at a level above its own, before it sees any data that this level
+// allows.
 func TestUnknownLevelStops(t *testing.T) {
 	for _, id := range []ID{LevelID(NewestLevel + 1), LevelID(FirstLevel), "2"} {
-		w := taken(0, 1)
+		w := levelWrite(0, 1)
 		w.ID = id
 		x := txn(1, w)
 		x.Based = start

@@ -12,17 +12,17 @@ import (
 // history drives a node with random commands over few ids and scopes, so that they collide.
 type history struct {
 	*node
-	views []frozen
+	views []viewWithDigest
 	txns  int
 }
 
-// frozen is a view with the digest it had when it was current.
-type frozen struct {
+// viewWithDigest is a view with the digest that it had when it was current.
+type viewWithDigest struct {
 	view   *View
 	digest [32]byte
 }
 
-// next draws a transaction that a proposer could have made a while ago: its reads are of any view.
+// next generates a transaction as a lagging proposer might, based on one of the recent views.
 func (h *history) next(t *rapid.T) Txn {
 	view := h.View()
 	if n := len(h.views); n > 0 {
@@ -96,8 +96,8 @@ func (h *history) command(t *rapid.T) *raft.Log {
 	return h.entry(data)
 }
 
-// One log, however it is cut into batches and whatever snapshot it starts from, gives one state, one
-// digest and one answer to every command; and no view ever changes.
+// TestReplay checks that a log gives the same state, digest and command results, however it is split into batches and
+// whichever snapshot it starts from. It also checks that no view ever changes.
 func TestReplay(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		h := &history{node: newNodeOf(t, Options{RetryLimit: 12})}
@@ -110,8 +110,8 @@ func TestReplay(t *testing.T) {
 				batch = append(batch, h.command(t))
 			}
 			answers = append(answers, h.ApplyBatch(batch)...)
-			audit(t, h.View())
-			h.views = append(h.views, frozen{h.View(), h.View().Digest()})
+			checkInvariants(t, h.View())
+			h.views = append(h.views, viewWithDigest{h.View(), h.View().Digest()})
 			if rapid.IntRange(0, 15).Draw(t, "save") == 0 {
 				saved, savedAt = persist(t, h.FSM), len(h.log)
 			}
@@ -120,7 +120,7 @@ func TestReplay(t *testing.T) {
 			if old.view.Digest() != old.digest {
 				t.Fatalf("the view of index %d changed", old.view.Index())
 			}
-			audit(t, old.view)
+			checkInvariants(t, old.view)
 		}
 		again := newNodeOf(t, Options{RetryLimit: 12})
 		for i, l := range h.log {
@@ -145,7 +145,7 @@ func TestReplay(t *testing.T) {
 	})
 }
 
-// What is written is the digest's whole concern: any difference shows.
+// TestDigestSeesEverything checks that any difference in the written data changes the digest.
 func TestDigestSeesEverything(t *testing.T) {
 	digest := func(change func(*Txn)) [32]byte {
 		n := newNode(t)

@@ -9,43 +9,47 @@ import (
 	"slices"
 )
 
-// A state is replaced in two steps. First a snapshot of the other state is staged: its bytes are put into records of kind staged,
-// part by part, through the log like everything else, so that every node has them and nothing reads them. Then one
-// transaction writes the record (KindRestore, SwitchID), whose body is a Switch: whoever applies it puts the staged state in the
-// place of its own, or refuses the transaction.
+// A restore replaces the state in two steps. First, a snapshot of the new state is staged: its bytes are written part
+// by part into KindStaged records. The parts go through the log like any other write, so every node has them, but
+// nothing reads them yet. Then one transaction writes the record (KindRestore, SwitchID), whose body is a Switch. Each
+// node that applies this transaction either replaces its state with the staged state or refuses the transaction.
 //
-// What is about the machines stays as it was: nodes, levels, and Raft's configuration, which is no part of the state. The memory of
-// transactions goes, and key shares that were to take over when the snapshot was made. Everything else is the staged state's.
+// Data about the machines is kept: node records, format levels, and Raft's configuration, which is not part of the
+// state. The retry memory is discarded, and so is any rekey that was pending when the snapshot was taken. Everything
+// else comes from the staged state.
 
-// SwitchID is the id of the record of kind restore that replaces the state.
+// SwitchID is the id of the KindRestore record whose write replaces the state.
 const SwitchID ID = "switch"
 
-// StageID names a staged snapshot. Its parts are the records StageID | number 4, from 0.
+// StageID identifies a staged snapshot. The record id of each part is the StageID followed by a 4-byte part number,
+// counted from 0.
 type StageID [16]byte
 
-// PartID is the id of a part's record.
+// PartID returns the id of the record that holds the given part.
 func (s StageID) PartID(number uint32) ID {
 	return ID(append(s[:len(s):len(s)], byte(number>>24), byte(number>>16), byte(number>>8), byte(number)))
 }
 
-// Switch says which staged snapshot becomes the state:
+// Switch selects the staged snapshot that becomes the new state. It is encoded as
 //
 //	[epoch, stage 16, parts, hash 32]
 type Switch struct {
-	Epoch uint64 // above that of the state that it replaces, and above the snapshot's
+	Epoch uint64 // must exceed the epochs of both the replaced state and the snapshot
 	Stage StageID
 	Parts uint32
-	Hash  [32]byte // SHA-256 of the staged snapshot: what was verified is what comes
+	// Hash is the SHA-256 of the staged snapshot. It ensures that the installed snapshot is the same one that was
+	// verified.
+	Hash [32]byte
 }
 
-// Encode returns the body of the record.
+// Encode returns the body of the switch record.
 func (s Switch) Encode() []byte {
 	b := appendUint(appendArray(nil, 4), s.Epoch)
 	b = appendUint(appendBytes(b, s.Stage[:]), uint64(s.Parts))
 	return appendBytes(b, s.Hash[:])
 }
 
-// DecodeSwitch reads the body of the record.
+// DecodeSwitch decodes the body of a switch record.
 func DecodeSwitch(body []byte) (Switch, error) {
 	var s Switch
 	r := &reader{data: body}
@@ -57,30 +61,38 @@ func DecodeSwitch(body []byte) (Switch, error) {
 	return s, r.end()
 }
 
-// An epoch begins with the seconds since 1970 at which a state was restored, and ends in random bits: two clusters that were restored from
-// one backup differ. Revisions go on above the epoch, so above whatever somebody who went on with the original, or restored it before, can
-// have written: nobody writes one record a million times a second. So no (kind, id, revision) gets another body.
+// An epoch's high bits are the time of the restore, in seconds since 1970. Its low bits are random, so that two
+// clusters restored from the same backup get different epochs.
+//
+// After a restore, revisions continue above the epoch. They thus exceed any revision written by the original cluster or
+// by an earlier restore, since no record is written a million times a second. As a result, the same (kind, id,
+// revision) never has two different bodies.
 const (
-	FirstEpoch  = 1 // of a state that was never restored
-	epochRandom = 20
-	maxEpoch    = 1<<53 - 1 // a number that every JSON reader has
+	FirstEpoch      = 1 // the epoch of a state that was never restored
+	epochRandomBits = 20
+	maxEpoch        = 1<<53 - 1 // the largest integer that every JSON parser represents exactly
 )
 
-// NextEpoch returns an epoch above those given, at a time in ms. Only the low bits of random are used.
+// NextEpoch returns an epoch for the time at, in ms, that is greater than all the given epochs. Only the low bits of
+// random are used.
 func NextEpoch(at int64, random uint32, epochs ...uint64) uint64 {
-	next := uint64(at/1000)<<epochRandom | uint64(random)&(1<<epochRandom-1)
+	next := uint64(at/1000)<<epochRandomBits | uint64(random)&(1<<epochRandomBits-1)
 	return max(next, slices.Max(epochs)+1)
 }
 
-// beganID is the id of the record that says in which epoch the log began, when that is not the first one. It is of kind node, since a restore
-// leaves those alone. To release 1 it is the record of a name that no node can have, which it keeps as it is.
-const beganID ID = "*epoch"
+// logEpochID is the id of the record that holds the epoch in which the log began, unless that is FirstEpoch. The record
+// has kind KindNode, because a restore does not replace that kind. The id is not a valid node name, so release 1 keeps
+// the record and ignores it.
+const logEpochID ID = "*epoch"
 
-// Began returns the epoch in which the log began that the state is of. A restore into a cluster without keys begins one: the cluster of the
-// backup goes on in another log than before, as one does that is recovered from a single node. A restore into a cluster with keys does not, and
-// its nodes follow by the log. Two states of one cluster whose logs began in different epochs are of two histories.
+// Began returns the epoch in which the state's log began. Two states of one cluster whose logs began in different
+// epochs belong to different histories.
+//
+// Restoring into a cluster that has no keys begins a new log, because the backup's cluster then continues in a
+// different log than before. Recovering a cluster from a single node does the same. Restoring into a cluster that has
+// keys does not begin a new log, and the nodes follow the restore through their existing log.
 func (v *View) Began() uint64 {
-	e, ok := v.t.records[KindNode].Get(beganID)
+	e, ok := v.t.records[KindNode].Get(logEpochID)
 	if !ok || e.deleted() {
 		return FirstEpoch
 	}
@@ -88,36 +100,37 @@ func (v *View) Began() uint64 {
 	return max(FirstEpoch, r.uint(maxEpoch))
 }
 
-// begins notes that the log begins in the epoch of the state.
-func (s *state) begins() {
-	revision := s.snapshot().NextRevision(KindNode, beganID)
-	s.write(&Write{Kind: KindNode, ID: beganID, Revision: revision, Body: appendUint(nil, s.epoch)})
+// markLogStart records that the log begins in the state's current epoch.
+func (s *state) markLogStart() {
+	revision := s.snapshot().NextRevision(KindNode, logEpochID)
+	s.write(&Write{Kind: KindNode, ID: logEpochID, Revision: revision, Body: appendUint(nil, s.epoch)})
 }
 
-// hasKeys reports whether anything in the state is sealed. Without that there is nothing to lose.
+// hasKeys reports whether the state contains any encrypted record. A state without such records has nothing to lose.
 func (t *tables) hasKeys() (has bool) {
 	t.terms.Ascend(1, func(uint32, uint64) bool { has = true; return false })
 	return has
 }
 
-// BeginEpoch makes the state the first one of a log that begins in an epoch, for a stopped node that is made a cluster of its own. As in a
-// restore, revisions go on above what the nodes that are given up can have written.
+// BeginEpoch makes the state the start of a new log in the given epoch. It is used when a stopped node is turned into a
+// cluster of its own. As in a restore, revisions continue above any that the abandoned nodes can have written.
 func (f *FSM) BeginEpoch(epoch uint64) {
 	s := f.state
 	s.epoch = epoch
-	floor := max(s.highest(), epoch)
+	floor := max(s.highestRevision(), epoch)
 	for kind := Kind(1); kind.valid(); kind++ {
-		if !kind.Clear() && (kind <= KindAuditAnchor || s.level > FirstLevel) { // release 1 knows no floors of later kinds
+		// Release 1 has no floors for kinds that were added later.
+		if !kind.Clear() && (kind <= KindAuditAnchor || s.level > FirstLevel) {
 			s.floors[kind] = floor
 		}
 	}
-	s.begins()
+	s.markLogStart()
 	s.holdAfterRecovery()
 	f.publish(true)
 }
 
-// EpochTime returns when an epoch was begun, in seconds since 1970; 0: it is the first one.
-func EpochTime(epoch uint64) int64 { return int64(epoch >> epochRandom) }
+// EpochTime returns the time at which an epoch began, in seconds since 1970, or 0 for FirstEpoch.
+func EpochTime(epoch uint64) int64 { return int64(epoch >> epochRandomBits) }
 
 // Restored returns the switch of the latest restore and the revision of its record, which is 0 if there was no restore.
 func (v *View) Restored() (Switch, uint64) {
@@ -125,11 +138,11 @@ func (v *View) Restored() (Switch, uint64) {
 	if !ok {
 		return Switch{}, 0
 	}
-	s, _ := DecodeSwitch(r.Body) // checked when it was written
+	s, _ := DecodeSwitch(r.Body) // The body was validated when it was written.
 	return s, r.Revision
 }
 
-// RestoredAt is the log time, in ms, at which the state was restored; 0: it was not.
+// RestoredAt returns the log time, in ms, at which the state was restored, or 0 if it never was.
 func (v *View) RestoredAt() int64 {
 	e, ok := v.t.records[KindRestore].Get(SwitchID)
 	if !ok {
@@ -150,7 +163,7 @@ func (v *View) Held() bool {
 	return !released
 }
 
-// StagedAt returns the log time, in ms, at which the last part of a snapshot was staged; 0: none is.
+// StagedAt returns the log time, in ms, at which the latest part of a snapshot was staged, or 0 if nothing is staged.
 func (v *View) StagedAt() (last int64) {
 	v.t.records[KindStaged].All(func(_ ID, e *entry) bool {
 		if !e.deleted() {
@@ -161,10 +174,12 @@ func (v *View) StagedAt() (last int64) {
 	return last
 }
 
-// BroughtID is the id of the record of kind restore that is written when staged parts are dropped: its stamp stays when their tombstones are gone.
+// BroughtID is the id of the KindRestore record that is written when staged parts are dropped. Its stamp preserves that
+// time after the parts' tombstones are gone.
 const BroughtID ID = "brought"
 
-// BroughtAt returns the log time, in ms, up to which records of a backup came into the log, to be restored or for a drill; 0: none did.
+// BroughtAt returns the latest log time, in ms, at which records of a backup entered the log, for a restore or a drill.
+// It returns 0 if that never happened.
 func (v *View) BroughtAt() int64 {
 	last := max(v.RestoredAt(), v.StagedAt())
 	if e, ok := v.t.records[KindRestore].Get(BroughtID); ok {
@@ -173,7 +188,7 @@ func (v *View) BroughtAt() int64 {
 	return last
 }
 
-// WithoutStaged returns the view without staged parts, which are of use to the log alone.
+// WithoutStaged returns a copy of the view without the staged parts, which only the log needs.
 func (v *View) WithoutStaged() *View {
 	parts := v.t.records[KindStaged]
 	if parts.Len() == 0 {
@@ -186,11 +201,11 @@ func (v *View) WithoutStaged() *View {
 	none := s.records[KindStaged]
 	s.tables = v.t
 	s.terms, s.tombstones, s.records[KindStaged] = terms, tombstones, none
-	parts.All(func(id ID, e *entry) bool { s.forget(KindStaged, id, e); return true })
+	parts.All(func(id ID, e *entry) bool { s.removeDerived(KindStaged, id, e); return true })
 	return &View{s.tables}
 }
 
-// OpenStaged returns the bytes of a staged snapshot. Reading fails where a part is missing.
+// OpenStaged returns a reader for a staged snapshot. Reading fails at the first missing part.
 func (v *View) OpenStaged(id StageID, parts uint32) io.Reader { return v.t.staged(id, parts) }
 
 func (t *tables) staged(id StageID, parts uint32) io.Reader {
@@ -222,8 +237,8 @@ func (r *stagedReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// switchOf returns the body of the transaction's switch, nil when it has none.
-func (t *Txn) switchOf() []byte {
+// switchBody returns the body of the switch record that the transaction writes, or nil if it writes none.
+func (t *Txn) switchBody() []byte {
 	for i := range t.Writes {
 		if w := &t.Writes[i]; w.Kind == KindRestore && w.ID == SwitchID && !w.Delete {
 			return w.Body
@@ -232,7 +247,7 @@ func (t *Txn) switchOf() []byte {
 	return nil
 }
 
-// checkSwitch refuses a record of kind restore that no state could apply.
+// checkSwitch rejects a switch record whose body cannot be decoded. It accepts all other KindRestore records.
 func checkSwitch(id ID, body []byte) error {
 	if id != SwitchID {
 		return nil
@@ -241,8 +256,8 @@ func checkSwitch(id ID, body []byte) error {
 	return err
 }
 
-// highest is above every revision that was written.
-func (t *tables) highest() uint64 {
+// highestRevision returns an upper bound on all revisions that were ever written.
+func (t *tables) highestRevision() uint64 {
 	top := max(t.index, slices.Max(t.floors[:]))
 	for _, table := range t.records {
 		table.All(func(_ ID, e *entry) bool {
@@ -253,14 +268,14 @@ func (t *tables) highest() uint64 {
 	return top
 }
 
-// replacement returns the state that a switch puts in the place of s.
+// replacement builds the state that replaces s when the switch record with this body is applied.
 func (s *state) replacement(body []byte) (*state, error) {
 	w, err := DecodeSwitch(body)
 	if err != nil {
 		return nil, err
 	}
 	hash := sha256.New()
-	from, err := readSnapshot(io.TeeReader(s.staged(w.Stage, w.Parts), hash), s.limit, whole)
+	from, err := readSnapshot(io.TeeReader(s.staged(w.Stage, w.Parts), hash), s.limit, keepWholeEntry)
 	switch {
 	case err != nil:
 		return nil, err
@@ -273,8 +288,8 @@ func (s *state) replacement(body []byte) (*state, error) {
 	}
 	n := newState(s.limit)
 	n.epoch, n.index, n.logTime = w.Epoch, s.index, max(s.logTime, from.logTime)
-	floor := max(s.highest(), from.highest(), w.Epoch)
-	var scopes []ScopeID // once for each member
+	floor := max(s.highestRevision(), from.highestRevision(), w.Epoch)
+	var scopes []ScopeID // one element for each record in each scope
 	for kind := Kind(1); kind.valid(); kind++ {
 		n.floors[kind] = floor
 		source := from
@@ -286,7 +301,7 @@ func (s *state) replacement(body []byte) (*state, error) {
 		}
 		source.records[kind].All(func(id ID, e *entry) bool {
 			n.records[kind].Load(id, e)
-			n.note(kind, id, e)
+			n.addDerived(kind, id, e)
 			for i := range e.scopes() {
 				scopes = append(scopes, e.scope(i))
 			}
@@ -303,7 +318,7 @@ func (s *state) replacement(body []byte) (*state, error) {
 		scopes = scopes[members:]
 	}
 	if !s.hasKeys() {
-		n.begins()
+		n.markLogStart()
 	}
 	return n, nil
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// stage puts a snapshot into the state in parts, and returns the switch to it.
+// stage stores a snapshot in the state in parts, and returns the Switch that activates it.
 func (n *node) stage(id StageID, snapshot []byte) Switch {
 	n.t.Helper()
 	v, err := VerifySnapshot(bytes.NewReader(snapshot))
@@ -32,19 +32,20 @@ func (n *node) switchTxn(w Switch) Txn {
 		{Kind: KindRestore, ID: SwitchID, Revision: n.View().NextRevision(KindRestore, SwitchID), Body: w.Encode()}}}
 }
 
-// member is a write of a node's record.
+// member returns a write of a node record.
 func member(name ID, body string, revision uint64) Write {
 	return Write{Kind: KindNode, ID: name, Revision: revision, Body: []byte(body)}
 }
 
 func TestRestoreThroughTheLog(t *testing.T) {
 	old := newNode(t)
-	old.commit(Applied, txn(1, taken(NewestLevel, 1), key("kept", 5, scopeID(1)), key("changed later", 6, scopeID(1), scopeID(2)), member("a", "old", 5)))
+	old.commit(Applied, txn(1, levelWrite(NewestLevel, 1), key("kept", 5, scopeID(1)),
+		key("changed later", 6, scopeID(1), scopeID(2)), member("a", "old", 5)))
 	old.commit(Applied, txn(2, Write{Kind: KindAuditAnchor, ID: "a", Revision: 5, Term: 1, Body: []byte("head")}, drop(key("gone", 7))))
 	backup := persist(t, old.FSM)
 
 	n := newNode(t)
-	n.commit(Applied, txn(1, taken(NewestLevel, 1), member("a", "new", 2), member("b", "new", 3)))
+	n.commit(Applied, txn(1, levelWrite(NewestLevel, 1), member("a", "new", 2), member("b", "new", 3)))
 	n.commit(Applied, txn(2, key("changed later", 900, scopeID(3)), key("made since", 901)))
 	before := n.View()
 	w := n.stage(StageID{1}, backup)
@@ -59,7 +60,7 @@ func TestRestoreThroughTheLog(t *testing.T) {
 	restore := n.switchTxn(w)
 	n.commit(Applied, restore)
 	v := n.View()
-	audit(t, v)
+	checkInvariants(t, v)
 
 	if b, err := feed.Next(t.Context()); err != nil || !b.Reset {
 		t.Errorf("subscribers are not told to begin anew: %+v, %v", b, err)
@@ -91,16 +92,16 @@ func TestRestoreThroughTheLog(t *testing.T) {
 		t.Errorf("%+v at %d", got, revision)
 	}
 
-	// What the original can have written since never comes back with another content.
+	// A revision that the original cluster may have written since the backup is never reused with different content.
 	if next := v.NextRevision(KindKey, "changed later"); next <= w.Epoch {
 		t.Errorf("revisions go on at %d", next)
 	}
 	n.commit(Stale, txn(50, key("changed later", 901)))
 	n.commit(Applied, txn(51, key("changed later", v.NextRevision(KindKey, "changed later"))))
 
-	n.commit(Repeated, restore) // its outcome was lost, so it is proposed again
+	n.commit(Repeated, restore) // The outcome was lost, so the restore is proposed again.
 
-	// The log gives every node the same state, and so does a snapshot.
+	// Replaying the log gives every node the same state, and so does installing a snapshot.
 	replayed := newNode(t)
 	replayed.ApplyBatch(n.log)
 	sameState(t, n.View(), replayed.View())
@@ -117,26 +118,26 @@ func TestRestoreThroughTheLog(t *testing.T) {
 		t.Error("the state before the restore is taken for a later one")
 	}
 
-	// A second restore goes on above the first.
+	// A second restore continues with revisions above those of the first.
 	second := n.stage(StageID{2}, backup)
 	floor := n.View().Floor(KindKey)
 	n.commit(Applied, n.switchTxn(second))
-	audit(t, n.View())
+	checkInvariants(t, n.View())
 	if n.View().Floor(KindKey) <= floor || second.Epoch <= w.Epoch {
 		t.Errorf("floor %d after %d, epoch %d after %d", n.View().Floor(KindKey), floor, second.Epoch, w.Epoch)
 	}
 }
 
-// A backup that is restored into a cluster without keys, and a node that is recovered by itself, begin a log of their own, which has nothing
-// for nodes of the old one.
+// TestLogOfAnotherEpoch covers a backup restored into a cluster without keys, and a node recovered on its own. Both
+// start a new log, which nodes of the old log must not apply.
 func TestLogOfAnotherEpoch(t *testing.T) {
 	old := newNode(t)
-	old.commit(Applied, txn(1, taken(NewestLevel, 1), key("a", 5)))
+	old.commit(Applied, txn(1, levelWrite(NewestLevel, 1), key("a", 5)))
 	backup := persist(t, old.FSM)
 	old.commit(Applied, txn(2, key("b", 6)))
 
 	restored := newNode(t)
-	restored.commit(Applied, txn(1, taken(NewestLevel, 1), member("n", "new", 2)))
+	restored.commit(Applied, txn(1, levelWrite(NewestLevel, 1), member("n", "new", 2)))
 	w := restored.stage(StageID{1}, backup)
 	joining := restored.View()
 	restored.commit(Applied, restored.switchTxn(w))
@@ -146,7 +147,7 @@ func TestLogOfAnotherEpoch(t *testing.T) {
 	recovered.BeginEpoch(w.Epoch + 1)
 
 	for name, n := range map[string]*node{"restored": restored, "recovered": recovered} {
-		audit(t, n.View())
+		checkInvariants(t, n.View())
 		began := n.View().Began()
 		if began != n.View().Epoch() || began <= old.View().Began() {
 			t.Errorf("%s: the log began in %d, its state is of %d", name, began, n.View().Epoch())
@@ -171,12 +172,13 @@ func TestLogOfAnotherEpoch(t *testing.T) {
 	}
 }
 
-// Release 1 reads the state of a cluster that has not taken a level and was recovered.
+// TestRecoveredStateOfTheFirstLevel checks that release 1 can read the state of a recovered cluster that has not taken
+// a level.
 func TestRecoveredStateOfTheFirstLevel(t *testing.T) {
 	n := newNode(t)
 	n.commit(Applied, txn(1, key("a", 5)))
 	n.BeginEpoch(NextEpoch(start, 0, 1))
-	audit(t, n.View())
+	checkInvariants(t, n.View())
 	if last := len(n.View().t.floors) - 1; n.View().Floor(KindAuditAnchor) == 0 || n.View().t.floors[last] != 0 || n.View().Floor(KindRekey) != 0 {
 		t.Errorf("floors %v", n.View().t.floors)
 	}
@@ -184,7 +186,7 @@ func TestRecoveredStateOfTheFirstLevel(t *testing.T) {
 
 func TestSwitchesThatAreRefused(t *testing.T) {
 	source := newNode(t)
-	source.commit(Applied, txn(1, taken(NewestLevel, 1), key("a", 5)))
+	source.commit(Applied, txn(1, levelWrite(NewestLevel, 1), key("a", 5)))
 	backup := persist(t, source.FSM)
 	for name, spoil := range map[string]func(*node, *Switch){
 		"a part too few":     func(_ *node, w *Switch) { w.Parts-- },
@@ -204,7 +206,7 @@ func TestSwitchesThatAreRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t)
-			n.commit(Applied, txn(1, taken(NewestLevel, 1), key("x", 1)))
+			n.commit(Applied, txn(1, levelWrite(NewestLevel, 1), key("x", 1)))
 			w := n.stage(StageID{1}, backup)
 			spoil(n, &w)
 			epoch := n.View().Epoch()
@@ -212,14 +214,14 @@ func TestSwitchesThatAreRefused(t *testing.T) {
 			if _, there := n.View().Get(KindKey, "x"); !there || n.View().Epoch() != epoch {
 				t.Error("the state is another one")
 			}
-			audit(t, n.View())
+			checkInvariants(t, n.View())
 		})
 	}
 }
 
 func TestStagedPartsAreReadInOrder(t *testing.T) {
 	n := newNode(t)
-	n.commit(Applied, txn(1, taken(NewestLevel, 1), key("a", 5)))
+	n.commit(Applied, txn(1, levelWrite(NewestLevel, 1), key("a", 5)))
 	backup := persist(t, n.FSM)
 	w := n.stage(StageID{3}, backup)
 	if got, err := io.ReadAll(n.View().OpenStaged(w.Stage, w.Parts)); err != nil || !bytes.Equal(got, backup) {
@@ -227,7 +229,7 @@ func TestStagedPartsAreReadInOrder(t *testing.T) {
 	}
 	n.commit(Applied, txn(70, Write{Kind: KindStaged, ID: "gone", Revision: n.revision(), Delete: true, Body: []byte{0}}))
 	before, without := n.View().Digest(), n.View().WithoutStaged()
-	audit(t, without)
+	checkInvariants(t, without)
 	if without.Count(KindStaged) != 0 || without.Count(KindKey) != 1 || n.View().Digest() != before || n.View().Count(KindStaged) != int(w.Parts)+1 {
 		t.Errorf("%d parts are left, and %d in the view that they were left out of", without.Count(KindStaged), n.View().Count(KindStaged))
 	}

@@ -9,24 +9,25 @@ import (
 	"slices"
 )
 
-// section is one of a snapshot that is being read. Decoding it needs nothing but its bytes, so several are decoded at a time.
+// section is one section of a snapshot that is being read. A section can be decoded from its bytes alone, so several
+// sections are decoded in parallel.
 type section struct {
 	number  uint32
 	raw     []byte // head | payload | hash
 	err     error
-	records []readRecord
-	memos   []readMemo
+	records []decodedRecord
+	memos   []decodedMemo
 	hasher
 }
 
-type readRecord struct {
+type decodedRecord struct {
 	kind Kind
 	id   ID
 	*entry
-	hash [32]byte // for the digest
+	hash [32]byte // the record's contribution to the state digest
 }
 
-type readMemo struct {
+type decodedMemo struct {
 	*memo
 	hash [32]byte
 }
@@ -37,7 +38,7 @@ func (s *section) payload() *reader {
 	return &reader{data: s.raw[sectionHead : len(s.raw)-sha256.Size]}
 }
 
-// read puts the next section of r into s, whose memory it uses again.
+// read reads the next section from r into s, reusing s's buffers.
 func (s *section) read(r io.Reader, number uint32) *section {
 	s.number, s.records, s.memos = number, s.records[:0], s.memos[:0]
 	s.raw = slices.Grow(s.raw[:0], sectionHead)[:sectionHead]
@@ -55,7 +56,7 @@ func (s *section) read(r io.Reader, number uint32) *section {
 	return s
 }
 
-// decode checks the hash, and decodes records and memos.
+// decode verifies the section's hash and decodes its records or memos.
 func (s *section) decode() *section {
 	switch end := len(s.raw) - sha256.Size; {
 	case s.err != nil:
@@ -69,7 +70,7 @@ func (s *section) decode() *section {
 	return s
 }
 
-// all reads values until none is left.
+// all calls read repeatedly until the input is consumed.
 func (r *reader) all(read func(*reader) error) error {
 	for len(r.data) > 0 {
 		if err := read(r); err != nil {
@@ -99,7 +100,7 @@ func (s *section) record(r *reader) error {
 		return errors.New("a tombstone is in a scope")
 	}
 	e := newEntry(revision, term, deleted, stamp, body, scopes)
-	s.records = append(s.records, readRecord{kind, id, e, s.hashRecord(kind, id, e)})
+	s.records = append(s.records, decodedRecord{kind, id, e, s.hashRecord(kind, id, e)})
 	return nil
 }
 
@@ -115,7 +116,7 @@ func (s *section) memo(r *reader) error {
 	if r.err != nil {
 		return r.err
 	}
-	s.memos = append(s.memos, readMemo{m, s.hashMemo(m)})
+	s.memos = append(s.memos, decodedMemo{m, s.hashMemo(m)})
 	return each(m.refs, func(ref *Ref) error { return checkRef(ref.Kind, ref.ID) })
 }
 

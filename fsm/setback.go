@@ -2,8 +2,9 @@ package fsm
 
 import "slices"
 
-// SetBackID is the id of the record of kind restore whose write sets log time back to the stamp of its command. A
-// switch does so, too. Both have this effect from ClockLevel on, since earlier releases would go on with another state.
+// SetBackID is the id of the KindRestore record whose write resets log time to the stamp of its command. Writing a
+// switch record does the same. Both take effect only from ClockLevel on, because earlier releases would otherwise
+// compute a different state.
 const SetBackID ID = "set back"
 
 // TimeAhead is how far log time may be ahead of the clocks, in ms, before it counts as wrong.
@@ -16,8 +17,8 @@ func (t *Txn) setsBack() bool {
 	})
 }
 
-// setBack lowers log time, and every stamp in the state that is later, to now. A transaction that was forgotten
-// meanwhile cannot apply twice: its revisions are taken.
+// setBack lowers log time to now, along with every later stamp in the state. A transaction that has already left the
+// retry memory still cannot be applied twice, because its revisions are already used.
 func (s *state) setBack(now int64) {
 	if s.level < ClockLevel || s.logTime-now <= TimeAhead {
 		return
@@ -28,8 +29,8 @@ func (s *state) setBack(now int64) {
 			if e.stamp > now {
 				lowered := &entry{revision: e.revision, stamp: now, data: e.data}
 				table.Set(id, lowered)
-				s.forget(Kind(kind), id, e)
-				s.note(Kind(kind), id, lowered)
+				s.removeDerived(Kind(kind), id, e)
+				s.addDerived(Kind(kind), id, lowered)
 			}
 			return true
 		})
@@ -37,7 +38,8 @@ func (s *state) setBack(now int64) {
 	s.restampMemos(func(stamp int64) int64 { return min(stamp, now) })
 }
 
-// restampMemos gives every remembered transaction another stamp. The function must keep the order of stamps.
+// restampMemos replaces the stamp of every remembered transaction with to(stamp). The function must preserve the order
+// of stamps.
 func (s *state) restampMemos(to func(stamp int64) int64) {
 	queues := s.queues
 	s.queues = [2]queue{}

@@ -38,9 +38,9 @@ func TestShortBatchHasOneEncodingAndTheLimitOfTheLongOne(t *testing.T) {
 		want error
 	}{
 		"as it is written":       {CommandShortBatch, [][]byte{long, short}, nil},
-		"guards are repeated":    {CommandShortBatch, [][]byte{long, long}, errShape},
-		"the first has none":     {CommandShortBatch, [][]byte{short}, errShape},
-		"left out of a long one": {CommandBatch, [][]byte{long, short}, errShape},
+		"guards are repeated":    {CommandShortBatch, [][]byte{long, long}, errWrongType},
+		"the first has none":     {CommandShortBatch, [][]byte{short}, errWrongType},
+		"left out of a long one": {CommandBatch, [][]byte{long, short}, errWrongType},
 		"too large when whole":   {CommandShortBatch, append([][]byte{long}, slices.Repeat([][]byte{short}, MaxCommand/len(long))...), ErrTooLarge},
 	} {
 		head := appendArray(appendUint(appendArray([]byte{commandVersion, byte(test.kind)}, 2), 7), len(test.txns))

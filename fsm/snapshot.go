@@ -16,16 +16,16 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/parallel"
 )
 
-// A snapshot is
+// A snapshot has this layout, in which a number after a name is its size in bytes:
 //
 //	magic "LOCKSTEP-STATE" 14 | version 2 | section...
 //
-// and a section
+// Each section is
 //
 //	type 1 | number 4 | length 4 | payload | SHA-256(type | number | length | payload) 32
 //
-// Numbers count from 0 and are big-endian, as version and length. The payloads are CBOR values, in
-// this order of sections; those in parentheses come as often as needed, none at all included:
+// Sections are numbered from 0. The version, number and length are big-endian. Payloads are CBOR values. Sections come
+// in the following order, and those in parentheses may occur any number of times, including zero:
 //
 //	meta       [epoch, index, log time, [floor...], records, scopes, remembered transactions]
 //	(records)  [kind, id, revision, term, deleted, stamp, body, [scope 16...]]... by kind and id
@@ -33,8 +33,8 @@ import (
 //	(memory)   [id 16, request 32, index, stamp, long, [[kind, id]...]]...        short ones first, then by age
 //	end        digest 32
 //
-// What the tables hold once is not written twice: term counts, tombstone order and the sum of the
-// digest are made anew from the records, and so are the scopes' members, to be compared.
+// Derived data is not stored. The counts by keyring term, the order of tombstones and the digest's sum are rebuilt from
+// the records. The number of records in each scope is also recomputed, and is compared with the stored number.
 const (
 	snapshotMagic   = "LOCKSTEP-STATE"
 	snapshotVersion = 1
@@ -45,27 +45,26 @@ const (
 	sectionMemory  = 4
 	sectionEnd     = 5
 
-	sectionTarget = 256 << 10                 // a section is closed when it gets larger than this
-	sectionMax    = sectionTarget + 2*MaxBody // no section is larger
+	sectionTarget = 256 << 10                 // a section is closed once it exceeds this size
+	sectionMax    = sectionTarget + 2*MaxBody // maximum size of a section
 
 	sectionHead = 1 + 4 + 4
 )
 
-// ErrSnapshot is what every error of a damaged or foreign snapshot wraps.
+// ErrSnapshot is wrapped by every error about a snapshot that is damaged or that this release cannot read.
 var ErrSnapshot = errors.New("fsm: the snapshot is damaged or not of this release")
 
-// VerifySnapshot reads a snapshot and checks all of it: every section, every record, the counts and
-// the digest. Of the state it keeps the ids and the seal configuration; other records have no body in
-// the view that it returns.
+// VerifySnapshot reads a snapshot and verifies every section, every record, the counts and the digest. The returned
+// view has only the record ids and the seal configuration. All other records have no body.
 func VerifySnapshot(r io.Reader) (*View, error) {
 	s, err := readSnapshot(r, 0, func(kind Kind, e *entry) *entry {
 		switch {
 		case kind == KindSealConfig:
 			return e
 		case e.deleted():
-			return &deadHusk
+			return &deletedStubEntry
 		}
-		return &husk
+		return &stubEntry
 	})
 	if err != nil {
 		return nil, err
@@ -73,16 +72,16 @@ func VerifySnapshot(r io.Reader) (*View, error) {
 	return s.snapshot(), nil
 }
 
-// The husks stand for entries of which only the id is kept.
-var husk, deadHusk = *newEntry(0, 0, false, 0, nil, nil), *newEntry(0, 0, true, 0, nil, nil)
+// stubEntry and deletedStubEntry are placeholders for live and deleted records of which only the id is kept.
+var stubEntry, deletedStubEntry = *newEntry(0, 0, false, 0, nil, nil), *newEntry(0, 0, true, 0, nil, nil)
 
-// whole keeps entries as they are.
-func whole(_ Kind, e *entry) *entry { return e }
+// keepWholeEntry is the keep function for readSnapshot that retains every entry unchanged.
+func keepWholeEntry(_ Kind, e *entry) *entry { return e }
 
 // snapshot is a raft.FSMSnapshot.
 type snapshot struct{ view *View }
 
-// Persist writes the snapshot, while commands go on being applied.
+// Persist writes the snapshot to sink. Commands can be applied concurrently.
 func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 	if err := s.view.WriteSnapshot(sink); err != nil {
 		return errors.Join(err, sink.Cancel())
@@ -90,10 +89,10 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 	return sink.Close()
 }
 
-// Release has nothing to release.
+// Release implements raft.FSMSnapshot. It does nothing.
 func (s *snapshot) Release() {}
 
-// WriteSnapshot writes the state, while commands go on being applied.
+// WriteSnapshot writes the view's state to w as a snapshot. Commands can be applied concurrently.
 func (v *View) WriteSnapshot(w io.Writer) error {
 	t := &v.t
 	head := binary.BigEndian.AppendUint16([]byte(snapshotMagic), snapshotVersion)
@@ -106,19 +105,19 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 	for kind, table := range t.records {
 		table.All(func(id ID, e *entry) bool {
 			sw.buf = e.append(sw.buf, Kind(kind), id)
-			return sw.full(sectionRecords)
+			return sw.flushIfFull(sectionRecords)
 		})
 	}
 	sw.flush(sectionRecords)
 	t.scopes.All(func(id ScopeID, sc scope) bool {
 		sw.buf = sc.append(sw.buf, id)
-		return sw.full(sectionScopes)
+		return sw.flushIfFull(sectionScopes)
 	})
 	sw.flush(sectionScopes)
 	for _, q := range t.queues {
 		q.all(func(m *memo) bool {
 			sw.buf = m.append(sw.buf)
-			return sw.full(sectionMemory)
+			return sw.flushIfFull(sectionMemory)
 		})
 	}
 	sw.flush(sectionMemory)
@@ -128,7 +127,7 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 	return sw.err
 }
 
-// sectionWriter collects a section in buf behind room for its head, and writes it.
+// sectionWriter buffers and writes sections. The first bytes of buf are reserved for the section's header.
 type sectionWriter struct {
 	w      io.Writer
 	buf    []byte
@@ -136,8 +135,8 @@ type sectionWriter struct {
 	err    error
 }
 
-// full flushes when the section is large enough and says whether to go on.
-func (s *sectionWriter) full(kind byte) bool {
+// flushIfFull flushes the section if it has reached the target size, and reports whether writing can continue.
+func (s *sectionWriter) flushIfFull(kind byte) bool {
 	if len(s.buf) > sectionTarget {
 		s.flush(kind)
 	}
@@ -162,19 +161,19 @@ func (s *sectionWriter) flush(kind byte) {
 // restorer builds a state from sections.
 type restorer struct {
 	*state
-	keep    func(Kind, *entry) *entry // what stays in memory of a record that was checked
-	members map[ScopeID]uint64        // counted from the records; emptied by the scopes section
+	keep    func(Kind, *entry) *entry // returns the part of a verified record that is kept in memory
+	members map[ScopeID]uint64        // records counted in each scope; drained as the scopes sections are read
 
-	recordCount, scopeCount, memoCount uint64 // as the meta section says
+	recordCount, scopeCount, memoCount uint64 // counts from the meta section, decremented as items are read
 	digest                             [32]byte
 
-	lastType byte // of a section
-	lastKind Kind
-	lastID   ID
-	lastOf   [2]int64 // stamp of the last memo by class
+	lastType      byte // type of the previous section
+	lastKind      Kind
+	lastID        ID
+	lastMemoStamp [2]int64 // stamp of the previous memo in each queue
 }
 
-// readHead reads what stands before the sections.
+// readHead reads and checks the magic and version that precede the sections.
 func readHead(r io.Reader) error {
 	head := make([]byte, len(snapshotMagic)+2)
 	if _, err := io.ReadFull(r, head); err != nil {
@@ -189,13 +188,13 @@ func readHead(r io.Reader) error {
 	return nil
 }
 
-// SnapshotTime returns the log time, in ms, of the state in a snapshot. It reads the beginning alone.
+// SnapshotTime returns the log time, in ms, of the state in a snapshot. It reads only the first section.
 func SnapshotTime(r io.Reader) (int64, error) {
 	if err := readHead(r); err != nil {
 		return 0, err
 	}
 	rs := &restorer{state: newState(0)}
-	err := rs.take(new(section).read(r, 0).decode())
+	err := rs.addSection(new(section).read(r, 0).decode())
 	if err != nil {
 		return 0, fmt.Errorf("%w: section 0: %w", ErrSnapshot, err)
 	}
@@ -216,7 +215,7 @@ func readSnapshot(r io.Reader, limit int, keep func(Kind, *entry) *entry) (*stat
 		}
 	}
 	for s := range parallel.Map(sections, (*section).decode) {
-		if err := rs.take(s); err != nil {
+		if err := rs.addSection(s); err != nil {
 			return nil, fmt.Errorf("%w: section %d: %w", ErrSnapshot, s.number, err)
 		}
 		spare = s
@@ -230,8 +229,8 @@ func readSnapshot(r io.Reader, limit int, keep func(Kind, *entry) *entry) (*stat
 	return rs.state, nil
 }
 
-// take adds a decoded section to the state.
-func (rs *restorer) take(s *section) error {
+// addSection adds a decoded section to the state.
+func (rs *restorer) addSection(s *section) error {
 	if s.err != nil {
 		return s.err
 	}
@@ -269,12 +268,12 @@ func (rs *restorer) meta(r *reader) error {
 	rs.epoch = r.uint(math.MaxUint64)
 	rs.index = r.uint(math.MaxUint64)
 	rs.logTime = int64(r.uint(maxTime))
-	n := r.array(kinds)
+	n := r.array(numKinds)
 	for kind := range n {
 		rs.floors[kind] = r.uint(maxRevision)
 	}
-	if r.err == nil && (n < firstKinds || n > firstKinds && rs.floors[n-1] == 0) {
-		r.fail(errShape)
+	if r.err == nil && (n < numKindsRelease1 || n > numKindsRelease1 && rs.floors[n-1] == 0) {
+		r.fail(errWrongType)
 	}
 	rs.recordCount = r.uint(math.MaxInt64)
 	rs.scopeCount = r.uint(math.MaxInt64)
@@ -282,7 +281,7 @@ func (rs *restorer) meta(r *reader) error {
 	return r.end()
 }
 
-func (rs *restorer) record(r *readRecord) error {
+func (rs *restorer) record(r *decodedRecord) error {
 	if r.stamp > rs.logTime {
 		return errBounds
 	}
@@ -291,7 +290,7 @@ func (rs *restorer) record(r *readRecord) error {
 	}
 	rs.lastKind, rs.lastID = r.kind, r.id
 	rs.records[r.kind].Load(r.id, rs.keep(r.kind, r.entry))
-	rs.noteHashed(r.kind, r.id, r.entry, r.hash)
+	rs.addDerivedHashed(r.kind, r.id, r.entry, r.hash)
 	rs.recordCount--
 	for i := range r.scopes() {
 		rs.members[r.scope(i)]++
@@ -316,24 +315,24 @@ func (rs *restorer) scope(r *reader) error {
 	return nil
 }
 
-func (rs *restorer) memo(m *readMemo) error {
+func (rs *restorer) memo(m *decodedMemo) error {
 	if m.index > rs.index || m.stamp > rs.logTime {
 		return errBounds
 	}
-	if m.id == (TxnID{}) || m.stamp < rs.lastOf[class(m.long)] {
+	if m.id == (TxnID{}) || m.stamp < rs.lastMemoStamp[queueIndex(m.long)] {
 		return errors.New("remembered transactions are out of order")
 	}
-	rs.lastOf[class(m.long)] = m.stamp
+	rs.lastMemoStamp[queueIndex(m.long)] = m.stamp
 	rs.enqueue(m.memo, m.hash)
 	rs.memoCount--
 	return nil
 }
 
-// indexMemos puts the queued memos into their tree, and reports whether their ids all differ. Sorting them first takes less time than finding
-// each one's place.
+// indexMemos inserts the queued memos into the memo tree, and reports whether their ids are all distinct. It sorts them
+// first, because loading in order is faster than searching for each position.
 func (rs *restorer) indexMemos() bool {
 	type ranked struct {
-		head uint64 // of the id
+		head uint64 // first 8 bytes of the id
 		*memo
 	}
 	all := make([]ranked, 0, rs.queues[0].n+rs.queues[1].n)
@@ -350,7 +349,7 @@ func (rs *restorer) indexMemos() bool {
 	return rs.memos.Len() == len(all)
 }
 
-// finish compares what was counted and computed with what the snapshot says of itself.
+// finish checks the computed counts and digest against the values stored in the snapshot.
 func (rs *restorer) finish() error {
 	if rs.recordCount != 0 || rs.scopeCount != 0 || rs.memoCount != 0 || len(rs.members) != 0 {
 		return errors.New("tables are not as long as it says")

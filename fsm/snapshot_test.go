@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// populate fills a node with something of everything.
+// populate fills a node with some of every kind of state.
 func populate(n *node) {
 	n.commit(Applied, txn(1, key("a", 1, scopeID(1), scopeID(2)), key("b", 1, scopeID(1)),
 		Write{Kind: KindSealConfig, ID: "config", Revision: 1, Body: []byte("clear")}))
@@ -37,7 +37,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	data := persist(t, n.FSM)
 	other := newNode(t)
 	mustRestore(t, other.FSM, data)
-	audit(t, other.View())
+	checkInvariants(t, other.View())
 	sameState(t, n.View(), other.View())
 	if again := persist(t, other.FSM); !bytes.Equal(again, data) {
 		t.Fatal("the snapshot of the restored state differs")
@@ -59,7 +59,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	if _, live := v.Get(KindKey, "c"); v.Epoch() != 1 || v.Count(KindKey) != 3 || string(config.Body) != "clear" || !known || len(a.Body) != 0 || live {
 		t.Errorf("what was verified has %d keys, %q and %q", v.Count(KindKey), config.Body, a.Body)
 	}
-	// Both go on alike: guards, retries and floors came along.
+	// Both nodes behave alike from here on, because guards, retries and floors were restored.
 	other.index, other.now = n.index, n.now
 	for _, m := range []*node{n, other} {
 		m.commit(Repeated, txn(4))
@@ -69,7 +69,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	sameState(t, n.View(), other.View())
 }
 
-// Version 1 of the snapshot is what every later release must go on reading.
+// TestSnapshotGolden checks snapshot version 1, which every later release must be able to read.
 func TestSnapshotGolden(t *testing.T) {
 	n := newNode(t)
 	populate(n)
@@ -92,7 +92,7 @@ func TestSnapshotOfNothing(t *testing.T) {
 	sameState(t, n.View(), other.View())
 }
 
-// Records enough for several sections of each table.
+// TestLargeSnapshot uses enough records to fill several sections of each table.
 func TestLargeSnapshot(t *testing.T) {
 	n := newNode(t)
 	body := bytes.Repeat([]byte("sealed"), 100)
@@ -113,7 +113,7 @@ func TestLargeSnapshot(t *testing.T) {
 	}
 	other := newNode(t)
 	mustRestore(t, other.FSM, data)
-	audit(t, other.View())
+	checkInvariants(t, other.View())
 	sameState(t, n.View(), other.View())
 }
 
@@ -143,29 +143,29 @@ func TestDamagedSnapshotChangesNothing(t *testing.T) {
 	}
 	refuse(append(bytes.Clone(good), 0), "one byte more")
 	victim.commit(Applied, txn(51, key("mine", 2)))
-	audit(t, victim.View())
+	checkInvariants(t, victim.View())
 }
 
-// loose is a section taken out of a snapshot.
-type loose struct {
+// rawSection is a section extracted from a snapshot.
+type rawSection struct {
 	kind    byte
 	payload []byte
 }
 
-func sections(t testing.TB, data []byte) (list []loose) {
+func sections(t testing.TB, data []byte) (list []rawSection) {
 	t.Helper()
 	for r := bytes.NewReader(data[len(snapshotMagic)+2:]); r.Len() > 0; {
 		s := new(section).read(r, uint32(len(list))).decode()
 		if s.err != nil {
 			t.Fatal(s.err)
 		}
-		list = append(list, loose{s.kind(), s.payload().data})
+		list = append(list, rawSection{s.kind(), s.payload().data})
 	}
 	return list
 }
 
-// assemble writes sections with fresh numbers and hashes, as someone would who mends them.
-func assemble(list []loose) []byte {
+// assemble builds a snapshot from sections, with recomputed numbers and hashes, as a forger would.
+func assemble(list []rawSection) []byte {
 	var out bytes.Buffer
 	out.Write(binary.BigEndian.AppendUint16([]byte(snapshotMagic), snapshotVersion))
 	w := sectionWriter{w: &out, buf: make([]byte, sectionHead)}
@@ -176,7 +176,7 @@ func assemble(list []loose) []byte {
 	return out.Bytes()
 }
 
-// Every section is whole, and still the snapshot is not: counts, order and the digest tell.
+// TestForgedSnapshot checks that counts, order and the digest expose a forged snapshot whose sections are each valid.
 func TestForgedSnapshot(t *testing.T) {
 	n := newNode(t)
 	populate(n)
@@ -184,22 +184,22 @@ func TestForgedSnapshot(t *testing.T) {
 	if data := assemble(good); !bytes.Equal(data, persist(t, n.FSM)) || len(good) != 5 {
 		t.Fatalf("%d sections", len(good))
 	}
-	payload := func(i int, change func([]byte) []byte) func([]loose) []loose {
-		return func(list []loose) []loose {
+	payload := func(i int, change func([]byte) []byte) func([]rawSection) []rawSection {
+		return func(list []rawSection) []rawSection {
 			list[i].payload = change(bytes.Clone(list[i].payload))
 			return list
 		}
 	}
-	for name, forge := range map[string]func([]loose) []loose{
-		"no meta":        func(l []loose) []loose { return l[1:] },
-		"two metas":      func(l []loose) []loose { return append(l[:1:1], l...) },
-		"no records":     func(l []loose) []loose { return append(l[:1:1], l[2:]...) },
-		"records twice":  func(l []loose) []loose { return append(l[:2:2], l[1:]...) },
-		"no scopes":      func(l []loose) []loose { return append(l[:2:2], l[3:]...) },
-		"no memory":      func(l []loose) []loose { return append(l[:3:3], l[4:]...) },
-		"swapped":        func(l []loose) []loose { l[1], l[2] = l[2], l[1]; return l },
-		"unknown":        func(l []loose) []loose { l[4].kind = 9; return l },
-		"two ends":       func(l []loose) []loose { return append(l, l[4]) },
+	for name, forge := range map[string]func([]rawSection) []rawSection{
+		"no meta":        func(l []rawSection) []rawSection { return l[1:] },
+		"two metas":      func(l []rawSection) []rawSection { return append(l[:1:1], l...) },
+		"no records":     func(l []rawSection) []rawSection { return append(l[:1:1], l[2:]...) },
+		"records twice":  func(l []rawSection) []rawSection { return append(l[:2:2], l[1:]...) },
+		"no scopes":      func(l []rawSection) []rawSection { return append(l[:2:2], l[3:]...) },
+		"no memory":      func(l []rawSection) []rawSection { return append(l[:3:3], l[4:]...) },
+		"swapped":        func(l []rawSection) []rawSection { l[1], l[2] = l[2], l[1]; return l },
+		"unknown":        func(l []rawSection) []rawSection { l[4].kind = 9; return l },
+		"two ends":       func(l []rawSection) []rawSection { return append(l, l[4]) },
 		"another body":   payload(1, func(p []byte) []byte { return bytes.Replace(p, []byte("sealed a"), []byte("sealed A"), 1) }),
 		"another digest": payload(4, func(p []byte) []byte { p[5] ^= 1; return p }),
 		"half a record":  payload(1, func(p []byte) []byte { return p[:len(p)-1] }),
@@ -217,7 +217,8 @@ func TestForgedSnapshot(t *testing.T) {
 	}
 }
 
-// A node whose state went wrong writes snapshots whose digest fits. What can be counted anew tells.
+// TestSnapshotOfAWrongState covers a node with a corrupt state, whose snapshots still have a matching digest.
+// Recomputing the derived data exposes the corruption.
 func TestSnapshotOfAWrongState(t *testing.T) {
 	for name, spoil := range map[string]func(*state){
 		"members": func(s *state) {
@@ -251,7 +252,8 @@ func TestSnapshotOfAWrongState(t *testing.T) {
 	}
 }
 
-// The sum does not know an order, but the snapshot has one: that of its tables.
+// TestSnapshotOutOfOrder checks that a snapshot's tables must be in order, although the digest does not depend on
+// order.
 func TestSnapshotOutOfOrder(t *testing.T) {
 	n := newNode(t)
 	populate(n)
@@ -317,14 +319,14 @@ func FuzzSnapshot(f *testing.F) {
 	f.Add(persist(f, New(Options{})))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		restoreAny(t, data)
-		// The hashes keep a fuzzer out: mend them, and the records themselves are reached.
+		// The hashes would reject nearly all fuzzed input. Repair them, so that the fuzzer reaches the records.
 		if len(data) > len(snapshotMagic)+2 {
-			restoreAny(t, mend(data))
+			restoreAny(t, repairSections(data))
 		}
 	})
 }
 
-// restoreAny restores data; when that succeeds the state must be sound.
+// restoreAny restores data. If that succeeds, the resulting state must be consistent.
 func restoreAny(t *testing.T, data []byte) {
 	t.Helper()
 	n := newNode(t)
@@ -334,31 +336,31 @@ func restoreAny(t *testing.T, data []byte) {
 		}
 		return
 	}
-	audit(t, n.View())
+	checkInvariants(t, n.View())
 }
 
-// mend makes number, length and hash of every section right, as far as there are bytes.
-func mend(data []byte) []byte {
-	var list []loose
+// repairSections corrects the number, length and hash of every section, as far as the data reaches.
+func repairSections(data []byte) []byte {
+	var list []rawSection
 	rest := data[len(snapshotMagic)+2:]
 	for len(rest) > sectionHead+sha256.Size {
 		length := min(int(binary.BigEndian.Uint32(rest[5:])), len(rest)-sectionHead-sha256.Size)
 		if length <= 0 {
 			break
 		}
-		list = append(list, loose{rest[0], rest[sectionHead : sectionHead+length]})
+		list = append(list, rawSection{rest[0], rest[sectionHead : sectionHead+length]})
 		rest = rest[sectionHead+length+sha256.Size:]
 	}
 	return assemble(list)
 }
 
-// A state that has no floor of a later kind is the same bytes as in the release before that kind, and a
-// floor of a later kind is kept. Trailing zeros are no second encoding of it.
+// TestFloorsOfLaterKinds checks that a state without a floor for a newer kind has the same encoding as in the release
+// before that kind, and that such a floor is preserved. An encoding with trailing zeros is rejected.
 func TestFloorsOfLaterKinds(t *testing.T) {
 	usage := Write{Kind: KindUsage, ID: "u", Revision: 1, Term: 1, Body: []byte("x")}
 	n := newNode(t)
 	n.commit(Applied, txn(1, usage))
-	if got := n.View().t.appendFloors(nil); len(got) != 1+firstKinds {
+	if got := n.View().t.appendFloors(nil); len(got) != 1+numKindsRelease1 {
 		t.Errorf("%x", got)
 	}
 	usage.Revision, usage.Delete = 2, true
@@ -374,13 +376,13 @@ func TestFloorsOfLaterKinds(t *testing.T) {
 	if other.View().Floor(KindUsage) != 2 {
 		t.Errorf("floor %d", other.View().Floor(KindUsage))
 	}
-	for floors, ok := range map[int]bool{firstKinds - 1: false, firstKinds: true, kinds: false} {
+	for floors, ok := range map[int]bool{numKindsRelease1 - 1: false, numKindsRelease1: true, numKinds: false} {
 		b := appendUint(appendUint(appendUint(appendArray(nil, 7), 1), 1), 0)
 		b = appendArray(b, floors)
 		for range floors + 3 {
 			b = appendUint(b, 0)
 		}
-		rs := &restorer{state: newState(0), keep: whole}
+		rs := &restorer{state: newState(0), keep: keepWholeEntry}
 		if err := rs.meta(&reader{data: b}); (err == nil) != ok {
 			t.Errorf("%d floors of 0: %v", floors, err)
 		}

@@ -7,43 +7,46 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// tables is the whole replicated state. The working copy belongs to the goroutine that applies;
-// a View holds an immutable one.
+// tables is the whole replicated state. The working copy belongs to Raft's apply goroutine, and each View holds an
+// immutable copy.
 type tables struct {
-	epoch   uint64 // 1
-	index   uint64 // of the last command applied
+	epoch   uint64 // FirstEpoch until the state is restored or recovered
+	index   uint64 // index of the last applied command
 	logTime int64  // the highest stamp, ms
 
-	records [kinds]*storage.Tree[ID, *entry] // tombstones too; slot 0 is empty
-	floors  [kinds]uint64                    // highest revision dropped with a tombstone, by kind
-	scopes  *storage.Tree[ScopeID, scope]    // those that have members
-	memos   *storage.Tree[TxnID, *memo]      // the retry memory
-	queues  [2]queue                         // the same memos in the order of their stamps: short, long
+	records [numKinds]*storage.Tree[ID, *entry] // includes tombstones; slot 0 is empty
+	floors  [numKinds]uint64                    // for each kind, the highest revision of a dropped tombstone
+	scopes  *storage.Tree[ScopeID, scope]       // only scopes that contain records
+	memos   *storage.Tree[TxnID, *memo]         // the retry memory: recently applied transactions, by id
+	queues  [2]queue                            // the same memos ordered by stamp: short retention, then long
 
-	// Derived from the above.
-	terms      *storage.Tree[uint32, uint64]      // live records by keyring term
-	buried     *storage.Tree[uint32, uint64]      // sealed tombstones by keyring term
-	tombstones *storage.Tree[tombstone, struct{}] // oldest first
-	sum        sum                                // see digest.go
-	level      uint32                             // the highest that was taken; 0: none was
-	oldestTerm uint32                             // of the keyring, see terms.go; 0: none has retired
+	// The following fields are derived from the fields above.
+	terms          *storage.Tree[uint32, uint64]      // number of live records by keyring term
+	tombstoneTerms *storage.Tree[uint32, uint64]      // number of encrypted tombstones by keyring term
+	tombstones     *storage.Tree[tombstone, struct{}] // oldest first
+	sum            sum                                // see digest.go
+	// the highest format level recorded; 0 if there is no level record
+	level uint32
+	// oldest remaining keyring term (see terms.go); 0 if no term has retired
+	oldestTerm uint32
 
-	// checkpoint is this node's own finding since it started, no part of the state.
+	// checkpoint is the last checkpoint that this node has computed since it started. It is not part of the replicated
+	// state.
 	checkpoint Checkpoint
 }
 
-// entry is a record as the tree keeps it, made small: 32 bytes and one allocation for its data. It is
-// immutable.
+// entry is the compact, immutable form in which the tree stores a record. It takes 32 bytes plus one allocation for its
+// data.
 type entry struct {
 	revision uint64
 	stamp    int64
 	data     string // term 4 | flags 1 | scopes, 16 bytes each | body
 }
 
-// The parts of an entry's data.
+// The layout of entry.data.
 const (
 	entryHead    = 5
-	entryDeleted = 0x80 // of the flags; the rest counts the scopes
+	entryDeleted = 0x80 // bit in the flags byte; the other bits hold the number of scopes
 )
 
 func newEntry(revision uint64, term uint32, deleted bool, stamp int64, body []byte, scopes []ScopeID) *entry {
@@ -116,12 +119,13 @@ func (e *entry) append(b []byte, kind Kind, id ID) []byte {
 	return b
 }
 
-// scope is what is known of a scope. One without members is not kept: whoever scanned an empty scope
-// read nothing, and reads nothing again however often it was filled and emptied between; whoever
-// scanned a filled one holds a revision that no later filling can have, since indexes only rise.
+// scope holds the revision and size of a scope. An empty scope is not stored, and guards remain correct without it. A
+// transaction that scanned an empty scope would read the same empty result again, however often the scope was filled
+// and emptied in between. A transaction that scanned a non-empty scope holds a revision that cannot recur, because
+// indexes only increase.
 type scope struct {
-	revision uint64 // index of the last command that wrote a record in it
-	members  uint64 // live records that name it
+	revision uint64 // index of the last command that wrote a record in the scope
+	members  uint64 // number of live records in the scope
 }
 
 // append encodes the scope: [id 16, revision, members].
@@ -137,7 +141,7 @@ type memo struct {
 	id      TxnID
 	request [32]byte
 	index   uint64
-	stamp   int64 // log time it was applied at
+	stamp   int64 // log time at which the transaction was applied
 	long    bool
 	refs    []Ref
 }
@@ -159,23 +163,23 @@ func (m *memo) append(b []byte) []byte {
 	return b
 }
 
-// answer is the outcome of a transaction with m's id that is met again, at index.
-func (m *memo) answer(request [32]byte, index uint64) Outcome {
+// repeatOutcome returns the outcome for a transaction at index that has the same id as m.
+func (m *memo) repeatOutcome(request [32]byte, index uint64) Outcome {
 	if m.request != request {
 		return Outcome{Status: Mismatch, Index: index, Detail: "the transaction id was used for another request"}
 	}
 	return Outcome{Status: Repeated, Index: m.index, Refs: m.refs}
 }
 
-// memory is how long a transaction is remembered, in ms of log time.
-func memory(long bool) int64 {
+// memoRetention returns how long a transaction is remembered, in ms of log time.
+func memoRetention(long bool) int64 {
 	if long {
 		return LongMemory
 	}
 	return ShortMemory
 }
 
-// tombstone is the place of a tombstone in the order of their age.
+// tombstone is the key of a tombstone in the tree that orders tombstones by age.
 type tombstone struct {
 	stamp int64
 	kind  Kind
@@ -203,17 +207,17 @@ func less16(a, b [16]byte) bool {
 // queueChunk is how many memos share one allocation of a queue.
 const queueChunk = 128
 
-// queue is a persistent first-in-first-out list: a copy of the struct is a snapshot of it. A push
-// writes only where no copy made before it reads, and a pop writes nothing.
+// queue is a persistent first-in-first-out list, so a copy of the struct is a snapshot of the queue. This works because
+// push writes only to slots that earlier copies never read, and pop does not modify the chunks.
 type queue struct {
 	head, tail *chunk
-	at         int // of the first memo in head
+	at         int // index of the first memo in head
 	n          int
 }
 
 type chunk struct {
 	memos [queueChunk]*memo
-	next  *chunk // set when the chunk is full and one more follows
+	next  *chunk // set when the chunk is full and another chunk follows
 }
 
 func (q *queue) push(m *memo) {
@@ -257,13 +261,13 @@ func (q queue) all(visit func(*memo) bool) {
 	}
 }
 
-// state is the working copy of the tables with what applying needs. It is owned by the goroutine
-// that applies.
+// state is the working copy of the tables, plus the data needed to apply commands. It is owned by Raft's apply
+// goroutine.
 type state struct {
 	tables
 	hasher
-	limit    int  // of the retry memory
-	replaced bool // a switch put another state here, of which subscribers have not been told
+	limit    int  // capacity of the retry memory
+	replaced bool // a switch has replaced the state, and subscribers have not been told yet
 }
 
 func newState(limit int) *state {
@@ -275,7 +279,7 @@ func newState(limit int) *state {
 	s.scopes = storage.NewTreeFunc[ScopeID, scope](func(a, b ScopeID) bool { return less16(a, b) })
 	s.memos = storage.NewTreeFunc[TxnID, *memo](func(a, b TxnID) bool { return less16(a, b) })
 	s.terms = storage.NewTree[uint32, uint64]()
-	s.buried = storage.NewTree[uint32, uint64]()
+	s.tombstoneTerms = storage.NewTree[uint32, uint64]()
 	s.tombstones = storage.NewTreeFunc[tombstone, struct{}](tombstoneLess)
 	return s
 }
@@ -289,17 +293,17 @@ func (t *tables) snapshot() *View {
 	v.t.scopes = t.scopes.Snapshot()
 	v.t.memos = t.memos.Snapshot()
 	v.t.terms = t.terms.Snapshot()
-	v.t.buried = t.buried.Snapshot()
+	v.t.tombstoneTerms = t.tombstoneTerms.Snapshot()
 	v.t.tombstones = t.tombstones.Snapshot()
 	return v
 }
 
-// note adds a record that is in its table to everything derived from records but the scopes.
-func (s *state) note(kind Kind, id ID, e *entry) {
-	s.noteHashed(kind, id, e, s.hashRecord(kind, id, e))
+// addDerived updates the derived data, except the scopes, for a record that has been added to its table.
+func (s *state) addDerived(kind Kind, id ID, e *entry) {
+	s.addDerivedHashed(kind, id, e, s.hashRecord(kind, id, e))
 }
 
-func (s *state) noteHashed(kind Kind, id ID, e *entry, hash [32]byte) {
+func (s *state) addDerivedHashed(kind Kind, id ID, e *entry, hash [32]byte) {
 	s.sum.add(hash)
 	if e.deleted() {
 		s.tombstones.Set(tombstone{e.stamp, kind, id}, struct{}{})
@@ -313,8 +317,8 @@ func (s *state) noteHashed(kind Kind, id ID, e *entry, hash [32]byte) {
 	}
 }
 
-// forget takes back what note added.
-func (s *state) forget(kind Kind, id ID, e *entry) {
+// removeDerived reverses addDerived for a record that is removed.
+func (s *state) removeDerived(kind Kind, id ID, e *entry) {
 	s.sum.sub(s.hashRecord(kind, id, e))
 	if e.deleted() {
 		s.tombstones.Delete(tombstone{e.stamp, kind, id})
@@ -322,7 +326,7 @@ func (s *state) forget(kind Kind, id ID, e *entry) {
 	s.countTerm(e, false)
 }
 
-// putScope sets what is known of a scope; one without members is dropped.
+// putScope stores a scope's revision and size, or deletes the scope if it is empty.
 func (s *state) putScope(id ScopeID, sc scope) {
 	var old scope
 	var had bool
@@ -337,19 +341,19 @@ func (s *state) putScope(id ScopeID, sc scope) {
 	}
 }
 
-// remember puts a memo into the retry memory. Its stamp is not below the last one's of its class.
+// remember adds a memo to the retry memory. The memo's stamp must not be lower than the last stamp in its queue.
 func (s *state) remember(m *memo) {
 	s.memos.Set(m.id, m)
 	s.enqueue(m, s.hashMemo(m))
 }
 
-// enqueue is remember, but for the tree.
+// enqueue is like remember, but does not add the memo to the memo tree.
 func (s *state) enqueue(m *memo, hash [32]byte) {
-	s.queues[class(m.long)].push(m)
+	s.queues[queueIndex(m.long)].push(m)
 	s.sum.add(hash)
 }
 
-func class(long bool) int {
+func queueIndex(long bool) int {
 	if long {
 		return 1
 	}

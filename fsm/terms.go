@@ -7,14 +7,15 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// Keyring terms retire in the order of their age, once nothing is sealed under them. The record (KindOldestTerm, OldestTermID) has the oldest
-// one that is left, in 4 bytes. It is written when no record is older, tombstones included, and from then on none can be: a transaction that
-// was sealed under a retired term is refused as a conflict, however late it comes.
+// Keyring terms retire oldest first, once nothing is encrypted under them. The record (KindOldestTerm, OldestTermID)
+// holds the oldest remaining term in 4 bytes. It can be written only when no record or tombstone has an older term.
+// From then on, a transaction that was encrypted under a retired term is refused as a conflict, however late it
+// arrives.
 
 // OldestTermID is the id of the record that says which keyring term is the oldest.
 const OldestTermID ID = "oldest"
 
-// OldestTerm makes the body of that record.
+// OldestTerm returns the body of the OldestTermID record for a term.
 func OldestTerm(term uint32) []byte { return binary.BigEndian.AppendUint32(nil, term) }
 
 func checkOldestTerm(id ID, body []byte) error {
@@ -24,8 +25,8 @@ func checkOldestTerm(id ID, body []byte) error {
 	return nil
 }
 
-// refuseTerms says why the transaction's keyring terms cannot be, or "".
-func (s *state) refuseTerms(t *Txn) string {
+// termConflict returns the reason why the transaction's keyring terms conflict with the state, or "" if they do not.
+func (s *state) termConflict(t *Txn) string {
 	oldest := s.oldestTerm
 	for i := range t.Writes {
 		if w := &t.Writes[i]; w.Kind == KindOldestTerm {
@@ -44,11 +45,11 @@ func (s *state) refuseTerms(t *Txn) string {
 	return ""
 }
 
-// countTerm notes that one more record like e is there, or one less.
+// countTerm increments the count of records or tombstones for e's keyring term, or decrements it if more is false.
 func (s *state) countTerm(e *entry, more bool) {
 	all := s.terms
 	if e.deleted() {
-		if all = s.buried; e.term() == 0 {
+		if all = s.tombstoneTerms; e.term() == 0 {
 			return
 		}
 	}
@@ -62,7 +63,8 @@ func (s *state) countTerm(e *entry, more bool) {
 	}
 }
 
-// SealedBefore returns how many live records and how many tombstones are sealed under keyring terms below one.
+// SealedBefore returns the numbers of live records and of tombstones that are encrypted under keyring terms older than
+// term.
 func (v *View) SealedBefore(term uint32) (live, deleted uint64) { return v.t.sealedBefore(term) }
 
 func (t *tables) sealedBefore(term uint32) (live, deleted uint64) {
@@ -75,11 +77,12 @@ func (t *tables) sealedBefore(term uint32) (live, deleted uint64) {
 		})
 		return sum
 	}
-	return count(t.terms), count(t.buried)
+	return count(t.terms), count(t.tombstoneTerms)
 }
 
-// AscendBefore calls visit for every live record that is sealed under a keyring term below one, from a record (inclusive; the zero Ref is
-// before all) upwards, in the order of kinds and ids, until visit returns false. It passes others over without a copy.
+// AscendBefore calls visit for every live record that is encrypted under a keyring term older than term, until visit
+// returns false. It goes in order of kind and id, starting at from (inclusive; the zero Ref means the beginning). Other
+// records are skipped without being copied.
 func (v *View) AscendBefore(term uint32, from Ref, visit func(Ref, Record) bool) {
 	going := true
 	for kind := max(from.Kind, 1); kind.valid() && going; kind++ {

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestOldestTerm retires keyring terms: not while a record or a tombstone is sealed under one, and then for good.
+// TestOldestTerm checks that a keyring term cannot be retired while a record or a tombstone is encrypted under it, and
+// that retirement is permanent.
 func TestOldestTerm(t *testing.T) {
 	n := newNode(t)
 	under := func(id ID, revision uint64, term uint32) Write {
@@ -34,7 +35,7 @@ func TestOldestTerm(t *testing.T) {
 	if err := n.View().WriteSnapshot(&saved); err != nil {
 		t.Fatal(err)
 	}
-	again, err := readSnapshot(&saved, DefaultRetryLimit, whole)
+	again, err := readSnapshot(&saved, DefaultRetryLimit, keepWholeEntry)
 	if err != nil || again.oldestTerm != 2 {
 		t.Fatalf("the snapshot has the oldest term %v, %v", again, err)
 	}

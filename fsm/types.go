@@ -5,12 +5,12 @@ import (
 	"strconv"
 )
 
-// Kind says what a record is. Its number is in every command, snapshot and digest, and in the
-// additional data of every sealed body: it never changes.
+// Kind is the type of a record. A kind's number must never change, because it appears in every command, snapshot and
+// digest, and in the associated data of every encrypted body.
 type Kind uint8
 
-// The kinds of records. Seal configuration, nodes, levels, what restores a state and the oldest term are clear text (term 0), everything else
-// is sealed. A new kind belongs into the table of package level.
+// These are the kinds of records. The kinds for the seal configuration, nodes, levels, restores and the oldest term are
+// stored in clear text (term 0). All other kinds are encrypted. A new kind must be added to the table in package level.
 const (
 	KindSealConfig    Kind = 1
 	KindNode          Kind = 2
@@ -36,11 +36,11 @@ const (
 	KindSecretValue   Kind = 22
 )
 
-// kinds is one more than the highest kind: arrays are indexed by kind.
-const kinds = len(kindNames)
+// numKinds is one more than the highest kind, so that arrays can be indexed by kind.
+const numKinds = len(kindNames)
 
-// firstKinds is kinds as it was in the first release, see tables.appendFloors.
-const firstKinds = int(KindSetting) + 1
+// numKindsRelease1 is the value that numKinds had in the first release. See tables.appendFloors.
+const numKindsRelease1 = int(KindSetting) + 1
 
 var kindNames = [...]string{
 	KindSealConfig: "seal config", KindNode: "node", KindAccount: "account", KindIdentity: "identity",
@@ -59,9 +59,9 @@ func (k Kind) String() string {
 	return "kind " + strconv.Itoa(int(k))
 }
 
-func (k Kind) valid() bool { return k > 0 && int(k) < kinds }
+func (k Kind) valid() bool { return k > 0 && int(k) < numKinds }
 
-// Clear says whether records of this kind are clear text.
+// Clear reports whether records of this kind are stored unencrypted.
 func (k Kind) Clear() bool {
 	switch k {
 	case KindSealConfig, KindNode, KindLevel, KindStaged, KindRestore, KindOldestTerm:
@@ -73,7 +73,7 @@ func (k Kind) Clear() bool {
 // ID names a record within its kind: 1 to MaxID raw bytes, opaque to this package.
 type ID string
 
-// ScopeID names a scope: a set of live records that has a revision and a member count.
+// ScopeID names a scope, which is a set of live records. A scope has a revision and a count of its records.
 type ScopeID [16]byte
 
 // String returns the scope id in hexadecimal.
@@ -85,7 +85,7 @@ type TxnID [16]byte
 // String returns the transaction id in hexadecimal.
 func (t TxnID) String() string { return hex.EncodeToString(t[:]) }
 
-// Ref names a record.
+// Ref identifies a record by kind and id.
 type Ref struct {
 	Kind Kind
 	ID   ID
@@ -94,53 +94,52 @@ type Ref struct {
 // String returns the kind and the id, in hexadecimal.
 func (r Ref) String() string { return r.Kind.String() + " " + hex.EncodeToString([]byte(r.ID)) }
 
-// Record is a record as a View returns it, the caller's own.
+// Record is a record as returned by a View. It is a copy that the caller owns.
 type Record struct {
-	Revision uint64 // chosen by the writer; rises with every write of this id
-	Term     uint32 // keyring term that sealed Body; 0: clear text
-	Deleted  bool   // a tombstone
-	Stamp    int64  // log time of the last write, ms
+	Revision uint64 // chosen by the writer; increases with every write to this id
+	Term     uint32 // keyring term that encrypted Body; 0 for clear text
+	Deleted  bool   // the record is a tombstone
+	Stamp    int64  // log time of the last write, in ms
 	Body     []byte
-	Scopes   []ScopeID // none when Deleted
+	Scopes   []ScopeID // empty if Deleted
 }
 
-// Guard asks that a record is as the decision saw it.
+// Guard makes a transaction fail if a record has changed since the proposer read it.
 type Guard struct {
 	Kind     Kind
 	ID       ID
-	Revision uint64 // of the live record; 0: there is no live record
+	Revision uint64 // expected revision of the live record; 0 expects no live record
 }
 
-// ScopeGuard asks that a scope is as the decision saw it.
+// ScopeGuard makes a transaction fail unless a scope has the expected revision, or stays below a number of records.
 type ScopeGuard struct {
 	Scope    ScopeID
 	Exact    bool
-	Revision uint64 // when Exact: the scope's revision is this one; 0: it has no members
-	Below    uint64 // when not Exact: the scope has fewer members than this
+	Revision uint64 // if Exact, the expected revision of the scope; 0 expects an empty scope
+	Below    uint64 // if not Exact, the scope must have fewer records than this
 }
 
-// Write puts one record. It moves the revision of every scope that the record named before or
-// names now to the index of the command.
+// Write stores one record. It sets the revision of each of the record's old and new scopes to the index of the command.
 type Write struct {
 	Kind     Kind
 	ID       ID
-	Revision uint64 // above the record's old one, tombstones included, and above the kind's floor
-	Term     uint32 // 0 for the clear text kinds, and only for those
-	Delete   bool   // leave a tombstone, with Body
+	Revision uint64 // must exceed the record's old revision (even a tombstone's) and the kind's floor
+	Term     uint32 // 0 if and only if the kind is stored in clear text
+	Delete   bool   // replace the record with a tombstone that holds Body
 	Body     []byte // 1 to MaxBody bytes
 	Scopes   []ScopeID
 }
 
-// Txn is a transaction: when every guard holds, every write is done, else none is.
+// Txn is a transaction. If all guards hold, all writes are applied. Otherwise none are.
 type Txn struct {
 	ID      TxnID
-	Request [32]byte // keyed hash of the request, tells a repeat from another request under the same id
-	Event   string   // clear text name of what happens, [a-z._], 1 to MaxEvent bytes
+	Request [32]byte // keyed hash of the request, which distinguishes a retry from a different request with the same id
+	Event   string   // unencrypted name of the event, 1 to MaxEvent bytes of [a-z._]
 
-	// Based is the proposer's reading of log time (ms) when it built this transaction:
-	// max(View.LogTime(), its clock). A transaction is refused as Stale when Based is so old that
-	// its first application may have been forgotten, or more than BasedAhead in the future.
-	// A transaction proposed again because its outcome is unknown keeps its first Based.
+	// Based is the log time in ms at which the proposer built this transaction: the later of View.LogTime() and its own
+	// clock. A transaction is refused as Stale if Based is so old that an earlier application of the transaction may
+	// have been forgotten, or if Based is more than BasedAhead in the future. A transaction that is proposed again
+	// because its outcome is unknown keeps its original Based.
 	Based int64
 
 	Long        bool // remember the transaction for LongMemory, not ShortMemory
@@ -149,18 +148,19 @@ type Txn struct {
 	Writes      []Write
 }
 
-// Windows of log time, in milliseconds. An id is remembered BasedAhead longer than a transaction
-// may be old, so a proposer whose clock is ahead by up to BasedAhead cannot make one apply twice.
+// These are durations of log time, in milliseconds. A transaction id is remembered for BasedAhead longer than the
+// maximum age of a transaction. A proposer whose clock is ahead by up to BasedAhead therefore cannot cause a
+// transaction to be applied twice.
 const (
 	ShortMemory = 120_000 // how long an id is remembered
-	LongMemory  = 630_000 // how long an id is remembered when Txn.Long
+	LongMemory  = 630_000 // how long an id is remembered if Txn.Long is set
 	BasedAhead  = 30_000  // how far ahead of log time Txn.Based may be
 
-	// TombstoneAge is the log time after which DropTombstones drops a tombstone.
+	// TombstoneAge is the age, in log time, at which DropTombstones drops a tombstone.
 	TombstoneAge = 7 * 24 * 3600 * 1000
 )
 
-// Bounds of what a command may hold.
+// These are the limits on the contents of a command.
 const (
 	MaxCommand     = 256 << 10 // bytes of one command
 	MaxTxns        = 1024      // transactions of one command
@@ -173,18 +173,19 @@ const (
 	MaxWrites      = 256       // writes of one transaction
 )
 
-// Status is what became of a transaction.
+// Status is the result of applying a transaction.
 type Status uint8
 
-// The outcomes of a transaction. Only Applied changed anything.
+// These are the possible results of a transaction. Only Applied changes the state.
 const (
-	Applied  Status = iota + 1 // every write was done
-	Repeated                   // this id and request were applied before, at Outcome.Index
-	Conflict                   // a guard did not hold: decide again on a fresh view
-	Mismatch                   // this id was applied before for another request
-	Full                       // the retry memory is full
-	Stale                      // a revision is not above the old one or the floor, or Based is out of its window: as Conflict
-	Invalid                    // never an outcome of Apply, which stops the node: see DecodeTxn
+	Applied  Status = iota + 1 // all writes were applied
+	Repeated                   // the same id and request were already applied, at Outcome.Index
+	Conflict                   // a guard failed; the caller should decide again on a fresh view
+	Mismatch                   // the id was already used for a different request
+	Full                       // no more transactions can be remembered for retries
+	// A revision does not exceed the old revision or the floor, or Based is out of range. Handle it like Conflict.
+	Stale
+	Invalid // Apply never returns Invalid, but stops the node instead. See DecodeTxn.
 )
 
 var statusNames = [...]string{
@@ -200,30 +201,30 @@ func (s Status) String() string {
 	return "status " + strconv.Itoa(int(s))
 }
 
-// Outcome is the answer to one transaction.
+// Outcome is the result of one transaction.
 type Outcome struct {
 	Status Status
-	Index  uint64 // the index the transaction was applied at (for Repeated the first one's), else the index that refused it
-	Detail string // what refused it, for messages: names no body and no readable name
-	Refs   []Ref  // the records that were written (for Repeated by the first one)
+	Index  uint64 // index at which the transaction was applied (first applied, for Repeated) or refused
+	Detail string // reason for a refusal, for messages; contains no record body and no readable name
+	Refs   []Ref  // records that were written (by the first application, for Repeated)
 }
 
-// Checkpoint is the answer to a checkpoint command.
+// Checkpoint is the result of a checkpoint command.
 type Checkpoint struct {
 	Index  uint64
 	Digest [32]byte
 }
 
-// Dropped is the answer to a command that drops tombstones.
+// Dropped is the result of a command that drops tombstones.
 type Dropped struct {
-	Count int  // tombstones dropped
-	More  bool // more are old enough: propose again
+	Count int  // number of tombstones dropped
+	More  bool // More tombstones are old enough, so the caller should propose the command again.
 }
 
-// Change is one applied transaction, as the feed carries it.
+// Change describes one applied transaction in the change feed.
 type Change struct {
 	Index uint64
-	Stamp int64 // log time, ms
+	Stamp int64 // log time, in ms
 	Event string
 	Refs  []Ref // records written; read them from the batch's View
 }

@@ -5,12 +5,12 @@ import (
 	"context"
 )
 
-// waiter is one call of Wait.
+// waiter represents one blocked call of Wait.
 type waiter struct {
-	index uint64        // immutable
-	done  chan struct{} // closed when the index is reached or the state machine stopped
-	err   error         // set before done is closed
-	place int           // in waiters; -1 when out of it; guarded by FSM.mu
+	index     uint64        // immutable
+	done      chan struct{} // closed when the index is reached or the state machine stopped
+	err       error         // set before done is closed
+	heapIndex int           // position in the waiters heap, or -1 once removed; guarded by FSM.mu
 }
 
 // waiters is a heap ordered by index, so that advancing the view wakes only the waiters it satisfies.
@@ -20,27 +20,26 @@ func (w waiters) Len() int           { return len(w) }
 func (w waiters) Less(i, j int) bool { return w[i].index < w[j].index }
 func (w waiters) Swap(i, j int) {
 	w[i], w[j] = w[j], w[i]
-	w[i].place, w[j].place = i, j
+	w[i].heapIndex, w[j].heapIndex = i, j
 }
 
-// Push is for container/heap.
+// Push implements heap.Interface.
 func (w *waiters) Push(x any) {
-	x.(*waiter).place = len(*w)
+	x.(*waiter).heapIndex = len(*w)
 	*w = append(*w, x.(*waiter))
 }
 
-// Pop is for container/heap.
+// Pop implements heap.Interface.
 func (w *waiters) Pop() any {
 	last := len(*w) - 1
 	x := (*w)[last]
 	(*w)[last] = nil
 	*w = (*w)[:last]
-	x.place = -1
+	x.heapIndex = -1
 	return x
 }
 
-// Wait returns nil once View().Index() is at least index. Errors: ctx's, or what stopped the state
-// machine.
+// Wait blocks until View().Index() is at least index. It returns an error if ctx ends or the state machine stops first.
 func (f *FSM) Wait(ctx context.Context, index uint64) error {
 	if f.View().Index() >= index {
 		return nil
@@ -64,14 +63,15 @@ func (f *FSM) Wait(ctx context.Context, index uint64) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if w.place < 0 {
+	if w.heapIndex < 0 {
 		return w.err
 	}
-	heap.Remove(&f.waiters, w.place)
+	heap.Remove(&f.waiters, w.heapIndex)
 	return ctx.Err()
 }
 
-// wakeWaiters ends the waits that the index satisfies, or all of them with err. The caller holds mu.
+// wakeWaiters wakes the waiters whose index has been reached. If err is not nil, it wakes all waiters with err. The
+// caller holds mu.
 func (f *FSM) wakeWaiters(index uint64, err error) {
 	for len(f.waiters) > 0 && (err != nil || f.waiters[0].index <= index) {
 		w := heap.Pop(&f.waiters).(*waiter)

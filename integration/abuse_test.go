@@ -15,8 +15,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// sources lets a policy ask where a request comes from: what a proxy says counts at the node that trusts the proxy.
-func (r *realm) sources(t *testing.T) {
+// sources tests a policy condition on the source address. A proxy's forwarding header counts only at the node that
+// trusts the proxy.
+func (r *identityFixture) sources(t *testing.T) {
 	key := r.newUser(t, r.root(0), "local", kms.PolicyDocument(`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"kms:*","Resource":"*",
 		"Condition":{"IpAddress":{"aws:SourceIp":"192.0.2.0/24"}}}}`))
 	local := credentials{id: key.AccessKey.AccessKeyID, secret: string(key.SecretAccessKey)}
@@ -28,11 +29,12 @@ func (r *realm) sources(t *testing.T) {
 		{0, []string{"192.0.2.7"}, http.StatusOK},
 		{0, []string{"203.0.113.1, 192.0.2.7"}, http.StatusOK},
 		{0, []string{"203.0.113.1", "192.0.2.7"}, http.StatusOK},
-		{0, []string{"192.0.2.7, 203.0.113.1"}, http.StatusForbidden}, // the client claims, the proxy saw
+		// the client's claim, then the address that the proxy saw
+		{0, []string{"192.0.2.7, 203.0.113.1"}, http.StatusForbidden},
 		{0, []string{"192.0.2.7", "203.0.113.1"}, http.StatusForbidden},
 		{0, []string{"192.0.2.7, nonsense"}, http.StatusForbidden},
 		{0, nil, http.StatusForbidden},
-		{1, []string{"192.0.2.7"}, http.StatusForbidden}, // nobody is trusted there
+		{1, []string{"192.0.2.7"}, http.StatusForbidden}, // This node trusts no proxy.
 		{2, nil, http.StatusForbidden},
 	} {
 		q := request{method: "GET", path: "/v1/keys/" + r.key, header: http.Header{"X-Forwarded-For": tt.forwarded}}
@@ -42,9 +44,9 @@ func (r *realm) sources(t *testing.T) {
 	}
 }
 
-// names asks for users by what is almost a name: letters of another case name the same user, with the same rights;
-// everything else names nobody.
-func (r *realm) names(t *testing.T) {
+// names requests users by near-miss names. A name in another letter case means the same user with the same permissions,
+// and any other variant means no user.
+func (r *identityFixture) names(t *testing.T) {
 	n := r.c.Nodes[1]
 	key := r.newUser(t, r.root(0), "reader", kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"iam:*","Resource":"*"},
 		{"Effect":"Deny","Action":"iam:GetUser","Resource":"arn:aws:iam::`+r.account+`:user/ann"}]}`))
@@ -83,11 +85,11 @@ func (r *realm) names(t *testing.T) {
 	}
 }
 
-// quoted is a JSON string of s, which has no quotes.
+// quoted returns s as a JSON string. s must not contain quotes.
 func quoted(s string) string { return `"` + strings.ReplaceAll(s, "\t", `\t`) + `"` }
 
-// paths asks for a path that others may take for another one, with a signature that is right for what was sent.
-func (r *realm) paths(t *testing.T) {
+// paths sends correctly signed requests for paths that other software might normalize to a different path.
+func (r *identityFixture) paths(t *testing.T) {
 	n := r.c.Nodes[2]
 	for _, path := range []string{"/v1/users/../keys", "/v1/users/%2e%2e/keys", "/v1/users/%2E./keys", "/v1/./users", "/v1/users/.", "/v1/users/%2e", "/v1//users", "//v1/users",
 		"/v1/users/", "/v1/users//ann", "/v1%2Fusers", "/v1/users/ann/..", "/v1/users/ann%2F..%2Feve", "/v1/users/%252e%252e/keys", "/v1/users\\..\\keys", "/V1/users", "/v1/users;a=b"} {
@@ -98,8 +100,8 @@ func (r *realm) paths(t *testing.T) {
 	}
 }
 
-// schemes presents identities in ways that are not to be accepted.
-func (r *realm) schemes(t *testing.T) {
+// schemes presents credentials in ways that must be rejected.
+func (r *identityFixture) schemes(t *testing.T) {
 	n := r.c.Nodes[0]
 	list := request{method: "GET", path: "/v1/users"}
 	basic := func(h *http.Request) { h.Header.Add("Authorization", "Basic eDp5") }
@@ -147,8 +149,8 @@ func swap(h *http.Request, old, with string) {
 	h.Header.Set("Authorization", strings.Replace(h.Header.Get("Authorization"), old, with, 1))
 }
 
-// replays sends signed changes again: each is made once, whoever sends the copy and wherever to.
-func (r *realm) replays(t *testing.T) {
+// replays resends signed writes. Each write takes effect once, whoever sends the copy and to whichever node.
+func (r *identityFixture) replays(t *testing.T) {
 	create := request{method: "POST", path: "/v1/keys", body: `{"description":"signed"}`}
 	first := r.byRoot.sign(t, r.c.Nodes[0], create)
 	made, err := send(t, first).created()
@@ -190,7 +192,7 @@ func (r *realm) replays(t *testing.T) {
 	if err != nil || one == made {
 		t.Errorf("another request made %q, %v", one, err)
 	}
-	create.header.Set("Amz-Sdk-Request", "attempt=2; max=3") // signed anew, as SDKs do
+	create.header.Set("Amz-Sdk-Request", "attempt=2; max=3") // The retry is signed again, as in the SDKs.
 	two, err := r.byRoot.send(t, r.c.Nodes[1], create).created()
 	if err != nil || two != one {
 		t.Errorf("the SDK's second attempt made %q, the first %q, %v", two, one, err)
@@ -201,8 +203,9 @@ func (r *realm) replays(t *testing.T) {
 	}
 }
 
-// copyOf is a copy of a signed request as somebody sends it who has seen it, with a change.
-func copyOf(t *testing.T, n *testcluster.Node, first *http.Request, body string, change func(*http.Request)) *http.Request {
+// copyOf returns a copy of a signed request, as an eavesdropper could send it, modified by change.
+func copyOf(t *testing.T, n *testcluster.Node, first *http.Request, body string,
+	change func(*http.Request)) *http.Request {
 	t.Helper()
 	h := request{method: first.Method, path: first.URL.Path, body: body, header: first.Header}.unsigned(t, n)
 	h.Host = first.URL.Host
@@ -210,8 +213,8 @@ func copyOf(t *testing.T, n *testcluster.Node, first *http.Request, body string,
 	return h
 }
 
-// tokens presents session tokens that are not quite one.
-func (r *realm) tokens(t *testing.T) {
+// tokens presents session tokens that are almost valid.
+func (r *identityFixture) tokens(t *testing.T) {
 	token := string(r.session.SessionToken)
 	middle := len(token) / 2
 	flipped := "A"
@@ -230,7 +233,8 @@ func (r *realm) tokens(t *testing.T) {
 	for what, wrong := range map[string]string{"flipped": token[:middle] + flipped + token[middle+1:], "cut off": token[:len(token)-1], "longer": token + "A",
 		"in upper case": strings.ToUpper(token), "padded": token + "=", "in two": token[:middle] + " " + token[middle:], "none": "",
 		"an access key's secret": string(r.ann.SecretAccessKey), "a session's secret": string(r.session.SecretAccessKey)} {
-		n := r.c.Nodes[next%len(r.c.Nodes)] // by turns: each node delays its answers to a source that fails too often
+		// The nodes take turns, because each delays its responses to a source that fails too often.
+		n := r.c.Nodes[next%len(r.c.Nodes)]
 		if a := bearer(n, wrong); a.status != http.StatusUnauthorized {
 			t.Errorf("%s, a token %s: %d %s", n.Name, what, a.status, a.Message)
 		}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestAlertsFire has promtool play the tests of the alert rules, which span many hours of metrics.
+// TestAlertsFire has promtool run the tests of the alert rules, which span many hours of metrics.
 func TestAlertsFire(t *testing.T) {
 	t.Parallel()
 	runPromtool(t, "test", "rules", filepath.Base(testsFile))

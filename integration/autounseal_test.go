@@ -13,8 +13,9 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// TestAutoUnseal follows docs/operations/auto-unseal.md on a cluster of which two nodes have their key in another cluster and one in a file. After a power
-// cut all unseal by themselves; after an operator has sealed the cluster none does, also one that did not run then, until key shares did.
+// TestAutoUnseal follows docs/operations/auto-unseal.md on a cluster in which two nodes keep their key in another
+// cluster and one in a file. After a power cut all nodes unseal themselves. After an operator has sealed the cluster
+// none does, not even a node that was down at the time, until the cluster has been unsealed with key shares.
 func TestAutoUnseal(t *testing.T) {
 	t.Parallel()
 	other := testcluster.Start(t, testcluster.Options{Nodes: 1})
@@ -33,23 +34,24 @@ func TestAutoUnseal(t *testing.T) {
 		t.Helper()
 		for _, n := range nodes {
 			n.WaitServing()
-			unsealState(r.c, n, ceremony.AutoUnsealReady)
+			waitUnsealState(r.c, n, ceremony.AutoUnsealReady)
 		}
 	}
 
 	const page = "../docs/operations/auto-unseal.md"
-	r.done(strings.ReplaceAll(pageBlock(t, page, "## Setting it up")[0], "/etc/lockstep/unseal.key", file), nil)
-	unsealState(r.c, nodes[0], ceremony.AutoUnsealMissing)
+	r.mustRun(strings.ReplaceAll(pageBlock(t, page, "## Setting it up")[0], "/etc/lockstep/unseal.key", file), nil)
+	waitUnsealState(r.c, nodes[0], ceremony.AutoUnsealMissing)
 	add := pageBlock(t, page, "that the nodes name:")
 	for _, n := range []*testcluster.Node{nodes[0], nodes[2]} {
-		r.done(add[0]+" --addr "+n.APIAddr, r.c.Shares)
+		r.mustRun(add[0]+" --addr "+n.APIAddr, r.c.Shares)
 	}
-	if said := r.done(add[1], nil); strings.Count(said, "yes") != 2 || !strings.Contains(said, "aws-kms:arn:aws:kms:us-east-1:000000000000:key/"+key) {
+	if said := r.mustRun(add[1], nil); strings.Count(said, "yes") != 2 ||
+		!strings.Contains(said, "aws-kms:arn:aws:kms:us-east-1:000000000000:key/"+key) {
 		t.Error(said)
 	}
-	r.cut()
+	r.powerCut()
 	serve()
-	if said := r.done(add[2], nil); !strings.Contains(said, "ready on 3 of 3 nodes") {
+	if said := r.mustRun(add[2], nil); !strings.Contains(said, "ready on 3 of 3 nodes") {
 		t.Error(said)
 	}
 	own, err := nodes[0].Client().Health(background(t))
@@ -68,29 +70,30 @@ func TestAutoUnseal(t *testing.T) {
 	nodes[0].Start()
 	nodes[2].Start()
 	for _, n := range nodes {
-		unsealState(r.c, n, ceremony.AutoUnsealShares)
+		waitUnsealState(r.c, n, ceremony.AutoUnsealShares)
 	}
 
-	// Key shares end that for the cluster. A node that was sealed itself waits for its own.
+	// Key shares lift the block for the cluster. A node that was sealed individually still needs to be given shares
+	// itself.
 	nodes[0].Unseal()
 	nodes[2].WaitServing()
-	r.cut()
+	r.powerCut()
 	nodes[0].WaitServing()
 	nodes[2].WaitServing()
-	unsealState(r.c, nodes[1], ceremony.AutoUnsealShares)
+	waitUnsealState(r.c, nodes[1], ceremony.AutoUnsealShares)
 	nodes[1].Unseal()
 	serve()
 
 	other.Stop()
-	r.cut()
+	r.powerCut()
 	nodes[2].WaitServing()
-	unsealState(r.c, nodes[0], ceremony.AutoUnsealFailing)
+	waitUnsealState(r.c, nodes[0], ceremony.AutoUnsealFailing)
 	r.c.Unseal()
 	nodes[0].WaitServing()
 }
 
-// unsealState waits until the health of a node has this auto_unseal.
-func unsealState(c *testcluster.Cluster, n *testcluster.Node, want ceremony.AutoUnseal) {
+// waitUnsealState waits until a node's health reports the given auto_unseal state.
+func waitUnsealState(c *testcluster.Cluster, n *testcluster.Node, want ceremony.AutoUnseal) {
 	c.TB.Helper()
 	c.Eventually(time.Minute, n.Name+" to say "+string(want), func(ctx context.Context) error {
 		h, err := n.Client().Health(ctx)

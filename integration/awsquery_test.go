@@ -28,7 +28,7 @@ type queries struct {
 
 func (q queries) as(who credentials) queries { return queries{q.c, q.next, who} }
 
-// xmlAnswer is what of all answers these tests read.
+// xmlAnswer holds the fields that these tests read from any response.
 type xmlAnswer struct {
 	status int
 	node   string
@@ -59,7 +59,7 @@ func (c xmlCredentials) credentials() credentials {
 	return credentials{c.AccessKeyID, c.Secret, c.Token}
 }
 
-// ask sends one request; parameters are names and values.
+// ask sends one request. parameters holds alternating names and values.
 func (q queries) ask(t *testing.T, service, action string, parameters ...string) (a xmlAnswer) {
 	t.Helper()
 	n := q.c.Nodes[int(q.next.Add(1))%len(q.c.Nodes)]
@@ -88,7 +88,7 @@ func (q queries) ask(t *testing.T, service, action string, parameters ...string)
 	return a
 }
 
-// must asks and fails the test when it is refused.
+// must sends a request and fails the test if it is refused.
 func (q queries) must(t *testing.T, service, action string, parameters ...string) xmlAnswer {
 	t.Helper()
 	a := q.ask(t, service, action, parameters...)
@@ -98,7 +98,7 @@ func (q queries) must(t *testing.T, service, action string, parameters ...string
 	return a
 }
 
-// refused asks every node and fails the test unless all refuse it alike.
+// refused sends the request to every node and fails the test unless all refuse it with this status and code.
 func (q queries) refused(t *testing.T, status int, code, service, action string, parameters ...string) {
 	t.Helper()
 	for range q.c.Nodes {
@@ -108,7 +108,8 @@ func (q queries) refused(t *testing.T, status int, code, service, action string,
 	}
 }
 
-// TestQueryProtocol tells one story through STS and IAM, each request to another node: what one wrote every other has.
+// TestQueryProtocol runs one scenario through STS and IAM, sending each request to a different node. Every node must
+// see the writes of the others.
 func TestQueryProtocol(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
@@ -156,7 +157,7 @@ func TestQueryProtocol(t *testing.T) {
 
 	issuer := oidctest.New(t)
 	if _, err := c.Client().CreateOpenIDConnectProvider(background(t), &kms.CreateOIDCProviderRequest{URL: issuer.URL(), ClientIDList: []string{"lockstep"}, CACertificate: issuer.CA()}); err != nil {
-		t.Fatal(err) // its CA is nothing that AWS's clients can name
+		t.Fatal(err) // The native API is used because AWS's clients cannot specify the provider's CA.
 	}
 	name := issuer.URL()[len("https://"):]
 	ci := root.must(t, "iam", "CreateRole", "RoleName", "ci", "AssumeRolePolicyDocument", fmt.Sprintf(
@@ -173,7 +174,7 @@ func TestQueryProtocol(t *testing.T) {
 	root.as(credentials{c.AccessKeyID, "wrong", ""}).refused(t, 403, "SignatureDoesNotMatch", "iam", "ListUsers")
 	root.as(credentials{"AKIAAAAAAAAAAAAAAAAA", "wrong", ""}).refused(t, 403, "InvalidClientTokenId", "sts", "GetCallerIdentity")
 
-	// What is taken away is gone on every node once the answer is here.
+	// A revocation is in effect on every node once its response has arrived.
 	root.must(t, "iam", "UpdateAccessKey", "UserName", "ann", "AccessKeyId", key.KeyID, "Status", "Inactive")
 	ann.refused(t, 403, "InvalidClientTokenId", "sts", "GetCallerIdentity")
 	own.refused(t, 403, "InvalidClientTokenId", "sts", "GetCallerIdentity")

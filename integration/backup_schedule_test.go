@@ -13,11 +13,12 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/store/s3test"
 )
 
-// TestScheduledBackupRestores loses every disk of a cluster that backs itself up, and restores it by the commands of the page.
+// TestScheduledBackupRestores loses every disk of a cluster with scheduled backups, and restores the cluster with the
+// documented commands.
 func TestScheduledBackupRestores(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	backsItselfUp(t, 3, dir, store.Directory{Path: dir}, nil)
+	testScheduledBackupRestores(t, 3, dir, store.Directory{Path: dir}, nil)
 }
 
 func TestScheduledBackupInBucketRestores(t *testing.T) {
@@ -26,10 +27,10 @@ func TestScheduledBackupInBucketRestores(t *testing.T) {
 	to := store.Scheme + s3test.Bucket + "/prod"
 	b, err := store.NewBucket(to, s.Getenv)
 	check(t, err)
-	backsItselfUp(t, 1, to, b, s.Env())
+	testScheduledBackupRestores(t, 1, to, b, s.Env())
 }
 
-func backsItselfUp(t *testing.T, nodes int, to string, p store.Place, env []string) {
+func testScheduledBackupRestores(t *testing.T, nodes int, to string, p store.Store, env []string) {
 	c := testcluster.Start(t, testcluster.Options{Nodes: nodes, Processes: true, TLS: true, Env: env,
 		Config: func(_ int, c *server.Config) { c.Backup.Schedule, c.Backup.To = 24*time.Hour, to }})
 	backups := func(want int) (names []string) {
@@ -54,7 +55,7 @@ func backsItselfUp(t *testing.T, nodes int, to string, p store.Place, env []stri
 	e, err := c.Client().Encrypt(background(t), &kms.EncryptRequest{KeyID: key, Plaintext: []byte("kept")})
 	check(t, err)
 
-	// Somebody takes the backup away, and the nodes notice when they start.
+	// The backup is deleted from outside, and the nodes notice that when they start.
 	c.Stop()
 	check(t, p.Remove(t.Context(), first))
 	for _, n := range c.Nodes {
@@ -63,7 +64,7 @@ func backsItselfUp(t *testing.T, nodes int, to string, p store.Place, env []stri
 	c.Unseal()
 	last := backups(1)[0]
 	o := operator{t, c, t.TempDir(), env}
-	for _, command := range page(t, "backups.md", "Scheduled backups") {
+	for _, command := range docCommands(t, "backups.md", "Scheduled backups") {
 		for i := range command {
 			command[i] = strings.Replace(command[i], "/srv/lockstep-backups", to, 1)
 		}

@@ -23,12 +23,12 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// operator runs commands of the program as the operator of a cluster does, with the shares as standard input.
+// operator runs lockstep commands as a cluster's operator would, with the key shares on standard input.
 type operator struct {
 	t   *testing.T
 	c   *testcluster.Cluster
-	dir string   // in which they run
-	env []string // beside what leads to the cluster
+	dir string   // working directory of the commands
+	env []string // in addition to the variables that point to the cluster
 }
 
 func (o operator) run(into any, args ...string) (problem string, err error) {
@@ -57,12 +57,12 @@ func (o operator) must(into any, args ...string) {
 	}
 }
 
-// page returns the commands of a section of a page in docs/operations.
-func page(t *testing.T, file, section string) (all [][]string) {
+// docCommands returns the commands in a section of a page in docs/operations.
+func docCommands(t *testing.T, file, section string) (all [][]string) {
 	t.Helper()
 	for i, block := range strings.Split(pageSection(t, "operations/"+file, section), "```\n") {
 		for line := range strings.Lines(block) {
-			if i%2 == 1 { // every other one is text
+			if i%2 == 1 { // The even blocks are prose.
 				all = append(all, strings.Fields(line)[1:])
 			}
 		}
@@ -73,7 +73,7 @@ func page(t *testing.T, file, section string) (all [][]string) {
 	return all
 }
 
-// withoutSessions leaves out what callers of session tokens asked: a restored cluster does not know them.
+// withoutSessions omits the requests made with session tokens, because a restored cluster does not know those tokens.
 func (s *transcript) withoutSessions() *transcript {
 	kept := &transcript{Callers: s.Callers}
 	for _, q := range s.Questions {
@@ -88,7 +88,7 @@ func (s *transcript) withoutSessions() *transcript {
 // everything that was made before is there, and every ciphertext decrypts.
 func TestAllDisksAreLost(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Processes: true, TLS: true, Config: worldly})
+	c := testcluster.Start(t, testcluster.Options{Processes: true, TLS: true, Config: configureForWorld})
 	o := operator{t, c, t.TempDir(), nil}
 	w := newWorld(t, c, oidctest.New(t))
 	key := createKey(t, c.Client(), "under load")
@@ -96,7 +96,7 @@ func TestAllDisksAreLost(t *testing.T) {
 	check(t, err)
 
 	l := cryptoLoad(key, c.Nodes...)
-	for _, command := range page(t, "backups.md", "Taking a backup") {
+	for _, command := range docCommands(t, "backups.md", "Taking a backup") {
 		o.must(nil, command...)
 	}
 	l.end(t)
@@ -112,7 +112,7 @@ func TestAllDisksAreLost(t *testing.T) {
 		n.Wipe()
 		n.Start()
 	}
-	for _, command := range page(t, "restore.md", "When all disks are lost") {
+	for _, command := range docCommands(t, "restore.md", "When all disks are lost") {
 		c.Eventually(30*time.Second, strings.Join(command, " "), func(context.Context) error {
 			if problem, err := o.run(nil, command...); err != nil {
 				return notYet("%s", problem)
@@ -148,17 +148,19 @@ func TestAllDisksAreLost(t *testing.T) {
 	oneCluster(t, c)
 }
 
-// TestRestoreNeedsInitToken restores into a fresh cluster through a reverse proxy, whose callers count as remote. Both staging and the switch need
-// the init_token, and a node that has none refuses everyone.
+// TestRestoreNeedsInitToken restores into a fresh cluster through a reverse proxy, whose callers count as remote. Both
+// staging and the switch need the init_token, and a node without an init_token refuses everyone.
 func TestRestoreNeedsInitToken(t *testing.T) {
 	t.Parallel()
 	old := rekeyingOf(t, testcluster.Options{Nodes: 1})
 	file := filepath.Join(t.TempDir(), "backup")
-	old.done("lockstep operator snapshot save "+file, nil)
+	old.mustRun("lockstep operator snapshot save "+file, nil)
 	old.c.Stop()
 
 	for _, token := range []string{"", "the-token-of-the-configuration"} {
-		c := testcluster.Start(t, testcluster.Options{Nodes: 1, Empty: true, Config: func(_ int, c *server.Config) { c.InitToken = token }})
+		c := testcluster.Start(t, testcluster.Options{Nodes: 1, Empty: true, Config: func(_ int, c *server.Config) {
+			c.InitToken = token
+		}})
 		node, err := url.Parse(c.Leader().APIAddr)
 		check(t, err)
 		proxy := httptest.NewServer(httputil.NewSingleHostReverseProxy(node)) // it adds X-Forwarded-For
@@ -176,7 +178,7 @@ func TestRestoreNeedsInitToken(t *testing.T) {
 			t.Fatalf("without the token: %v: %s", err, said)
 		}
 		if token != "" {
-			r.done(restore+" --init-token "+token, old.c.Shares)
+			r.mustRun(restore+" --init-token "+token, old.c.Shares)
 			c.Shares, c.AccessKeyID, c.SecretAccessKey = old.c.Shares, old.c.AccessKeyID, old.c.SecretAccessKey
 			c.Unseal()
 			r.decrypts()
@@ -184,8 +186,8 @@ func TestRestoreNeedsInitToken(t *testing.T) {
 	}
 }
 
-// TestDirectoriesOfBeforeARestore restores a cluster into empty nodes, and then starts two of the three with the directories that they had before. These
-// would be a majority of the old cluster.
+// TestDirectoriesOfBeforeARestore restores a cluster into empty nodes, and then starts two of the three nodes with
+// their old data directories. Those two would be a majority of the old cluster.
 func TestDirectoriesOfBeforeARestore(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
@@ -206,7 +208,7 @@ func TestDirectoriesOfBeforeARestore(t *testing.T) {
 	for _, n := range c.Nodes {
 		n.Start()
 	}
-	for _, command := range page(t, "restore.md", "When all disks are lost") {
+	for _, command := range docCommands(t, "restore.md", "When all disks are lost") {
 		c.Eventually(30*time.Second, strings.Join(command, " "), func(context.Context) error {
 			if problem, err := o.run(nil, command...); err != nil {
 				return notYet("%s", problem)
@@ -240,7 +242,7 @@ func TestDirectoriesOfBeforeARestore(t *testing.T) {
 	}
 	leftBehind()
 	check(t, c.Nodes[0].Stop())
-	for _, n := range old { // nobody tells them any more
+	for _, n := range old { // No node is left to tell them about the restore.
 		check(t, n.Stop())
 		n.Start()
 	}
@@ -259,8 +261,8 @@ func TestDirectoriesOfBeforeARestore(t *testing.T) {
 	}
 }
 
-// TestGoingBack restores a cluster to what it was, while it is used: what was taken away since comes back only when the operator says so, and
-// no node goes on with the state before.
+// TestGoingBack restores a cluster to an earlier state while it is in use. Anything revoked since then comes back only
+// if the operator agrees, and no node continues with the state from before the restore.
 func TestGoingBack(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
@@ -283,7 +285,8 @@ func TestGoingBack(t *testing.T) {
 		t.Fatalf("before the restore the key is disabled: %v", err)
 	}
 
-	// Creations go on meanwhile: each is there after the restore, or was refused, or its caller does not know.
+	// Keys are created meanwhile. Each creation either survives the restore, is refused, or has an outcome unknown to
+	// its caller.
 	var creating sync.WaitGroup
 	ctx, stop := context.WithCancel(t.Context())
 	for _, n := range c.Nodes {
@@ -316,7 +319,7 @@ func TestGoingBack(t *testing.T) {
 	if err := roundTrip(background(t), used, c.Nodes[1].Client(), c.Nodes[2].Client()); err != nil {
 		t.Error(err)
 	}
-	for _, n := range c.Nodes { // what was sealed for the state before would not open
+	for _, n := range c.Nodes { // Records encrypted for the state before the restore would be unreadable.
 		text, err := os.ReadFile(scrape(t, n))
 		if err != nil || !strings.Contains(string(text), "lockstep_unreadable_records 0\n") {
 			t.Errorf("%s has records that do not open", n.Name)
@@ -325,10 +328,11 @@ func TestGoingBack(t *testing.T) {
 	oneCluster(t, c)
 }
 
-// TestBackupOfRelease1 restores what release 1 has written: its directory is opened by this release, saved, and restored into a new cluster.
+// TestBackupOfRelease1 opens a data directory of release 1 with this release, saves a backup, and restores it into a
+// new cluster.
 func TestBackupOfRelease1(t *testing.T) {
 	t.Parallel()
-	clock := &thatTime{start: time.Now()}
+	clock := &pastClock{start: time.Now()}
 	hooks := func(_ int, s *server.TestHooks) { s.Clock = clock }
 	old, n := oldNode(t, testcluster.Options{Hooks: hooks})
 	k := unpackKept(t, filepath.Join("testdata", "release1", "snapshot.tar.gz"), n.Dir)
@@ -343,7 +347,7 @@ func TestBackupOfRelease1(t *testing.T) {
 	o.must(nil, "operator", "snapshot", "save", file)
 	old.Stop()
 
-	c := testcluster.Start(t, testcluster.Options{TLS: true, Config: worldly, Empty: true, Hooks: hooks})
+	c := testcluster.Start(t, testcluster.Options{TLS: true, Config: configureForWorld, Empty: true, Hooks: hooks})
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
 	c.Eventually(30*time.Second, "the new cluster takes the backup", func(context.Context) error {
 		if problem, err := (operator{t, c, t.TempDir(), nil}).run(nil, "operator", "snapshot", "restore", file); err != nil {

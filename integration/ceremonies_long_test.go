@@ -17,18 +17,19 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// TestCeremoniesAfterRelease1 exchanges the program of a whole cluster of release 1, and then goes through every ceremony on it, one after the
-// other: what release 1 encrypted decrypts after each.
+// TestCeremoniesAfterRelease1 upgrades the binary of a whole release 1 cluster, and then runs every ceremony on it in
+// turn. The ciphertexts of release 1 must decrypt after each ceremony.
 func TestCeremoniesAfterRelease1(t *testing.T) {
 	t.Parallel()
 	var peers []server.Peer
-	c := testcluster.Start(t, testcluster.Options{Nodes: 4, Processes: true, Stopped: true, Binary: testcluster.Release(t, testcluster.Release1), Config: func(i int, c *server.Config) {
-		if peers = c.Peers; i < 3 {
-			c.Peers = peers[:3]
-		} else {
-			c.Peers = []server.Peer{peers[0], peers[i]}
-		}
-	}})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 4, Processes: true, Stopped: true,
+		Binary: testcluster.Release(t, testcluster.Release1), Config: func(i int, c *server.Config) {
+			if peers = c.Peers; i < 3 {
+				c.Peers = peers[:3]
+			} else {
+				c.Peers = []server.Peer{peers[0], peers[i]}
+			}
+		}})
 	spare, all := c.Nodes[3], c.Nodes
 	c.Nodes = all[:3]
 	for _, n := range c.Nodes {
@@ -77,8 +78,8 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 	step("a rekey", func() {
 		lines := pageBlock(t, "../docs/operations/rekey.md", "# Replacing key shares")
 		var made struct{ Shares []string }
-		check(t, json.Unmarshal([]byte(r.done(lines[0]+" -o json", c.Shares[:3])), &made))
-		r.done(lines[3], made.Shares[:3])
+		check(t, json.Unmarshal([]byte(r.mustRun(lines[0]+" -o json", c.Shares[:3])), &made))
+		r.mustRun(lines[3], made.Shares[:3])
 		c.Shares = made.Shares
 	})
 	step("a new root access key", func() {
@@ -86,16 +87,16 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 			ID     string `json:"access_key_id"`
 			Secret string `json:"secret_access_key"`
 		}
-		check(t, json.Unmarshal([]byte(r.done("lockstep operator root-access-key -o json", c.Shares[:3])), &made))
+		check(t, json.Unmarshal([]byte(r.mustRun("lockstep operator root-access-key -o json", c.Shares[:3])), &made))
 		c.AccessKeyID, c.SecretAccessKey = made.ID, made.Secret
 	})
 	step("moved leadership and a moved vote", func() {
 		one := c.Followers()[0]
-		r.done("lockstep operator transfer-leader "+one.Name, nil)
+		r.mustRun("lockstep operator transfer-leader "+one.Name, nil)
 		other := c.Followers()[0]
-		r.done("lockstep operator demote "+other.Name, nil)
-		r.done("lockstep operator promote "+other.Name, nil)
-		voters(t, c, c.Nodes...)
+		r.mustRun("lockstep operator demote "+other.Name, nil)
+		r.mustRun("lockstep operator promote "+other.Name, nil)
+		waitForVoters(t, c, c.Nodes...)
 	})
 	gone := c.Nodes[2]
 	step("a replaced node", func() {
@@ -137,7 +138,7 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 	step("a lost majority", func() {
 		c.Stop()
 		var seen struct{ Recovered bool }
-		says(t, &seen, "operator", "recover", "--data-dir", c.Nodes[0].DataDir())
+		runForJSON(t, &seen, "operator", "recover", "--data-dir", c.Nodes[0].DataDir())
 		if !seen.Recovered {
 			t.Fatal("nothing was recovered")
 		}
@@ -149,7 +150,7 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 	})
 	step("a restored backup", func() {
 		o := operator{t, c, t.TempDir(), nil}
-		for _, command := range page(t, "backups.md", "Taking a backup") {
+		for _, command := range docCommands(t, "backups.md", "Taking a backup") {
 			o.must(nil, command...)
 		}
 		c.Stop()
@@ -157,7 +158,8 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 			n.Wipe()
 			n.Start()
 		}
-		if said, err := o.run(nil, page(t, "restore.md", "When all disks are lost")[0]...); err == nil || !strings.Contains(said, "missing: "+gone.Name+". Leave machines that are gone for good out of 'peers'") {
+		if said, err := o.run(nil, docCommands(t, "restore.md", "When all disks are lost")[0]...); err == nil ||
+			!strings.Contains(said, "missing: "+gone.Name+". Leave machines that are gone for good out of 'peers'") {
 			t.Errorf("with a node in 'peers' that is gone it says: %s, %v", said, err)
 		}
 		for _, n := range c.Nodes {
@@ -167,7 +169,7 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 			n.Configure(cfg)
 			n.Start()
 		}
-		for _, command := range page(t, "restore.md", "When all disks are lost") {
+		for _, command := range docCommands(t, "restore.md", "When all disks are lost") {
 			c.Eventually(30*time.Second, strings.Join(command, " "), func(context.Context) error {
 				if problem, err := o.run(nil, command...); err != nil {
 					return notYet("%s", problem)
@@ -195,12 +197,12 @@ func (r *rekeying) reconfigure(change func(*server.Config)) {
 func (r *rekeying) setUpAutoUnseal() {
 	const page = "../docs/operations/auto-unseal.md"
 	file := filepath.Join(r.t.TempDir(), "unseal.key")
-	r.done(strings.ReplaceAll(pageBlock(r.t, page, "## Setting it up")[0], "/etc/lockstep/unseal.key", file), nil)
+	r.mustRun(strings.ReplaceAll(pageBlock(r.t, page, "## Setting it up")[0], "/etc/lockstep/unseal.key", file), nil)
 	r.reconfigure(func(c *server.Config) { c.AutoUnseal = "file:" + file })
 	r.retry("lockstep operator auto-unseal add")
-	r.cut()
+	r.powerCut()
 	for _, n := range r.c.Nodes {
-		unsealState(r.c, n, ceremony.AutoUnsealReady)
+		waitUnsealState(r.c, n, ceremony.AutoUnsealReady)
 	}
 }
 

@@ -9,10 +9,13 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// TestTenantsCertificate lets a machine of a tenant log in with its certificate and take credentials along, which every node knows.
+// TestTenantsCertificate has a tenant's machine log in with its certificate and obtain credentials that every node
+// accepts.
 func TestTenantsCertificate(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{TLS: true, Nodes: 2, Config: func(_ int, cfg *server.Config) { cfg.ClientCertificates = true }})
+	c := testcluster.Start(t, testcluster.Options{TLS: true, Nodes: 2, Config: func(_ int, cfg *server.Config) {
+		cfg.ClientCertificates = true
+	}})
 	ctx, ours := background(t), newAuthority(t)
 	tenant, err := c.Client().CreateAccount(ctx, &kms.CreateAccountRequest{Name: "shop"})
 	if err != nil {

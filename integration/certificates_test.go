@@ -20,7 +20,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// authority is a certificate authority of clients.
+// authority is a certificate authority for client certificates.
 type authority struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
@@ -35,7 +35,7 @@ func newAuthority(t *testing.T) *authority {
 	return a
 }
 
-// issue makes a certificate; without a signer one that signs itself.
+// issue creates a certificate, which is self-signed if signer is nil.
 func issue(t *testing.T, template, parent *x509.Certificate, signer *ecdsa.PrivateKey) (*x509.Certificate, *ecdsa.PrivateKey) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -56,7 +56,7 @@ func issue(t *testing.T, template, parent *x509.Certificate, signer *ecdsa.Priva
 	return cert, key
 }
 
-// client makes the certificate of a client.
+// client issues a client certificate.
 func (a *authority) client(t *testing.T, name string, change func(*x509.Certificate)) tls.Certificate {
 	t.Helper()
 	template := &x509.Certificate{SerialNumber: big.NewInt(4711), Subject: pkix.Name{CommonName: name, OrganizationalUnit: []string{"shop"}},
@@ -72,16 +72,16 @@ func (a *authority) pem() string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.cert.Raw}))
 }
 
-// withCertificate returns a client of a node that has a certificate and nothing else.
+// withCertificate returns a client for node n whose only credential is the certificate.
 func withCertificate(c *testcluster.Cluster, n *testcluster.Node, cert tls.Certificate) *client.Client {
 	conf := c.ClientTLS()
-	// The node names no authorities, so a client sends what it has.
+	// The node advertises no authorities, so the client sends whatever certificate it has.
 	conf.Certificates = []tls.Certificate{cert}
 	return n.ClientWith(client.Config{TLS: conf})
 }
 
-// TestClientCertificates lets a machine with a certificate be a role, and an operator with a certificate see the members
-// of a sealed node.
+// TestClientCertificates checks that a machine with a certificate can act as a role, and that an operator with a
+// certificate can list the members on a sealed node.
 func TestClientCertificates(t *testing.T) {
 	t.Parallel()
 	operators, err := transport.NewCA("operators", transport.Validity{})
@@ -92,9 +92,10 @@ func TestClientCertificates(t *testing.T) {
 	if err := operators.Save(dir); err != nil {
 		t.Fatal(err)
 	}
-	c := testcluster.Start(t, testcluster.Options{TLS: true, Nodes: 2, Sealed: true, Config: func(_ int, cfg *server.Config) {
-		cfg.ClientCertificates, cfg.APITLS.CAFile = true, filepath.Join(dir, transport.CACertFile)
-	}})
+	c := testcluster.Start(t, testcluster.Options{TLS: true, Nodes: 2, Sealed: true,
+		Config: func(_ int, cfg *server.Config) {
+			cfg.ClientCertificates, cfg.APITLS.CAFile = true, filepath.Join(dir, transport.CACertFile)
+		}})
 	ctx, ours, foreign := background(t), newAuthority(t), newAuthority(t)
 	operator := func(ca *transport.CA) tls.Certificate {
 		pair, err := ca.IssueOperator("ops", transport.Validity{})
@@ -107,7 +108,7 @@ func TestClientCertificates(t *testing.T) {
 		}
 		return cert
 	}
-	others, err := transport.NewCA("operators", transport.Validity{}) // of the same name
+	others, err := transport.NewCA("operators", transport.Validity{}) // a different CA with the same name
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,9 +135,9 @@ func TestClientCertificates(t *testing.T) {
 		}
 	}
 	c.Unseal()
-	mayRead(kms.CodeUnauthenticated) // unsealed, it is no identity
+	mayRead(kms.CodeUnauthenticated) // On an unsealed node the certificate is not an identity.
 
-	r := &realm{c: c, account: c.Nodes[0].Config.OperatorAccountID}
+	r := &identityFixture{c: c, account: c.Nodes[0].Config.OperatorAccountID}
 	r.key = createKey(t, r.root(0), "of machines")
 	anchor := "arn:aws:rolesanywhere::" + r.account + ":trust-anchor/machines"
 	if _, err := r.root(0).CreateRole(ctx, &kms.CreateRoleRequest{Name: "machine", AssumeRolePolicyDocument: kms.PolicyDocument(`{"Version":"2012-10-17","Statement":{"Effect":"Allow",
@@ -159,7 +160,7 @@ func TestClientCertificates(t *testing.T) {
 		if err := encrypts(ctx, machine, r.key); err != nil {
 			t.Error(err)
 		}
-		mustCode(t, failed(machine.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: r.key})), kms.CodeAccessDenied)
+		mustCode(t, errOnly(machine.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: r.key})), kms.CodeAccessDenied)
 		for what, cert := range map[string]tls.Certificate{
 			"of another authority": foreign.client(t, "till.shop.example", nil),
 			"that signs itself":    selfSigned(t),

@@ -10,8 +10,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// TestOneKeyChangedByMany: eight clients of three nodes change the tags and the description of one key all the time, and none is
-// told of a conflict. Those of the leader go on until the others are done: they learn first what came first.
+// TestOneKeyChangedByMany has eight clients on three nodes keep changing the tags and the description of one key. No
+// client may see a conflict. The leader's clients continue until the others are done, because they learn of competing
+// writes first.
 func TestOneKeyChangedByMany(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})

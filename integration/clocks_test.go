@@ -22,42 +22,43 @@ func startAlone(t *testing.T) *scheduled {
 	return startScheduledOf(t, 1, func(int, *server.Config) {})
 }
 
-// setClocks sets all wall clocks wrong by so much.
+// setClocks offsets all wall clocks by the given duration.
 func (s *scheduled) setClocks(by time.Duration) {
 	for _, c := range s.clocks {
 		c.by.Store(int64(by))
 	}
 }
 
-// jumpBack is setClocks, and returns when the nodes go by them. Nothing expires then, so there is no turn to wait for.
+// jumpBack calls setClocks and waits until the nodes use the new time. Nothing expires after a backward jump, so it
+// need not wait for a scheduler run.
 func (s *scheduled) jumpBack(by time.Duration) {
 	s.t.Helper()
 	s.setClocks(by)
-	s.followed()
+	s.waitClocksFollowed()
 }
 
-// jump is setClocks, and returns when the nodes go by them.
+// jump calls setClocks and waits until the nodes use the new time.
 func (s *scheduled) jump(by time.Duration) {
 	s.t.Helper()
 	s.setClocks(by)
-	s.inStep()
+	s.waitClocksSynced()
 }
 
-// pass lets time really pass: the boot clocks go on, too.
+// pass simulates real elapsed time: the boot clocks advance, too.
 func (s *scheduled) pass(d time.Duration) {
 	s.t.Helper()
 	s.passed.Add(int64(d))
-	s.inStep()
+	s.waitClocksSynced()
 }
 
-// inStep returns when every node goes by the clocks, and the leader has had a turn to note them.
-func (s *scheduled) inStep() {
+// waitClocksSynced waits until every node uses the clocks' time and the leader's scheduler has had a run to record it.
+func (s *scheduled) waitClocksSynced() {
 	s.t.Helper()
-	s.followed()
-	s.turn()
+	s.waitClocksFollowed()
+	s.waitSchedulerRun()
 }
 
-func (s *scheduled) followed() {
+func (s *scheduled) waitClocksFollowed() {
 	s.t.Helper()
 	s.Eventually(30*time.Second, "the cluster to follow its clocks", func(ctx context.Context) error {
 		for _, n := range s.Nodes {
@@ -73,14 +74,15 @@ func (s *scheduled) followed() {
 	})
 }
 
-// turn returns when the scheduler has done something that fell due just now, and so whatever else it may do.
-func (s *scheduled) turn() {
+// waitSchedulerRun waits until the scheduler has run a task that became due just now, and therefore any other task that
+// it is allowed to run.
+func (s *scheduled) waitSchedulerRun() {
 	s.t.Helper()
 	s.tickAfter(s.clocks[0].Wall, 500*time.Millisecond)
 }
 
-// doom makes a key that is to be deleted in 7 days.
-func (s *scheduled) doom(name string) string {
+// createPendingDeletion creates a key that is scheduled for deletion in 7 days.
+func (s *scheduled) createPendingDeletion(name string) string {
 	s.t.Helper()
 	id, week := createKey(s.t, s.Client(), name), 7
 	q := &kms.ScheduleKeyDeletionRequest{KeyID: id, PendingWindowInDays: &week}
@@ -109,7 +111,7 @@ func (s *scheduled) awaitDestroyed(id string) {
 	})
 }
 
-// warns checks that the first node's health says so, or nothing of a release when want is "".
+// warns checks that the first node's health warning contains want, or mentions no release if want is "".
 func (s *scheduled) warns(want string) {
 	s.t.Helper()
 	h, err := s.Nodes[0].Client().Health(background(s.t))
@@ -128,7 +130,7 @@ func (s *scheduled) release(q ceremony.ReleaseRequest) *ceremony.ReleaseAnswer {
 	return a
 }
 
-// restart stops all nodes, and starts them after meanwhile.
+// restart stops all nodes, calls meanwhile, and starts them again.
 func (s *scheduled) restart(meanwhile func()) {
 	s.t.Helper()
 	s.Stop()
@@ -139,7 +141,8 @@ func (s *scheduled) restart(meanwhile func()) {
 	s.Unseal()
 }
 
-// Whatever kept the cluster from seeing a waiting period pass, the keys stay until a person agrees.
+// TestDeletionsAreHeld checks that keys are kept until an operator agrees whenever the cluster did not observe the
+// waiting period pass.
 func TestDeletionsAreHeld(t *testing.T) {
 	t.Parallel()
 	const gap = "the clocks jumped or the cluster was off"
@@ -150,11 +153,11 @@ func TestDeletionsAreHeld(t *testing.T) {
 		"the clocks jump": {func(s *scheduled) { s.jump(8 * wholeDay) }, gap},
 		"switched off": {func(s *scheduled) {
 			s.restart(func() { s.passed.Add(int64(8 * wholeDay)) })
-			s.inStep()
+			s.waitClocksSynced()
 		}, gap},
 		"suspended": {func(s *scheduled) {
 			s.restart(func() { s.suspends = true })
-			s.inStep()
+			s.waitClocksSynced()
 			s.pass(8 * wholeDay)
 		}, gap},
 		"sealed": {func(s *scheduled) {
@@ -171,7 +174,7 @@ func TestDeletionsAreHeld(t *testing.T) {
 				return nil
 			})
 			s.Unseal()
-			s.inStep()
+			s.waitClocksSynced()
 		}, gap},
 		"recovered": {func(s *scheduled) {
 			s.restart(func() {
@@ -184,7 +187,7 @@ func TestDeletionsAreHeld(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := startAlone(t)
-			kept, doomed := s.doom("kept"), s.doom("doomed")
+			kept, doomed := s.createPendingDeletion("kept"), s.createPendingDeletion("doomed")
 			tt.slip(s)
 			s.warns(tt.says)
 			if err := s.Client().ReleaseRestored(background(t)); kms.CodeOf(err) != kms.CodeConflict {
@@ -211,10 +214,11 @@ func TestDeletionsAreHeld(t *testing.T) {
 	}
 }
 
-// A jump that does not reach the date shortens no wait, and needs no person.
+// TestDeletionIsWaitedOut checks that a clock jump that does not reach the deletion date does not shorten the wait, and
+// needs no operator.
 func TestDeletionIsWaitedOut(t *testing.T) {
 	s := startAlone(t)
-	doomed := s.doom("doomed")
+	doomed := s.createPendingDeletion("doomed")
 	s.jump(6 * wholeDay)
 	s.warns("")
 	s.pass(6 * wholeDay)
@@ -227,7 +231,7 @@ func TestDeletionIsWaitedOut(t *testing.T) {
 
 func TestDeletionScheduledWhileClocksAreBehind(t *testing.T) {
 	s := startAlone(t)
-	doomed := s.doom("doomed")
+	doomed := s.createPendingDeletion("doomed")
 	s.jumpBack(-8 * wholeDay)
 	s.Eventually(30*time.Second, "a date by the wrong clocks", func(ctx context.Context) error {
 		if _, err := s.Client().CancelKeyDeletion(ctx, &kms.KeyRequest{KeyID: doomed}); err != nil {
@@ -259,7 +263,7 @@ func TestClocksComeBack(t *testing.T) {
 		return s.Nodes[0].ClientWith(client.Config{AccessKeyID: a.AccessKeyID,
 			SecretAccessKey: string(a.SecretAccessKey), SessionToken: string(a.SessionToken)}), a.Expiration
 	}
-	doomed := s.doom("doomed")
+	doomed := s.createPendingDeletion("doomed")
 	s.jump(8 * wholeDay)
 	ahead, _ := session()
 	s.jumpBack(0)
@@ -274,7 +278,7 @@ func TestClocksComeBack(t *testing.T) {
 	if a := s.release(ceremony.ReleaseRequest{}); !a.Released || !a.SetBack || a.Held != 1 || a.Passed != 0 {
 		t.Fatalf("%+v", a)
 	}
-	s.turn()
+	s.waitSchedulerRun()
 	s.warns("")
 	if !s.exists(doomed) {
 		t.Fatal("the key is gone")

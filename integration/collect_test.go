@@ -17,14 +17,14 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// holders run the command line. Each run has the next node as its first address.
+// holders runs the command line as the share holders would. Each run has the next node as its first address.
 type holders struct {
 	t    *testing.T
 	c    *testcluster.Cluster
 	turn int
 }
 
-// run returns standard output, and standard output with standard error.
+// run returns standard output alone, and standard output combined with standard error.
 func (h *holders) run(line, input string) (out, all string, err error) {
 	h.turn++
 	var addrs []string
@@ -39,7 +39,7 @@ func (h *holders) run(line, input string) (out, all string, err error) {
 	return string(stdout), string(stdout) + stderr.String(), err
 }
 
-// done runs a command that has to succeed and say something, and returns its standard output.
+// done runs a command that must succeed and print says, and returns its standard output.
 func (h *holders) done(line, input, says string) string {
 	h.t.Helper()
 	out, all, err := h.run(line, input)
@@ -60,7 +60,7 @@ func (h *holders) refused(line, input, says string) string {
 	return all
 }
 
-// collect has each holder run a command alone, and returns what the last one gets.
+// collect has each holder run the command separately, and returns the output that the last holder gets.
 func (h *holders) collect(line string, shares []string, says string) string {
 	h.t.Helper()
 	for _, share := range shares[:len(shares)-1] {
@@ -83,7 +83,9 @@ func TestEveryCeremonyCollectsItsShares(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	unsealKey, backup := filepath.Join(dir, "unseal.key"), filepath.Join(dir, "old.backup")
-	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) { c.AutoUnseal = "file:" + unsealKey }})
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) {
+		c.AutoUnseal = "file:" + unsealKey
+	}})
 	h, old := &holders{t: t, c: c}, c.Shares
 	createKey(t, c.Client(), "in the backup")
 	h.done("operator snapshot save "+backup, "", "")
@@ -132,7 +134,7 @@ func TestEveryCeremonyCollectsItsShares(t *testing.T) {
 	c.AccessKeyID, c.SecretAccessKey = root.ID, root.Secret
 	h.done("operator root-access-key --preview", c.Shares[0], "0 of 2 shares") // The shares were spent.
 
-	// The restore would bring the old access key back, and nobody has agreed to that. The shares stay.
+	// The restore would bring the old access key back, and nobody has agreed to that. The collected shares are kept.
 	h.done(restore+" --collect", old[0]+"\n"+old[1], "2 of 3 shares")
 	h.refused(restore+" --collect", old[2], "kept for an hour")
 	h.done(restore+" --collect --yes", old[0], "restored")

@@ -16,8 +16,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server/offline"
 )
 
-// TestLogIsCutByBytes gives a node a few large entries. It takes snapshots and cuts its log, and then goes back to release 1 with
-// files that this release has made.
+// TestLogIsCutByBytes gives a node a few large entries. The node takes snapshots and truncates its log, and is then
+// downgraded to release 1 with the files that this release wrote.
 func TestLogIsCutByBytes(t *testing.T) {
 	t.Parallel()
 	release1 := testcluster.Release(t, testcluster.Release1)

@@ -33,7 +33,7 @@ func leaderKills(t *testing.T, count int) {
 				survivors = append(survivors, n)
 			}
 		}
-		for _, n := range survivors { // a node that has not heard of the key would have to ask the leader
+		for _, n := range survivors { // A node that has not seen the key yet would have to ask the leader.
 			if err := roundTrip(background(t), key, n.Client(), n.Client()); err != nil {
 				t.Fatal(err)
 			}
@@ -51,8 +51,8 @@ func leaderKills(t *testing.T, count int) {
 	}
 }
 
-// TestAllKilledUnderWriteLoad kills every process in the middle of writes: what was acknowledged is
-// there afterwards and decrypts, and no half of a key shows.
+// TestAllKilledUnderWriteLoad kills every process in the middle of writes. Every acknowledged key must exist afterwards
+// and decrypt, and no partial key may appear.
 func TestAllKilledUnderWriteLoad(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Processes: true})
@@ -87,7 +87,7 @@ func TestAllKilledUnderWriteLoad(t *testing.T) {
 				t.Fatalf("what was encrypted with %s before: %v", key, err)
 			}
 		}
-		for key := range all { // acknowledged or not: whole
+		for key := range all { // Every key is complete, whether it was acknowledged or not.
 			if err := roundTrip(ctx, key, c.Nodes[0].Client(), c.Nodes[1].Client()); err != nil {
 				t.Fatalf("key %s is not whole: %v", key, err)
 			}
@@ -95,8 +95,8 @@ func TestAllKilledUnderWriteLoad(t *testing.T) {
 	}
 }
 
-// writeUntilKilled creates keys on all nodes until enough were acknowledged, kills every process in
-// the middle of more, and returns the acknowledged keys with a ciphertext each, nil where there was no time.
+// writeUntilKilled creates keys on all nodes until enough are acknowledged, and kills every process while more are
+// being created. It returns the acknowledged keys with a ciphertext each, or nil if there was no time to make one.
 func writeUntilKilled(t *testing.T, c *testcluster.Cluster, enough int) map[string][]byte {
 	var mu sync.Mutex
 	acknowledged := map[string][]byte{}
@@ -142,8 +142,8 @@ func writeUntilKilled(t *testing.T, c *testcluster.Cluster, enough int) map[stri
 	return acknowledged
 }
 
-// TestOneKeyPerIdempotencyKey repeats a create under one key, through every node and across a change
-// of leader: one key is made, and every answer names it.
+// TestOneKeyPerIdempotencyKey repeats a create request with one idempotency key, through every node and across a change
+// of leader. One key must be created, and every response must name it.
 func TestOneKeyPerIdempotencyKey(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Processes: true})
@@ -236,12 +236,12 @@ func TestNoQuorumFailsFastAndCryptoGoesOn(t *testing.T) {
 		t.Errorf("a stale read was asked for: %v", err)
 	}
 	_, err = left.Client().DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: "11111111-2222-3333-4444-555555555555"}, client.Stale())
-	mustCode(t, err, kms.CodeCannotConfirm) // a refusal is never stale
+	mustCode(t, err, kms.CodeCannotConfirm) // A refusal is never based on stale data.
 }
 
 var errNotYet = errors.New("not yet")
 
-// notYet is a reason to poll on.
+// notYet returns an error that tells the poller to keep polling.
 func notYet(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", errNotYet, fmt.Sprintf(format, args...))
 }

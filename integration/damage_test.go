@@ -23,8 +23,9 @@ import (
 	"github.com/lockstep-kms/lockstep/server/offline"
 )
 
-// forge changes the last command up to index at of a stopped node's log that change accepts, and gives
-// it a checksum that fits: no guard of the log can tell it from what was stored. It returns its index.
+// forge rewrites a command in a stopped node's log: the last command at or before index at that change accepts. It
+// gives the entry a matching checksum, so the log's integrity checks cannot detect the change. It returns the entry's
+// index.
 func forge(t *testing.T, n *testcluster.Node, at uint64, change func(data []byte) ([]byte, bool)) uint64 {
 	t.Helper()
 	store, err := raftboltdb.New(raftboltdb.Options{Path: filepath.Join(n.DataDir(), "raft", "raft.db")})
@@ -66,7 +67,7 @@ func forge(t *testing.T, n *testcluster.Node, at uint64, change func(data []byte
 	return 0
 }
 
-// storedCRC is the checksum that stands in the last 4 bytes of a stored entry's extensions.
+// storedCRC computes the checksum that is stored in the last 4 bytes of an entry's extensions.
 func storedCRC(l *raft.Log) uint32 {
 	var b []byte
 	b = binary.BigEndian.AppendUint64(b, l.Index)
@@ -79,8 +80,8 @@ func storedCRC(l *raft.Log) uint32 {
 	return crc32.Checksum(append(b, l.Extensions[:len(l.Extensions)-4]...), crc32.MakeTable(crc32.Castagnoli))
 }
 
-// later changes a batch that made a key: its time is a millisecond later, and nothing else.
-func later(data []byte) ([]byte, bool) {
+// shiftBatchTime moves the time of a batch that created a key one millisecond later, and changes nothing else.
+func shiftBatchTime(data []byte) ([]byte, bool) {
 	c, err := fsm.DecodeCommand(data)
 	if err != nil || !slices.ContainsFunc(c.Txns, func(t fsm.Txn) bool { return t.Event == "key.created" }) {
 		return nil, false
@@ -89,8 +90,8 @@ func later(data []byte) ([]byte, bool) {
 	return data, err == nil
 }
 
-// TestUnknownCommandStopsTheNode puts a command of a later version into a stopped node's log: the node
-// stops at it, says what it met, and applies nothing of it.
+// TestUnknownCommandStopsTheNode puts a command of a later version into a stopped node's log. The node must stop at the
+// command, report it, and apply none of it.
 func TestUnknownCommandStopsTheNode(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
@@ -115,37 +116,41 @@ func TestUnknownCommandStopsTheNode(t *testing.T) {
 	}
 }
 
-// quick makes nodes compare digests often.
-func quick(_ int, cfg *server.Config) { cfg.Raft.CheckpointInterval = 200 * time.Millisecond }
+// frequentCheckpoints makes nodes compare digests often.
+func frequentCheckpoints(_ int, cfg *server.Config) {
+	cfg.Raft.CheckpointInterval = 200 * time.Millisecond
+}
 
-// TestDivergentFollowerIsQuarantined changes what one follower believes was committed: the digests
-// tell, and it serves nothing until it has been emptied and has joined anew.
+// TestDivergentFollowerIsQuarantined changes a committed entry on one follower. The digests reveal the change, and the
+// follower serves nothing until it has been wiped and has rejoined.
 func TestDivergentFollowerIsQuarantined(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Config: quick})
+	c := testcluster.Start(t, testcluster.Options{Config: frequentCheckpoints})
 	key := createKey(t, c.Client(), "before")
 	n := c.Followers()[0]
-	if err := roundTrip(background(t), key, n.Client(), n.Client()); err != nil { // it has the key's entry
+	// This ensures that the node has the key's entry.
+	if err := roundTrip(background(t), key, n.Client(), n.Client()); err != nil {
 		t.Fatal(err)
 	}
 	n.Stop()
-	forge(t, n, 1<<62, later)
+	forge(t, n, 1<<62, shiftBatchTime)
 	if r, err := offline.Fsck(n.DataDir()); err != nil || len(r.Problems) != 0 {
 		t.Fatalf("fsck can tell: %+v, %v", r.Problems, err)
 	}
 	n.Start()
 	n.Unseal()
-	quarantined(t, c, n, key)
+	waitQuarantined(t, c, n, key)
 	reseed(t, c, n, key)
 }
 
-// TestDivergentLeaderIsQuarantined is the same for a node that leads: the others have the majority.
+// TestDivergentLeaderIsQuarantined does the same for the leader, which the other nodes outvote.
 func TestDivergentLeaderIsQuarantined(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Config: quick})
+	c := testcluster.Start(t, testcluster.Options{Config: frequentCheckpoints})
 	key := createKey(t, c.Client(), "before")
 	bad, good, lags := c.Nodes[0], c.Nodes[1], c.Nodes[2]
-	if err := roundTrip(background(t), key, lags.Client(), lags.Client()); err != nil { // it has the key's entry
+	// This ensures that the node has the key's entry.
+	if err := roundTrip(background(t), key, lags.Client(), lags.Client()); err != nil {
 		t.Fatal(err)
 	}
 	h, err := lags.Client().Health(background(t))
@@ -157,7 +162,7 @@ func TestDivergentLeaderIsQuarantined(t *testing.T) {
 		_, err := c.Leader().Client().CreateKey(ctx, &kms.CreateKeyRequest{})
 		return err
 	})
-	for _, n := range []*testcluster.Node{bad, good} { // both have them
+	for _, n := range []*testcluster.Node{bad, good} { // Both nodes must have the keys.
 		c.Eventually(20*time.Second, "the last key on "+n.Name, func(ctx context.Context) error {
 			_, err := n.Client().ListKeys(ctx, &kms.ListRequest{})
 			return err
@@ -165,8 +170,8 @@ func TestDivergentLeaderIsQuarantined(t *testing.T) {
 	}
 	good.Stop()
 	bad.Stop()
-	// The entry is one that all have, so it is not replicated as it is now.
-	if at := forge(t, bad, h.AppliedIndex, later); at > h.AppliedIndex {
+	// All nodes already have this entry, so the forged version is not replicated.
+	if at := forge(t, bad, h.AppliedIndex, shiftBatchTime); at > h.AppliedIndex {
 		t.Fatalf("entry %d of %d", at, h.AppliedIndex)
 	}
 	bad.Start()
@@ -182,13 +187,13 @@ func TestDivergentLeaderIsQuarantined(t *testing.T) {
 	good.Start()
 	good.Unseal()
 	lags.Unseal()
-	quarantined(t, c, bad, key)
+	waitQuarantined(t, c, bad, key)
 	reseed(t, c, bad, key)
 }
 
-// quarantined waits until a node says that it is quarantined, and checks that it serves nothing and
-// that the others serve everything.
-func quarantined(t *testing.T, c *testcluster.Cluster, n *testcluster.Node, key string) {
+// waitQuarantined waits until a node reports that it is quarantined, and checks that it serves nothing and that the
+// others serve everything.
+func waitQuarantined(t *testing.T, c *testcluster.Cluster, n *testcluster.Node, key string) {
 	t.Helper()
 	ctx := background(t)
 	c.Eventually(20*time.Second, "the quarantine of "+n.Name, func(ctx context.Context) error {
@@ -246,7 +251,7 @@ func quarantined(t *testing.T, c *testcluster.Cluster, n *testcluster.Node, key 
 	})
 }
 
-// reseed empties a node and lets it join anew.
+// reseed wipes a node and lets it rejoin.
 func reseed(t *testing.T, c *testcluster.Cluster, n *testcluster.Node, key string) {
 	t.Helper()
 	n.Stop()
@@ -276,7 +281,7 @@ func snapshots(t *testing.T, n *testcluster.Node) []string {
 	return files
 }
 
-// manySnapshots makes nodes take snapshots often and keep that many entries behind them.
+// manySnapshots makes nodes take snapshots often and keep trailing log entries behind them.
 func manySnapshots(trailing uint64) func(int, *server.Config) {
 	return func(_ int, cfg *server.Config) {
 		cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval, cfg.Raft.TrailingLogs = 8, 50*time.Millisecond, trailing
@@ -295,8 +300,8 @@ func twoSnapshots(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) {
 	})
 }
 
-// TestFlippedBitInASnapshot changes one bit in a stopped node's only snapshot, wherever it is: the node
-// refuses to start and names the file, and is seeded anew once it is emptied.
+// TestFlippedBitInASnapshot flips one bit, at various positions, in a stopped node's only snapshot. The node must
+// refuse to start and name the file, and is reseeded once it has been wiped.
 func TestFlippedBitInASnapshot(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Config: manySnapshots(1)})
@@ -306,7 +311,7 @@ func TestFlippedBitInASnapshot(t *testing.T) {
 	n.Stop()
 	files := snapshots(t, n)
 	newest := files[len(files)-1]
-	for _, older := range files[:len(files)-1] { // which the log might still reach back to
+	for _, older := range files[:len(files)-1] { // The log might still reach back to an older snapshot.
 		if err := os.Remove(older); err != nil {
 			t.Fatal(err)
 		}
@@ -337,8 +342,8 @@ func TestFlippedBitInASnapshot(t *testing.T) {
 	reseed(t, c, n, key)
 }
 
-// TestDamagedSnapshotIsPassedOver damages the newest snapshot of a node whose log reaches back to the
-// one before: it starts from that one, says so, and is none the worse.
+// TestDamagedSnapshotIsPassedOver damages the newest snapshot of a node whose log reaches back to the previous
+// snapshot. The node must start from the previous snapshot, report that, and lose nothing.
 func TestDamagedSnapshotIsPassedOver(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: manySnapshots(10_000)})
@@ -379,7 +384,7 @@ func TestDamagedSnapshotIsPassedOver(t *testing.T) {
 
 func logSize(t *testing.T, n *testcluster.Node) int { return len(logSince(t, n, 0)) }
 
-// logSince returns what the node has logged after that many bytes.
+// logSince returns the node's log from the byte offset from.
 func logSince(t *testing.T, n *testcluster.Node, from int) string {
 	t.Helper()
 	raw, err := os.ReadFile(filepath.Join(n.Dir, "server.log"))

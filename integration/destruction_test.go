@@ -12,11 +12,11 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// TestDestruction deletes a key and follows what is left of it: in the log and the snapshots until the cluster has moved on, in the backup until it is
-// removed. A node that does not answer is not known to have nothing.
+// TestDestruction deletes a key and tracks its remains. They are in the log and the snapshots until those are replaced,
+// and in the backup until it is removed. A node that does not respond is not assumed to be free of them.
 func TestDestruction(t *testing.T) {
 	t.Parallel()
-	testcluster.Binary(t) // built before any deadline runs
+	testcluster.Binary(t) // Build the binary before any deadline starts.
 	s := startScheduled(t, func(i int, c *server.Config) {
 		c.Raft.TrailingLogs, c.Raft.SnapshotThreshold, c.Raft.SnapshotInterval = 10, 10, 50*time.Millisecond
 		if i == 0 {

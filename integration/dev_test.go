@@ -55,7 +55,8 @@ func (l *lockedBuffer) String() string {
 func startDev(t *testing.T, base int, dir, envFile string) *dev {
 	t.Helper()
 	d := &dev{t: t, out: &lockedBuffer{}, done: make(chan struct{}), envFile: envFile}
-	d.cmd = exec.Command(testcluster.Binary(t), "dev", "--base-port", strconv.Itoa(base), "--data", dir, "--env-file", envFile)
+	d.cmd = exec.Command(testcluster.Binary(t), "dev", "--base-port", strconv.Itoa(base), "--data", dir, "--env-file",
+		envFile)
 	d.cmd.Stdout, d.cmd.Stderr = d.out, d.out
 	if err := d.cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -122,8 +123,8 @@ func freeBase(t *testing.T, slot int) int {
 	return 0
 }
 
-// TestDev lives through a dev cluster's life as its user: start, a second start that is refused, a
-// killed node that is brought back, a stop, and a start that finds the kept cluster again.
+// TestDev goes through the life of a dev cluster as a user would. It starts the cluster, checks that a second start is
+// refused, kills and restarts a node, stops the cluster, and starts it again with the kept data.
 func TestDev(t *testing.T) {
 	t.Parallel()
 	base, dir := freeBase(t, 0), t.TempDir()
@@ -165,7 +166,7 @@ func TestDev(t *testing.T) {
 	wait.For(t, 20*time.Second, "dev restart", func() error {
 		again := exec.Command(restart.Path, restart.Args[1:]...)
 		if out, err := again.CombinedOutput(); err != nil {
-			return fmt.Errorf("%w: %s", err, out) // "is running" until the death is noticed
+			return fmt.Errorf("%w: %s", err, out) // The command says "is running" until dev notices that the node died.
 		}
 		return nil
 	})
@@ -176,7 +177,7 @@ func TestDev(t *testing.T) {
 		t.Errorf("the node that was brought back: %v", err)
 	}
 
-	// After a rekey dev asks for the new shares, and the kept cluster comes back with them.
+	// After a rekey, dev asks for the new shares and unseals the kept cluster with them.
 	cl := d.client(d.addrs()...)
 	_, err = cl.TakeLevel(background(t))
 	check(t, err)
@@ -218,7 +219,7 @@ func TestDev(t *testing.T) {
 	if err := roundTrip(background(t), key, again.client(again.addrs()[0]), again.client(again.addrs()[1])); err != nil {
 		t.Errorf("the kept cluster: %v", err)
 	}
-	// Killed without a chance to clean up, dev still takes its nodes along.
+	// The nodes exit even if dev is killed without a chance to clean up.
 	again.cmd.Process.Kill()
 	<-again.done
 	for i := range 3 {
@@ -231,7 +232,7 @@ func TestDev(t *testing.T) {
 	}
 }
 
-// TestDevLinesWork pastes the curl and command lines that dev prints, one after the other, as a user.
+// TestDevLinesWork runs the curl and lockstep commands that dev prints, in order, as a user would.
 func TestDevLinesWork(t *testing.T) {
 	t.Parallel()
 	base, dir := freeBase(t, 1), t.TempDir()
@@ -252,7 +253,8 @@ func TestDevLinesWork(t *testing.T) {
 		}
 		lines++
 		killed = killed || strings.HasPrefix(command, "kill -9 ")
-		if strings.Contains(command, " dev restart ") { // refused as "is running" until the death is noticed
+		// The command is refused with "is running" until dev notices that the node died.
+		if strings.Contains(command, " dev restart ") {
 			command = "for i in $(seq 50); do " + command + " && break; sleep 0.1; done"
 		}
 		fmt.Fprintf(&script, "%s\n", strings.Replace(command, "curl -s ", "curl -sf ", 1))
@@ -260,7 +262,8 @@ func TestDevLinesWork(t *testing.T) {
 	if lines < 10 || !killed {
 		t.Fatalf("only %d lines to paste:\n%s", lines, d.out)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute) // Only a line that hangs needs it.
+	// The timeout matters only if a command hangs.
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-c", script.String())
 	cmd.Dir = dir

@@ -1,3 +1,3 @@
-// Package integration holds scenarios on real clusters: what users were promised, under faults. Each
-// runs at least once in `go test ./...`; with the build tag long, the many-round forms run too.
+// Package integration holds scenario tests that check the product's guarantees on real clusters under faults. Each
+// scenario runs at least once in `go test ./...`. The build tag long adds variants with many rounds.
 package integration

@@ -22,7 +22,7 @@ type diagnosis struct {
 	Findings []struct{ Check, Text, Advice string }
 }
 
-// checks lists what found something. How full the disks of this machine are is not the cluster's affair.
+// checks lists the checks that have findings. It omits disk space, which depends on the test machine.
 func (f diagnosis) checks() (all []string) {
 	for _, one := range f.Findings {
 		if one.Check != "space" {
@@ -33,7 +33,7 @@ func (f diagnosis) checks() (all []string) {
 	return slices.Compact(all)
 }
 
-// TestDoctor makes trouble, and types what the doctor advises: then the cluster is well.
+// TestDoctor causes problems, runs the commands that the doctor advises, and checks that the cluster is healthy again.
 func TestDoctor(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})

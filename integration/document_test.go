@@ -15,8 +15,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// The OpenAPI document is true of a node before it is initialized, while it is sealed and when it serves: of the system routes, and of
-// how every operation is refused until then. What operations answer is held against it in service.
+// The OpenAPI document matches a node that is uninitialized, sealed or serving. The test covers the system routes, and
+// the refusal of every operation before the node serves. The service package checks the operations' responses against
+// the document.
 func TestDocumentIsTrueOfNodes(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Empty: true})
@@ -44,10 +45,10 @@ func TestDocumentIsTrueOfNodes(t *testing.T) {
 		if document == nil {
 			document = resttest.Parse(t, got)
 		}
-		op := document.Of(t, method, path)
-		wrong := document.Answer(op, answer.StatusCode, answer.Header, got)
+		op := document.Operation(t, method, path)
+		wrong := document.CheckResponse(op, answer.StatusCode, answer.Header, got)
 		if status < 300 {
-			wrong = append(wrong, document.Body(op, sent)...)
+			wrong = append(wrong, document.CheckRequestBody(op, sent)...)
 		}
 		if len(wrong) > 0 || answer.StatusCode != status {
 			t.Errorf("%s %s: %d, want %d, %.300s: %q", method, path, answer.StatusCode, status, got, wrong)
@@ -65,7 +66,8 @@ func TestDocumentIsTrueOfNodes(t *testing.T) {
 	operations := func(status int) {
 		t.Helper()
 		for _, rt := range wire.Routes() {
-			first := rt.Operation == kms.OpStageSnapshot || rt.Operation == kms.OpRestoreSnapshot // which need no keys yet
+			// These operations need no keys.
+			first := rt.Operation == kms.OpStageSnapshot || rt.Operation == kms.OpRestoreSnapshot
 			if rt.Operation != nil && !(first && status == 503) {
 				ask(rt.Method, rt.Path, "", nil, status)
 			}

@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// TestExamples runs the programs of examples/ in both languages, each against what the other has written.
+// TestExamples runs the programs of examples/ in both languages, each on the output of the other.
 func TestExamples(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
@@ -93,7 +93,7 @@ func TestExamples(t *testing.T) {
 			if size < 200_000 {
 				continue
 			}
-			cut := len(sealed) - len(content)%(64<<10) - 16 // after a whole part
+			cut := len(sealed) - len(content)%(64<<10) - 16 // at the end of a whole part
 			if _, err := run(sealed[:cut], way[1], "decrypt"); err == nil {
 				t.Errorf("a file that was cut off opens with %s", way[1])
 			}
@@ -117,7 +117,7 @@ func TestExamples(t *testing.T) {
 	}
 }
 
-// python is an interpreter that has what the examples import. CI must have one.
+// python returns an interpreter that has the modules that the examples import. CI must have such an interpreter.
 func python(t *testing.T) string {
 	t.Helper()
 	for _, path := range []string{"python3", "/usr/bin/python3"} {

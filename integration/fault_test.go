@@ -20,7 +20,7 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// faultyStore lies under the guards of one node's log store.
+// faultyStore injects faults below the guards of a node's log store.
 type faultyStore struct {
 	storage.Store
 	fail atomic.Bool
@@ -60,8 +60,8 @@ func indexOf(c *testcluster.Cluster, n *testcluster.Node) int {
 	return -1
 }
 
-// TestFailingDiskOfTheLeader makes the leader's log writes fail or hang: another node leads, the old
-// one goes on with cryptography and says what is wrong, and nothing acknowledged is lost.
+// TestFailingDiskOfTheLeader makes the leader's log writes fail or hang. Another node must take over, the old leader
+// must keep serving cryptography and report the problem, and no acknowledged write may be lost.
 func TestFailingDiskOfTheLeader(t *testing.T) {
 	t.Parallel()
 	for _, fault := range []string{"fail", "hang"} {
@@ -87,7 +87,7 @@ func TestFailingDiskOfTheLeader(t *testing.T) {
 			} else {
 				disks[at].hang.Store(&gate)
 			}
-			// A write makes the fault felt; whatever it answers must be true.
+			// A write triggers the fault. Its response must be true, whatever it is.
 			ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 			defer cancel()
 			felt := make(chan struct{})
@@ -97,7 +97,7 @@ func TestFailingDiskOfTheLeader(t *testing.T) {
 					acknowledged[a.Key.KeyID] = true
 				}
 			}()
-			if fault == "hang" { // the watchdog's time goes on, faster than the clock
+			if fault == "hang" { // Advance the watchdog's time faster than the real clock.
 				go func() {
 					pace := time.NewTicker(2 * time.Millisecond)
 					defer pace.Stop()
@@ -136,8 +136,8 @@ func TestFailingDiskOfTheLeader(t *testing.T) {
 	}
 }
 
-// TestFlippedBitInTheLog changes one bit of a stopped node's log: it is found, named, and not applied;
-// the others go on, and the node comes back once its data is moved away.
+// TestFlippedBitInTheLog flips a bit in a stopped node's log. The damage must be detected and reported, and the entry
+// must not be applied. The other nodes continue, and the node rejoins once its data is moved away.
 func TestFlippedBitInTheLog(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
@@ -155,12 +155,12 @@ func TestFlippedBitInTheLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Event names are clear text, so they show where an entry lies.
+	// Event names are stored as plaintext, so they show where an entry is.
 	at := strings.LastIndex(string(raw), marker)
 	if at < 0 {
 		t.Fatal("no entry was found in the log file")
 	}
-	for i := range raw { // every copy: bolt may hold freed pages with old contents
+	for i := range raw { // Change every copy, because bolt may hold freed pages with old contents.
 		if strings.HasPrefix(string(raw[i:min(i+len(marker), len(raw))]), marker) {
 			raw[i] ^= 0x01
 		}
@@ -191,8 +191,8 @@ func TestFlippedBitInTheLog(t *testing.T) {
 	oneCluster(t, c)
 }
 
-// TestWipedNodeIsReplaced empties a node's data directory: it comes back under its name as a new
-// incarnation, from a snapshot, and votes again.
+// TestWipedNodeIsReplaced empties a node's data directory. The node must rejoin under its name as a new incarnation,
+// catch up from a snapshot, and vote again.
 func TestWipedNodeIsReplaced(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) {
@@ -235,8 +235,8 @@ func memberID(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) string 
 	return ""
 }
 
-// TestAuditRefusal takes the audit file away: the operation is refused and nothing leaves, and it
-// recovers by itself.
+// TestAuditRefusal makes the audit file unwritable. The operation must be refused without revealing a result, and the
+// node must recover by itself.
 func TestAuditRefusal(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(i int, cfg *server.Config) {
@@ -251,7 +251,7 @@ func TestAuditRefusal(t *testing.T) {
 	if _, err := os.Stat("/dev/full"); err != nil {
 		t.Fatalf("this test needs /dev/full: %v", err)
 	}
-	// A full disk: the path now leads to a device that takes nothing, and the node follows it.
+	// Simulate a full disk. The path now links to a device that accepts no writes, and the node follows the link.
 	must := func(err error) {
 		if err != nil {
 			t.Fatal(err)

@@ -9,8 +9,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// TestFIPSOnly runs the nodes with every algorithm forbidden that is not in Go's FIPS 140-3 module: they
-// start, are unsealed, say so and serve what the module has; the rest is refused by name.
+// TestFIPSOnly runs the nodes with every algorithm outside Go's FIPS 140-3 module forbidden. The nodes must start,
+// unseal, report the mode and serve the module's algorithms. They must refuse other algorithms by name.
 func TestFIPSOnly(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Processes: true, Env: []string{"GODEBUG=fips140=only"}})
@@ -52,21 +52,23 @@ func TestFIPSOnly(t *testing.T) {
 	} {
 		key := createSpec(t, nodes(), spec, kms.SignVerify)
 		for _, a := range algorithms {
-			if err := signed(ctx, nodes, key, a); err != nil {
+			if err := checkSign(ctx, nodes, key, a); err != nil {
 				t.Errorf("%s, %s: %v", spec, a, err)
 			}
 		}
 	}
-	if err := maced(ctx, nodes, createSpec(t, nodes(), kms.HMAC256, kms.GenerateVerifyMac), kms.HMACSHA256); err != nil {
+	if err := checkMAC(ctx, nodes, createSpec(t, nodes(), kms.HMAC256, kms.GenerateVerifyMac),
+		kms.HMACSHA256); err != nil {
 		t.Errorf("HMAC_256: %v", err)
 	}
-	if err := encapsulated(ctx, nodes, createSpec(t, nodes(), kms.MLKEM768, kms.EncapsulateDecapsulate)); err != nil {
+	if err := checkEncapsulate(ctx, nodes,
+		createSpec(t, nodes(), kms.MLKEM768, kms.EncapsulateDecapsulate)); err != nil {
 		t.Errorf("ML_KEM_768: %v", err)
 	}
 }
 
-// alternate returns what returns a client of the next node at each call.
-func alternate(c *testcluster.Cluster) turns {
+// alternate returns a function that returns a client of the next node on each call.
+func alternate(c *testcluster.Cluster) nextClient {
 	var all []*client.Client
 	for _, n := range c.Nodes {
 		all = append(all, n.Client())
@@ -78,7 +80,7 @@ func alternate(c *testcluster.Cluster) turns {
 	}
 }
 
-// createSpec creates a key of a spec.
+// createSpec creates a key with the given spec and usage.
 func createSpec(t *testing.T, cl *client.Client, spec kms.KeySpec, usage kms.KeyUsage) string {
 	t.Helper()
 	a, err := cl.CreateKey(background(t), &kms.CreateKeyRequest{KeySpec: spec, KeyUsage: usage})

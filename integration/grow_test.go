@@ -11,17 +11,18 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// TestGrowAndShrink makes a cluster that was started with one node one of three and of five, shrinks it to three, replaces a node
-// and shrinks it to one, under load and by the commands of docs/operations/members.md: no request fails.
+// TestGrowAndShrink grows a cluster from one node to three and then five, shrinks it to three, replaces a node and
+// shrinks it to one. It uses the commands of docs/operations/members.md under load, and no request may fail.
 func TestGrowAndShrink(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Nodes: 6, Processes: true, Stopped: true, Config: func(i int, c *server.Config) {
-		if all := c.Peers; i == 0 {
-			c.Peers = all[:1]
-		} else {
-			c.Peers = []server.Peer{all[0], all[i]} // itself, and one member
-		}
-	}})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 6, Processes: true, Stopped: true,
+		Config: func(i int, c *server.Config) {
+			if all := c.Peers; i == 0 {
+				c.Peers = all[:1]
+			} else {
+				c.Peers = []server.Peer{all[0], all[i]} // one member and the node itself
+			}
+		}})
 	const page, section = "operations/members.md", "Growing and shrinking"
 	c.Nodes[0].Start()
 	c.Init()
@@ -38,7 +39,7 @@ func TestGrowAndShrink(t *testing.T) {
 	}
 	follow(t, c, page, section, 0)
 	join(c.Nodes[1:3]...)
-	voters(t, c, c.Nodes[:3]...)
+	waitForVoters(t, c, c.Nodes[:3]...)
 	l.progress(c, "with three nodes")
 
 	for _, n := range c.Nodes[3:5] {
@@ -47,14 +48,14 @@ func TestGrowAndShrink(t *testing.T) {
 		}
 	}
 	join(c.Nodes[3:5]...)
-	voters(t, c, c.Nodes[:5]...)
+	waitForVoters(t, c, c.Nodes[:5]...)
 	l.progress(c, "with five nodes")
 
 	said := follow(t, c, page, section, 2)
 	if !strings.Contains(said, "4 nodes vote: 1 node may fail.") || !strings.Contains(said, "3 nodes vote: 1 node may fail.") {
 		t.Errorf("shrinking says: %s", said)
 	}
-	voters(t, c, c.Nodes[:3]...)
+	waitForVoters(t, c, c.Nodes[:3]...)
 	l.progress(c, "with three nodes again")
 
 	replaced := make(chan string, 1)
@@ -69,7 +70,7 @@ func TestGrowAndShrink(t *testing.T) {
 	if said := <-replaced; !strings.HasSuffix(said, "node-5 has the place of node-2.\n") {
 		t.Errorf("replacing says: %s", said)
 	}
-	voters(t, c, c.Nodes[0], c.Nodes[1], c.Nodes[5])
+	waitForVoters(t, c, c.Nodes[0], c.Nodes[1], c.Nodes[5])
 
 	for range 2 {
 		n := c.Leader()
@@ -78,12 +79,12 @@ func TestGrowAndShrink(t *testing.T) {
 		}
 		l.progress(c, "without "+n.Name)
 	}
-	voters(t, c, c.Leader())
+	waitForVoters(t, c, c.Leader())
 	l.end(t)
 }
 
-// voters waits until exactly these nodes are members, all with a vote.
-func voters(t *testing.T, c *testcluster.Cluster, nodes ...*testcluster.Node) {
+// waitForVoters waits until exactly these nodes are members and all of them vote.
+func waitForVoters(t *testing.T, c *testcluster.Cluster, nodes ...*testcluster.Node) {
 	t.Helper()
 	var want []string
 	for _, n := range nodes {

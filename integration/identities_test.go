@@ -25,8 +25,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// realm is a cluster with a key and with what its root makes of identities.
-type realm struct {
+// identityFixture is a cluster with a key and with the identities that the account's root creates.
+type identityFixture struct {
 	c           *testcluster.Cluster
 	account     string
 	key, keyARN string
@@ -36,11 +36,11 @@ type realm struct {
 	byRoot      credentials
 }
 
-// TestIdentities lets the root of an account make users, groups and roles on one node, and uses them on others at once.
-// The first node trusts a proxy on loopback, the others do not; the last one asks no issuer there.
+// TestIdentities lets an account's root create users, groups and roles on one node, and immediately uses them on other
+// nodes. Only the first node trusts a proxy on loopback. The last node does not contact issuers on loopback.
 func TestIdentities(t *testing.T) {
 	t.Parallel()
-	r := &realm{c: testcluster.Start(t, testcluster.Options{Config: func(i int, c *server.Config) {
+	r := &identityFixture{c: testcluster.Start(t, testcluster.Options{Config: func(i int, c *server.Config) {
 		if i == 0 {
 			c.TrustedProxies = []string{"127.0.0.1"}
 		}
@@ -68,26 +68,27 @@ func TestIdentities(t *testing.T) {
 	}
 }
 
-func (r *realm) root(node int) *client.Client { return r.c.Nodes[node].Client() }
+func (r *identityFixture) root(node int) *client.Client { return r.c.Nodes[node].Client() }
 
-// as returns a client of a node with an access key.
-func (r *realm) as(key *kms.AccessKeyAnswer, node int) *client.Client {
+// as returns a client of a node that authenticates with an access key.
+func (r *identityFixture) as(key *kms.AccessKeyAnswer, node int) *client.Client {
 	return r.c.NewClient(key.AccessKey.AccessKeyID, string(key.SecretAccessKey), r.c.Nodes[node])
 }
 
-// bearer returns a client of a node with a session's token.
-func (r *realm) bearer(token string, node int) *client.Client {
+// bearer returns a client of a node that authenticates with a session token.
+func (r *identityFixture) bearer(token string, node int) *client.Client {
 	return r.c.Nodes[node].ClientWith(client.Config{SessionToken: token})
 }
 
-// allowing is a policy that allows actions on a resource.
+// allowing returns a policy that allows actions on a resource.
 func allowing(resource string, actions ...string) kms.PolicyDocument {
 	list, _ := json.Marshal(actions)
 	return kms.PolicyDocument(`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":` + string(list) + `,"Resource":"` + resource + `"}}`)
 }
 
-// newUser makes a user with an inline policy, which may be "", and an access key.
-func (r *realm) newUser(t *testing.T, cl *client.Client, name string, policy kms.PolicyDocument) *kms.AccessKeyAnswer {
+// newUser creates a user with an access key and an inline policy, which may be "".
+func (r *identityFixture) newUser(t *testing.T, cl *client.Client, name string,
+	policy kms.PolicyDocument) *kms.AccessKeyAnswer {
 	t.Helper()
 	ctx := background(t)
 	_, err := cl.CreateUser(ctx, &kms.CreateUserRequest{Name: name})
@@ -105,7 +106,7 @@ func (r *realm) newUser(t *testing.T, cl *client.Client, name string, policy kms
 }
 
 func encrypts(ctx context.Context, cl *client.Client, key string) error {
-	return failed(cl.Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x")}))
+	return errOnly(cl.Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x")}))
 }
 
 // mustDeny fails the test unless err is a refusal that names action and resource.
@@ -116,8 +117,9 @@ func mustDeny(t *testing.T, err error, action, resource string) {
 	}
 }
 
-// users makes one on the first node and uses it on the others at once; what is detached with wait=all is detached on all.
-func (r *realm) users(t *testing.T) {
+// users creates a user on the first node and immediately uses it on the others. A policy that is detached with wait=all
+// is detached on every node.
+func (r *identityFixture) users(t *testing.T) {
 	ctx := background(t)
 	policy, err := r.root(0).CreatePolicy(ctx, &kms.CreatePolicyRequest{Name: "use", PolicyDocument: allowing(r.keyARN, "kms:Encrypt", "kms:GenerateDataKey")})
 	if err != nil {
@@ -135,8 +137,8 @@ func (r *realm) users(t *testing.T) {
 		if err := encrypts(ctx, ann, r.key); err != nil {
 			t.Errorf("on node %d: %v", node, err)
 		}
-		mustDeny(t, failed(ann.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: r.key})), "kms:DescribeKey", r.keyARN)
-		mustDeny(t, failed(ann.ListUsers(ctx, &kms.ListRequest{})), "iam:ListUsers", "*")
+		mustDeny(t, errOnly(ann.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: r.key})), "kms:DescribeKey", r.keyARN)
+		mustDeny(t, errOnly(ann.ListUsers(ctx, &kms.ListRequest{})), "iam:ListUsers", "*")
 		if who, err := ann.GetCallerIdentity(ctx); err != nil || who.ARN != "arn:aws:iam::"+r.account+":user/ann" {
 			t.Errorf("who calls on node %d: %+v, %v", node, who, err)
 		}
@@ -149,8 +151,8 @@ func (r *realm) users(t *testing.T) {
 	}
 }
 
-// groups gives a user rights by a group and takes them away with it.
-func (r *realm) groups(t *testing.T) {
+// groups grants a user permissions through a group and revokes them the same way.
+func (r *identityFixture) groups(t *testing.T) {
 	ctx := background(t)
 	if _, err := r.root(1).CreateGroup(ctx, &kms.CreateGroupRequest{Name: "shop"}); err != nil {
 		t.Fatal(err)
@@ -175,8 +177,9 @@ func (r *realm) groups(t *testing.T) {
 	}
 }
 
-// roles lets a user assume a role on one node and uses the session on the others, as bearer token and by signatures.
-func (r *realm) roles(t *testing.T) {
+// roles lets a user assume a role on one node and uses the session on the others, both as a bearer token and to sign
+// requests.
+func (r *identityFixture) roles(t *testing.T) {
 	ctx := background(t)
 	ann := "arn:aws:iam::" + r.account + ":user/ann"
 	role, err := r.root(0).CreateRole(ctx, &kms.CreateRoleRequest{Name: "clerk", AssumeRolePolicyDocument: trusting("sts:AssumeRole", `{"AWS":"`+ann+`"}`)})
@@ -188,7 +191,7 @@ func (r *realm) roles(t *testing.T) {
 	}
 	assume := &kms.AssumeRoleRequest{RoleARN: role.Role.ARN, RoleSessionName: "morning"}
 	stranger := r.newUser(t, r.root(0), "eve", "")
-	mustDeny(t, failed(r.as(stranger, 1).AssumeRole(ctx, assume)), "sts:AssumeRole", role.Role.ARN)
+	mustDeny(t, errOnly(r.as(stranger, 1).AssumeRole(ctx, assume)), "sts:AssumeRole", role.Role.ARN)
 	s, err := r.as(r.ann, 1).AssumeRole(ctx, assume)
 	if err != nil {
 		t.Fatal(err)
@@ -197,7 +200,8 @@ func (r *realm) roles(t *testing.T) {
 	if err := encrypts(ctx, r.bearer(by.token, 2), r.key); err != nil {
 		t.Errorf("as bearer token: %v", err)
 	}
-	mustDeny(t, failed(r.bearer(by.token, 2).DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: r.key})), "kms:DescribeKey", r.keyARN)
+	mustDeny(t, errOnly(r.bearer(by.token, 2).DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: r.key})),
+		"kms:DescribeKey", r.keyARN)
 	encrypt := request{method: "POST", path: "/v1/keys/" + r.key + "/encrypt", body: `{"plaintext":"eA=="}`}
 	if a := by.send(t, r.c.Nodes[0], encrypt); a.status != http.StatusOK {
 		t.Errorf("signed: %+v", a)
@@ -225,8 +229,8 @@ func (r *realm) roles(t *testing.T) {
 	}
 }
 
-// webIdentities lets tokens like those of Kubernetes and of a CI assume a role.
-func (r *realm) webIdentities(t *testing.T) {
+// webIdentities assumes a role with tokens like those of Kubernetes and of a CI system.
+func (r *identityFixture) webIdentities(t *testing.T) {
 	ctx := background(t)
 	issuer := oidctest.New(t)
 	name := strings.TrimPrefix(issuer.URL(), "https://")
@@ -295,8 +299,8 @@ func (r *realm) webIdentities(t *testing.T) {
 	}
 }
 
-// accounts lets a key policy and a grant give rights to another account, which nothing else does.
-func (r *realm) accounts(t *testing.T) {
+// accounts checks that a key policy or a grant, and nothing else, gives permissions to another account.
+func (r *identityFixture) accounts(t *testing.T) {
 	ctx := background(t)
 	other := newTenant(t, r.c, "other")
 	bob := "arn:aws:iam::" + other.account + ":user/bob"
@@ -313,7 +317,8 @@ func (r *realm) accounts(t *testing.T) {
 		if err := encrypts(ctx, may, r.keyARN); err != nil {
 			t.Errorf("what the key policy allows: %v", err)
 		}
-		mustDeny(t, failed(may.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: r.keyARN})), "kms:DescribeKey", r.keyARN)
+		mustDeny(t, errOnly(may.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: r.keyARN})), "kms:DescribeKey",
+			r.keyARN)
 	}
 	mustDeny(t, encrypts(ctx, r.as(eve, 1), r.keyARN), "kms:Encrypt", r.keyARN)
 	g, err := r.root(0).CreateGrant(ctx, &kms.CreateGrantRequest{KeyID: r.key, GranteePrincipal: bob, RetiringPrincipal: bob, Operations: []kms.GrantOperation{"DescribeKey"}})
@@ -330,7 +335,8 @@ func (r *realm) accounts(t *testing.T) {
 		t.Errorf("the retiring principal: %v", err)
 	}
 	for node := range r.c.Nodes {
-		mustDeny(t, failed(r.as(key, node).DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: r.keyARN})), "kms:DescribeKey", r.keyARN)
+		mustDeny(t, errOnly(r.as(key, node).DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: r.keyARN})),
+			"kms:DescribeKey", r.keyARN)
 	}
 	if _, err := r.root(0).PutKeyPolicy(ctx, &kms.PutKeyPolicyRequest{KeyID: r.key, Policy: kms.PolicyDocument(trustingRoot(r.account))}, client.WaitAll(0)); err != nil {
 		t.Fatal(err)
@@ -340,13 +346,13 @@ func (r *realm) accounts(t *testing.T) {
 	}
 }
 
-// trustingRoot is a key policy that leaves everything to the account's own policies.
+// trustingRoot returns a key policy that delegates every decision to the account's own policies.
 func trustingRoot(account string) string {
 	return `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"kms:*","Principal":{"AWS":"arn:aws:iam::` + account + `:root"},"Resource":"*"}}`
 }
 
-// anotherLeader stops the leader. A session outlives that, and is honoured by the node that led and has forgotten everything.
-func (r *realm) anotherLeader(t *testing.T) {
+// anotherLeader stops the leader. A session must survive this, and the old leader must accept it after a restart.
+func (r *identityFixture) anotherLeader(t *testing.T) {
 	ctx := background(t)
 	old := r.c.Leader()
 	if err := old.Stop(); err != nil {
@@ -373,14 +379,14 @@ func (r *realm) anotherLeader(t *testing.T) {
 // credentials sign requests as AWS clients do.
 type credentials struct{ id, secret, token string }
 
-// request is a request as it is to be sent; change is applied after signing.
+// request describes a request to send. change is applied after signing.
 type request struct {
 	method, path, body string
 	header             http.Header
 	change             func(*http.Request)
 }
 
-// answer is what came back.
+// answer is an HTTP response.
 type answer struct {
 	status int
 	header http.Header
@@ -388,7 +394,7 @@ type answer struct {
 	wire.ErrorDetail
 }
 
-// sign returns a request that is signed.
+// sign returns q as a signed HTTP request.
 func (c credentials) sign(t *testing.T, n *testcluster.Node, q request) *http.Request {
 	t.Helper()
 	h := q.unsigned(t, n)
@@ -412,7 +418,7 @@ func (q request) unsigned(t *testing.T, n *testcluster.Node) *http.Request {
 	return h
 }
 
-// send signs a request, changes it and sends it.
+// send signs a request, applies its change function and sends it.
 func (c credentials) send(t *testing.T, n *testcluster.Node, q request) answer {
 	t.Helper()
 	h := c.sign(t, n, q)
@@ -422,7 +428,7 @@ func (c credentials) send(t *testing.T, n *testcluster.Node, q request) answer {
 	return send(t, h)
 }
 
-// basic sends a request with the secret itself.
+// basic sends a request with the secret in basic authentication.
 func (c credentials) basic(t *testing.T, n *testcluster.Node, q request) answer {
 	t.Helper()
 	h := q.unsigned(t, n)
@@ -449,7 +455,7 @@ func send(t *testing.T, h *http.Request) answer {
 	return a
 }
 
-// created returns the id of the key that an answer carries.
+// created returns the ID of the key in the response.
 func (a answer) created() (string, error) {
 	var k kms.KeyAnswer
 	if err := json.Unmarshal(a.body, &k); err != nil || a.status != http.StatusCreated || k.Key.KeyID == "" {

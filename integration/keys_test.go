@@ -19,15 +19,17 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// turns returns a client of the next node, which repeats nothing.
-type turns func() *client.Client
+// nextClient returns a client of the next node. The client does not retry.
+type nextClient func() *client.Client
 
-// TestKeysAcrossNodes goes through what keys can do on a real cluster, each step on another node than the
-// one before it and without a retry, and once more after a node was restarted.
+// TestKeysAcrossNodes runs the key operations on a real cluster, each step on a different node than the previous step
+// and without retries. It repeats the checks after restarting a node.
 func TestKeysAcrossNodes(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) { c.Regions = []string{"us-east-1", "eu-west-1"} }})
-	tour := &tour{c: c, next: alternate(c)}
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) {
+		c.Regions = []string{"us-east-1", "eu-west-1"}
+	}})
+	tour := &keyScenario{c: c, next: alternate(c)}
 	for _, step := range []struct {
 		name string
 		do   func(*testing.T)
@@ -40,29 +42,29 @@ func TestKeysAcrossNodes(t *testing.T) {
 	}
 }
 
-// tour is what the steps share.
-type tour struct {
-	c     *testcluster.Cluster
-	next  turns
-	lasts []func(ctx context.Context, nodes turns) error // holds after a restart too
+// keyScenario is the state that the steps of TestKeysAcrossNodes share.
+type keyScenario struct {
+	c            *testcluster.Cluster
+	next         nextClient
+	afterRestart []func(ctx context.Context, nodes nextClient) error // checks to repeat after a restart
 }
 
-// keep does something, and again on a node that was restarted.
-func (o *tour) keep(t *testing.T, what string, do func(ctx context.Context, nodes turns) error) {
+// keep runs do now and registers it to run again on a restarted node.
+func (o *keyScenario) keep(t *testing.T, what string, do func(ctx context.Context, nodes nextClient) error) {
 	t.Helper()
-	named := func(ctx context.Context, nodes turns) error {
+	named := func(ctx context.Context, nodes nextClient) error {
 		if err := do(ctx, nodes); err != nil {
 			return fmt.Errorf("%s: %w", what, err)
 		}
 		return nil
 	}
-	o.lasts = append(o.lasts, named)
+	o.afterRestart = append(o.afterRestart, named)
 	if err := named(background(t), o.next); err != nil {
 		t.Error(err)
 	}
 }
 
-func (o *tour) everySpec(t *testing.T) {
+func (o *keyScenario) everySpec(t *testing.T) {
 	for _, spec := range kms.KeySpecs {
 		s, served := spec.Spec()
 		if !served {
@@ -71,7 +73,7 @@ func (o *tour) everySpec(t *testing.T) {
 			continue
 		}
 		usages := s.Usages
-		switch spec { // one RSA key of each size: to make them takes long
+		switch spec { // Create only one RSA key of each size, because generating them is slow.
 		case kms.RSA2048:
 			usages = []kms.KeyUsage{kms.EncryptDecrypt}
 		case kms.RSA3072, kms.RSA4096:
@@ -79,16 +81,17 @@ func (o *tour) everySpec(t *testing.T) {
 		}
 		for _, usage := range usages {
 			key := createSpec(t, o.next(), spec, usage)
-			for what, use := range uses(key, spec, usage) {
+			for what, use := range keyUses(key, spec, usage) {
 				o.keep(t, string(spec)+" "+what, use)
 			}
 		}
 	}
 }
 
-// decrypts is a step that expects a plaintext, by the material of an id when that is given.
-func decrypts(ciphertext []byte, plaintext, material string) func(context.Context, turns) error {
-	return func(ctx context.Context, nodes turns) error {
+// decrypts returns a step that expects ciphertext to decrypt to plaintext. If material is set, the key material with
+// that ID must be used.
+func decrypts(ciphertext []byte, plaintext, material string) func(context.Context, nextClient) error {
+	return func(ctx context.Context, nodes nextClient) error {
 		d, err := nodes().Decrypt(ctx, &kms.DecryptRequest{CiphertextBlob: ciphertext})
 		if err != nil {
 			return err
@@ -100,7 +103,7 @@ func decrypts(ciphertext []byte, plaintext, material string) func(context.Contex
 	}
 }
 
-func (o *tour) dataKeyPair(t *testing.T) {
+func (o *keyScenario) dataKeyPair(t *testing.T) {
 	ctx := background(t)
 	key := createKey(t, o.next(), "of data keys")
 	pair, err := o.next().GenerateDataKeyPair(ctx, &kms.GenerateDataKeyPairRequest{KeyID: key, KeyPairSpec: kms.ECCNISTP256})
@@ -123,7 +126,7 @@ func (o *tour) dataKeyPair(t *testing.T) {
 	o.keep(t, "the data key", decrypts(data.CiphertextBlob, string(data.Plaintext), ""))
 }
 
-func (o *tour) rotation(t *testing.T) {
+func (o *keyScenario) rotation(t *testing.T) {
 	ctx := background(t)
 	key := createKey(t, o.next(), "rotates")
 	var seen []string
@@ -149,7 +152,7 @@ func (o *tour) rotation(t *testing.T) {
 		}
 		o.keep(t, fmt.Sprintf("after %d rotations", i), decrypts(e.CiphertextBlob, text, k.Key.CurrentKeyMaterialID))
 	}
-	for _, do := range o.lasts[len(o.lasts)-3:] {
+	for _, do := range o.afterRestart[len(o.afterRestart)-3:] {
 		for range o.c.Nodes {
 			if err := do(ctx, o.next); err != nil {
 				t.Error(err)
@@ -158,14 +161,14 @@ func (o *tour) rotation(t *testing.T) {
 	}
 }
 
-func (o *tour) importing(t *testing.T) {
+func (o *keyScenario) importing(t *testing.T) {
 	ctx := background(t)
 	made, err := o.next().CreateKey(ctx, &kms.CreateKeyRequest{Origin: kms.OriginExternal})
 	if err != nil {
 		t.Fatal(err)
 	}
 	key, material := made.Key.KeyID, []byte(rand.Text() + rand.Text())[:32]
-	q := wrapped(t, o.next(), key, material)
+	q := prepareImport(t, o.next(), key, material)
 	if _, err := o.next().ImportKeyMaterial(ctx, q); err != nil {
 		t.Fatal(err)
 	}
@@ -180,14 +183,14 @@ func (o *tour) importing(t *testing.T) {
 		_, err := o.next().Decrypt(ctx, &kms.DecryptRequest{CiphertextBlob: e.CiphertextBlob})
 		mustCode(t, err, kms.CodeInvalidState)
 	}
-	if _, err := o.next().ImportKeyMaterial(ctx, wrapped(t, o.next(), key, material)); err != nil {
+	if _, err := o.next().ImportKeyMaterial(ctx, prepareImport(t, o.next(), key, material)); err != nil {
 		t.Fatal(err)
 	}
 	o.keep(t, "imported again", decrypts(e.CiphertextBlob, "imported", ""))
 }
 
-// wrapped prepares an import on a node.
-func wrapped(t *testing.T, cl *client.Client, key string, material []byte) *kms.ImportKeyMaterialRequest {
+// prepareImport gets import parameters from a node and returns a request with the wrapped material.
+func prepareImport(t *testing.T, cl *client.Client, key string, material []byte) *kms.ImportKeyMaterialRequest {
 	t.Helper()
 	p, err := cl.GetParametersForImport(background(t), &kms.GetParametersForImportRequest{KeyID: key, WrappingAlgorithm: kms.WrapRSAESOAEPSHA256, WrappingKeySpec: kms.RSA2048})
 	if err != nil {
@@ -204,8 +207,8 @@ func wrapped(t *testing.T, cl *client.Client, key string, material []byte) *kms.
 	return &kms.ImportKeyMaterialRequest{KeyID: key, ImportToken: p.ImportToken, EncryptedKeyMaterial: w, ExpirationModel: kms.MaterialDoesNotExpire}
 }
 
-// abroad is alternate in another region.
-func abroad(t *testing.T, c *testcluster.Cluster, region string) turns {
+// alternateInRegion is like alternate, but its clients use another region.
+func alternateInRegion(t *testing.T, c *testcluster.Cluster, region string) nextClient {
 	at := 0
 	return func() *client.Client {
 		at = (at + 1) % len(c.Nodes)
@@ -217,9 +220,9 @@ func abroad(t *testing.T, c *testcluster.Cluster, region string) turns {
 	}
 }
 
-func (o *tour) regions(t *testing.T) {
+func (o *keyScenario) regions(t *testing.T) {
 	ctx := background(t)
-	there := abroad(t, o.c, "eu-west-1")
+	there := alternateInRegion(t, o.c, "eu-west-1")
 	made, err := o.next().CreateKey(ctx, &kms.CreateKeyRequest{MultiRegion: true})
 	if err != nil {
 		t.Fatal(err)
@@ -245,7 +248,7 @@ func (o *tour) regions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.keep(t, "of the replica", func(ctx context.Context, nodes turns) error {
+	o.keep(t, "of the replica", func(ctx context.Context, nodes nextClient) error {
 		d, err := nodes().Decrypt(ctx, &kms.DecryptRequest{KeyID: made.Key.ARN, CiphertextBlob: back.CiphertextBlob})
 		if err == nil && string(d.Plaintext) != "comes back" {
 			err = errDiffer
@@ -261,7 +264,7 @@ func (o *tour) regions(t *testing.T) {
 	}
 }
 
-func (o *tour) grants(t *testing.T) {
+func (o *keyScenario) grants(t *testing.T) {
 	ctx := background(t)
 	key := createKey(t, o.next(), "has grants")
 	who := "arn:aws:iam::123456789012:root"
@@ -313,8 +316,8 @@ func (o *tour) grants(t *testing.T) {
 	}
 }
 
-// root is the ARN of the operator account's root.
-func (o *tour) root(t *testing.T) string {
+// root returns the ARN of the operator account's root.
+func (o *keyScenario) root(t *testing.T) string {
 	t.Helper()
 	who, err := o.next().GetCallerIdentity(background(t))
 	if err != nil {
@@ -323,8 +326,8 @@ func (o *tour) root(t *testing.T) string {
 	return who.ARN
 }
 
-// managed uses an alias of a service for the first time on all nodes at once: one key is made.
-func (o *tour) managed(t *testing.T) {
+// managed uses a service's alias for the first time on all nodes at once. Only one key may be created.
+func (o *keyScenario) managed(t *testing.T) {
 	ctx := background(t)
 	answers, errs := make([]*kms.EncryptAnswer, len(o.c.Nodes)), make([]error, len(o.c.Nodes))
 	var wg sync.WaitGroup
@@ -346,7 +349,7 @@ func (o *tour) managed(t *testing.T) {
 	}
 }
 
-func (o *tour) deletion(t *testing.T) {
+func (o *keyScenario) deletion(t *testing.T) {
 	ctx := background(t)
 	key := createKey(t, o.next(), "is deleted")
 	e, err := o.next().Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("comes back")})
@@ -370,7 +373,7 @@ func (o *tour) deletion(t *testing.T) {
 	o.keep(t, "what was to be deleted", decrypts(e.CiphertextBlob, "comes back", ""))
 }
 
-func (o *tour) lastUsage(t *testing.T) {
+func (o *keyScenario) lastUsage(t *testing.T) {
 	ctx := background(t)
 	key := createKey(t, o.next(), "is used")
 	e, err := o.next().Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x")})
@@ -398,8 +401,8 @@ func (o *tour) lastUsage(t *testing.T) {
 	}
 }
 
-// restart restarts a node. Unsealed again, it does by itself what was done before.
-func (o *tour) restart(t *testing.T) {
+// restart restarts and unseals a node, and repeats the earlier checks on that node alone.
+func (o *keyScenario) restart(t *testing.T) {
 	n := o.c.Nodes[1]
 	if err := n.Stop(); err != nil {
 		t.Fatal(err)
@@ -408,7 +411,7 @@ func (o *tour) restart(t *testing.T) {
 	n.Unseal()
 	n.WaitServing()
 	ctx, cl := background(t), n.Client()
-	for _, do := range o.lasts {
+	for _, do := range o.afterRestart {
 		if err := do(ctx, func() *client.Client { return cl }); err != nil {
 			t.Errorf("on a node that was restarted, %v", err)
 		}

@@ -15,26 +15,26 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// bound sets the revocation bound and waits until every node uses it.
-func bound(t *testing.T, c *testcluster.Cluster, value string) {
+// setRevocationBound sets the revocation bound and waits until every node uses it.
+func setRevocationBound(t *testing.T, c *testcluster.Cluster, value string) {
 	t.Helper()
 	if _, err := c.Client().PutSetting(background(t), &kms.PutSettingRequest{Name: kms.SettingRevocationBound, Value: value}, client.WaitAll(0)); err != nil {
 		t.Fatalf("setting the bound: %v", err)
 	}
 }
 
-// patient is for clusters in which a busy machine must not be taken for a leader's silence: whoever is elected believes in leases of
-// the default bound, a minute.
-func patient(_ int, cfg *server.Config) {
+// longRaftTimeouts keeps a busy machine from causing an election. A new leader would have to assume leases of the
+// default bound, one minute.
+func longRaftTimeouts(_ int, cfg *server.Config) {
 	cfg.Raft.HeartbeatTimeout, cfg.Raft.ElectionTimeout = 2*time.Second, 2*time.Second
 }
 
-// TestCutOffFollower cuts a follower off: it serves until its lease ends and then says why not; a
-// key that is disabled meanwhile is used by no request that begins after the bound.
+// TestCutOffFollower isolates a follower. It must serve until its lease ends and then say why it refuses. No request
+// that begins after the revocation bound may use a key that was disabled in the meantime.
 func TestCutOffFollower(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
-	bound(t, c, "3s")
+	setRevocationBound(t, c, "3s")
 	key := createKey(t, c.Client(), "to be disabled")
 	cutOff, rest := c.Followers()[0], c.Leader()
 	if err := roundTrip(background(t), key, cutOff.Client(), cutOff.Client()); err != nil {
@@ -50,7 +50,7 @@ func TestCutOffFollower(t *testing.T) {
 	}
 	disabled := time.Now()
 
-	var served []time.Time // when requests that were served began
+	var served []time.Time // start times of the served requests
 	c.Eventually(20*time.Second, "the end of the lease", func(ctx context.Context) error {
 		begin := time.Now()
 		_, err := cutOff.Client().Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x")})
@@ -88,33 +88,36 @@ func TestCutOffFollower(t *testing.T) {
 	mustCode(t, err, kms.CodeKeyDisabled)
 }
 
-// TestWaitAll holds wait=all to its word: with a node cut off it returns only when that node's lease
-// has ended; on a healthy cluster it does not wait for the bound.
+// TestWaitAll checks the guarantee of wait=all. With an isolated node it returns only after that node's lease has
+// ended. On a healthy cluster it does not wait for the bound.
 func TestWaitAll(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
-	bound(t, c, "1h") // far longer than this test: a wait for it would fail
+	setRevocationBound(t, c, "1h") // far longer than the test, so waiting for it would fail
 	ctx := background(t)
 	key := createKey(t, c.Client(), "healthy")
 	if _, err := c.Nodes[0].Client().DisableKey(ctx, &kms.KeyRequest{KeyID: key}, client.WaitAll(0)); err != nil {
 		t.Fatalf("on a healthy cluster: %v", err)
 	}
-	for _, n := range c.Nodes { // no confirmation can hide a view that lags: the crypto path is asked
+	for _, n := range c.Nodes { // Use the crypto path, where no confirmation by the leader can hide a stale view.
 		_, err := n.Client().Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x")})
 		mustCode(t, err, kms.CodeKeyDisabled)
 	}
 
-	// Another cluster: should a busy machine make this one elect, the new leader would have to believe in leases of an hour.
-	c = testcluster.Start(t, testcluster.Options{Config: patient})
-	bound(t, c, "4s")
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute) // and here in leases of the default bound
+	// Use a new cluster. If a busy machine caused an election in the first cluster, the new leader would have to assume
+	// leases of an hour.
+	c = testcluster.Start(t, testcluster.Options{Config: longRaftTimeouts})
+	setRevocationBound(t, c, "4s")
+	// A new leader here would assume leases of the default bound.
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	second := createKey(t, c.Client(), "cut off")
 	cutOff, leader := c.Followers()[0], c.Leader()
 	if err := roundTrip(ctx, second, cutOff.Client(), cutOff.Client()); err != nil {
 		t.Fatal(err)
 	}
-	// A read that the leader confirms tells it the new bound: from then on it waits no minute for this node.
+	// A read that the leader confirms tells the leader that this node has the new bound. The leader then no longer
+	// waits a minute for the node.
 	if _, err := cutOff.Client().DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: second}); err != nil {
 		t.Fatal(err)
 	}
@@ -138,10 +141,10 @@ func TestWaitAll(t *testing.T) {
 	}
 }
 
-// TestRestartedIsolatedNode restarts a node without contact and unseals it: it serves no crypto.
+// TestRestartedIsolatedNode restarts and unseals an isolated node. The node must not serve cryptography.
 func TestRestartedIsolatedNode(t *testing.T) {
 	t.Parallel()
-	// A snapshot gives the restarted node its state without contact, so that it can be unsealed.
+	// A snapshot gives the isolated node its state after the restart, so that it can be unsealed.
 	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) {
 		cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval = 4, 50*time.Millisecond
 	}})
@@ -195,7 +198,7 @@ func TestRestartedIsolatedNode(t *testing.T) {
 	}
 }
 
-// TestCryptoMakesNoEntryAndNoHop counts what cryptography costs the cluster: no log entry.
+// TestCryptoMakesNoEntryAndNoHop checks that cryptographic operations write no log entry and contact no other node.
 func TestCryptoMakesNoEntryAndNoHop(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
@@ -218,7 +221,7 @@ func TestCryptoMakesNoEntryAndNoHop(t *testing.T) {
 		}
 	}
 	work()
-	const unasked = 20 // entries that nodes make by themselves, such as anchors of their audit trails
+	const unasked = 20 // entries that nodes write by themselves, such as audit anchors
 	after, err := cl.Health(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -226,19 +229,20 @@ func TestCryptoMakesNoEntryAndNoHop(t *testing.T) {
 	if after.AppliedIndex > before.AppliedIndex+unasked {
 		t.Errorf("400 operations moved the log from %d to %d", before.AppliedIndex, after.AppliedIndex)
 	}
-	// Cut off from everyone, a hop could not be made: every operation is served from memory.
+	// An isolated node cannot contact another node, so every operation must be served from memory.
 	c.Net.Isolate(follower)
 	work()
 	c.Net.Heal()
 }
 
-// TestRepeatOnCutOffNode repeats a create on a node that is cut off, under a credential that was
-// revoked meanwhile: nothing leaves, neither the first answer nor another request's.
+// TestRepeatOnCutOffNode retries a create on an isolated node with a credential that has since been revoked. The node
+// must return neither the first response nor the response of another request.
 func TestRepeatOnCutOffNode(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Config: patient})
-	bound(t, c, "2s")
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute) // a leader elected after this believes in leases of the default bound
+	c := testcluster.Start(t, testcluster.Options{Config: longRaftTimeouts})
+	setRevocationBound(t, c, "2s")
+	// A leader elected after this assumes leases of the default bound.
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	a, err := c.Client().CreateAccount(ctx, &kms.CreateAccountRequest{Name: "tenant"})
 	if err != nil {

@@ -14,15 +14,15 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// TestRequestsPerSecond makes more requests than an identity may: they are refused with when to come back, and another
-// identity is served. A session token of another cluster is nobody's.
+// TestRequestsPerSecond exceeds an identity's rate limit. The requests must be refused with a retry time while another
+// identity is served. A session token of another cluster does not count as any identity.
 func TestRequestsPerSecond(t *testing.T) {
 	t.Parallel()
 	limited := func(_ int, c *server.Config) { c.Limits.RequestsPerSecond, c.Limits.RequestsBurst = 1, 30 }
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: limited})
 	other := testcluster.Start(t, testcluster.Options{Nodes: 1})
 	ctx, n := background(t), c.Nodes[0]
-	r := &realm{c: c}
+	r := &identityFixture{c: c}
 	busy := r.newUser(t, r.root(0), "busy", allowing("*", "kms:*"))
 	calm := r.newUser(t, r.root(0), "calm", allowing("*", "kms:*"))
 	by := credentials{id: busy.AccessKey.AccessKeyID, secret: string(busy.SecretAccessKey)}
@@ -40,7 +40,7 @@ func TestRequestsPerSecond(t *testing.T) {
 		t.Errorf("another identity meanwhile: %v", err)
 	}
 	c.Eventually(20*time.Second, "being served again", func(ctx context.Context) error {
-		return failed(r.as(busy, 0).ListKeys(ctx, &kms.ListRequest{}))
+		return errOnly(r.as(busy, 0).ListKeys(ctx, &kms.ListRequest{}))
 	})
 
 	sessions := [2]string{}
@@ -51,7 +51,7 @@ func TestRequestsPerSecond(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		key := (&realm{c: cl}).newUser(t, root, "ann", "")
+		key := (&identityFixture{c: cl}).newUser(t, root, "ann", "")
 		s, err := cl.NewClient(key.AccessKey.AccessKeyID, string(key.SecretAccessKey), cl.Nodes[0]).AssumeRole(ctx, &kms.AssumeRoleRequest{RoleARN: role.Role.ARN, RoleSessionName: "here"})
 		if err != nil {
 			t.Fatal(err)
@@ -66,20 +66,21 @@ func TestRequestsPerSecond(t *testing.T) {
 	}
 }
 
-// TestRevokedOnTheOtherSide deletes an access key while a node is cut off: no request of it that begins after the bound
-// is served there, and none at all once the change was answered with wait=all.
+// TestRevokedOnTheOtherSide deletes an access key while a node is isolated. That node must serve no request with the
+// key that begins after the revocation bound, and none at all once a deletion with wait=all has returned.
 func TestRevokedOnTheOtherSide(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Config: patient})
-	bound(t, c, "3s")
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute) // a leader elected after this believes in leases of the default bound
+	c := testcluster.Start(t, testcluster.Options{Config: longRaftTimeouts})
+	setRevocationBound(t, c, "3s")
+	// A leader elected after this assumes leases of the default bound.
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	r := &realm{c: c}
+	r := &identityFixture{c: c}
 	r.key = createKey(t, c.Client(), "used on both sides")
 	first, second := r.newUser(t, c.Client(), "first", allowing("*", "kms:*")), r.newUser(t, c.Client(), "second", allowing("*", "kms:*"))
 	cutOff := c.Followers()[0]
 	at := slices.Index(c.Nodes, cutOff)
-	// A machine with much to do can cost a cluster its leader for a moment: whoever goes on then tries again, as users' clients do.
+	// A busy machine can briefly leave the cluster without a leader, so these clients retry, as users' clients do.
 	steady := func(key *kms.AccessKeyAnswer) *client.Client {
 		return cutOff.ClientWith(client.Config{AccessKeyID: key.AccessKey.AccessKeyID, SecretAccessKey: string(key.SecretAccessKey), Attempts: 10})
 	}
@@ -89,7 +90,9 @@ func TestRevokedOnTheOtherSide(t *testing.T) {
 		}
 	}
 	c.Net.Isolate(cutOff)
-	root := c.ClientOf(slices.DeleteFunc(slices.Clone(c.Nodes), func(n *testcluster.Node) bool { return n == cutOff })...)
+	root := c.ClientOf(slices.DeleteFunc(slices.Clone(c.Nodes), func(n *testcluster.Node) bool {
+		return n == cutOff
+	})...)
 	if err := root.DeleteAccessKey(ctx, &kms.DeleteAccessKeyRequest{Name: "first", AccessKeyID: first.AccessKey.AccessKeyID}, client.WaitNone()); err != nil {
 		t.Fatal(err)
 	}

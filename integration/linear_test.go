@@ -24,37 +24,38 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster"
 )
 
-// The control plane is checked against a sequential model of each object: a key is Enabled or
-// Disabled, an alias names one key or none, an account has a set of keys. Linearizability is local, so
-// objects are checked one by one; an operation that shows two objects is a read of each.
+// The control plane is checked against a sequential model of each object: a key is Enabled or Disabled, an alias names
+// one key or none, and an account has a set of keys. Linearizability is a local property, so each object is checked
+// separately. An operation that returns two objects counts as a read of each.
 
 // The verbs of the model.
 const (
 	verbRead   = "read"   // key: its state; alias: its target; keys: the set
 	verbSet    = "set"    // key: enable or disable
-	verbCreate = "create" // alias: fails when there is one; keys: adds a key
-	verbMove   = "move"   // alias: fails when there is none
-	verbDelete = "delete" // alias: fails when there is none
+	verbCreate = "create" // alias: fails if it exists; keys: adds a key
+	verbMove   = "move"   // alias: fails if it does not exist
+	verbDelete = "delete" // alias: fails if it does not exist
 )
 
-// act is an operation as the model sees it.
-type act struct {
+// modelOp is an operation as the model sees it.
+type modelOp struct {
 	object string // "key ID", "alias NAME" or "keys"
 	verb   string
-	value  string // what is written
+	value  string // the value written
 }
 
-// result is what the caller was told.
+// result is the outcome that the caller saw.
 type result struct {
-	unknown bool     // nothing: it may take effect at any later time
+	unknown bool     // The outcome is unknown, so the operation may take effect at any later time.
 	code    kms.Code // "", not_found or already_exists
-	value   string   // what was read
+	value   string   // the value read
 }
 
-// step is the model: whether an object in state may answer r to a, and its state afterwards.
-func step(state string, a act, r result) (bool, string) {
+// step is the model's transition function. It reports whether an object in state may respond to a with r, and returns
+// the next state.
+func step(state string, a modelOp, r result) (bool, string) {
 	exists := state != ""
-	may := true // the operation takes effect in this state
+	may := true // whether the operation takes effect in this state
 	want := kms.Code("")
 	switch {
 	case a.object == "keys" && a.verb == verbCreate:
@@ -89,31 +90,31 @@ func model(initial string) porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return initial },
 		Step: func(state, input, output any) (bool, any) {
-			ok, after := step(state.(string), input.(act), output.(result))
+			ok, after := step(state.(string), input.(modelOp), output.(result))
 			return ok, after
 		},
 	}
 }
 
-// history is what several clients did and were told.
+// history records the operations of several clients and their results.
 type history struct {
 	begun time.Time
-	done  atomic.Int64 // operations that ended
+	done  atomic.Int64 // number of completed operations
 
 	mu       sync.Mutex
 	ops      []porcupine.Operation // guarded by mu
 	unknown  int                   // guarded by mu
 	refused  map[kms.Code]int      // guarded by mu; operations that did not happen
-	unlisted map[string]*act       // guarded by mu; creates of unknown outcome, by description
+	unlisted map[string]*modelOp   // guarded by mu; creates of unknown outcome, by description
 }
 
 func newHistory() *history {
-	return &history{begun: time.Now(), refused: map[kms.Code]int{}, unlisted: map[string]*act{}}
+	return &history{begun: time.Now(), refused: map[kms.Code]int{}, unlisted: map[string]*modelOp{}}
 }
 
-// call does one operation and notes its outcome for every object that it showed. do returns what was
-// read of each act, in order.
-func (h *history) call(do func(ctx context.Context) ([]string, error), acts ...*act) {
+// call runs an operation and records its outcome for every object involved. do returns the value read for each of acts,
+// in order.
+func (h *history) call(do func(ctx context.Context) ([]string, error), acts ...*modelOp) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	at := time.Since(h.begun)
@@ -138,7 +139,7 @@ func (h *history) call(do func(ctx context.Context) ([]string, error), acts ...*
 	}
 }
 
-// refuse needs mu.
+// refuse counts an operation that did not happen. The caller must hold mu.
 func (h *history) refuse(err error) {
 	if errors.As(err, new(*client.Error)) {
 		h.refused[kms.CodeOf(err)]++
@@ -147,8 +148,8 @@ func (h *history) refuse(err error) {
 	}
 }
 
-// outcome sorts what a client is told. Every error but those named says that nothing happened and
-// nothing will: the model holds the cluster to that.
+// outcome classifies a client's error. Every error not named here promises that the operation did not and will not take
+// effect, and the model checks that promise.
 func outcome(err error) (r result, happened bool) {
 	var answered *client.Error
 	switch code := kms.CodeOf(err); {
@@ -166,13 +167,13 @@ func outcome(err error) (r result, happened bool) {
 	}
 }
 
-// check asks for every object whether its history has a linear order.
+// check verifies that the history of every object is linearizable.
 func (h *history) check(initial map[string]string) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	objects := map[string][]porcupine.Operation{}
 	for _, o := range h.ops {
-		a := *o.Input.(*act)
+		a := *o.Input.(*modelOp)
 		o.Input = a
 		objects[a.object] = append(objects[a.object], o)
 	}
@@ -188,13 +189,14 @@ func (h *history) check(initial map[string]string) error {
 	return nil
 }
 
-// format writes a history for a failure's message: writes, and reads that differ from the one before.
+// format renders a history for a failure message. It lists the writes, and the reads that differ from the previous
+// read.
 func format(ops []porcupine.Operation) string {
 	slices.SortFunc(ops, func(a, b porcupine.Operation) int { return int(a.Call - b.Call) })
 	var b strings.Builder
 	last := result{unknown: true}
 	for _, o := range ops {
-		a, r := o.Input.(act), o.Output.(result)
+		a, r := o.Input.(modelOp), o.Output.(result)
 		if a.verb == verbRead && r == last {
 			continue
 		}
@@ -206,10 +208,10 @@ func format(ops []porcupine.Operation) string {
 	return b.String()
 }
 
-// objects are what the clients of one round work on: those of a tenant of their own.
+// objects holds the objects that the clients of one round work on. Each round has its own tenant.
 type objects struct {
 	id, secret string   // access key
-	keys       []string // that exist from the start
+	keys       []string // keys that exist from the start
 	aliases    []string
 	initial    map[string]string
 }
@@ -232,7 +234,7 @@ func newObjects(t *testing.T, c *testcluster.Cluster) *objects {
 	return o
 }
 
-// worker does one random operation after the other through one node, none of them twice.
+// worker sends random operations in sequence to one node, without retries.
 type worker struct {
 	h    *history
 	o    *objects
@@ -277,13 +279,13 @@ func (w *worker) set(key string, enabled bool) {
 		w.h.call(func(ctx context.Context) ([]string, error) {
 			_, err := w.cl.EnableKey(ctx, &kms.KeyRequest{KeyID: key})
 			return nil, err
-		}, &act{"key " + key, verbSet, string(kms.StateEnabled)})
+		}, &modelOp{"key " + key, verbSet, string(kms.StateEnabled)})
 		return
 	}
 	w.h.call(func(ctx context.Context) ([]string, error) {
 		_, err := w.cl.DisableKey(ctx, &kms.KeyRequest{KeyID: key}, client.WaitNone())
 		return nil, err
-	}, &act{"key " + key, verbSet, string(kms.StateDisabled)})
+	}, &modelOp{"key " + key, verbSet, string(kms.StateDisabled)})
 }
 
 func (w *worker) alias(name, target, verb string) {
@@ -297,7 +299,7 @@ func (w *worker) alias(name, target, verb string) {
 			err = w.cl.DeleteAlias(ctx, &kms.DeleteAliasRequest{AliasName: name}, client.WaitNone())
 		}
 		return nil, err
-	}, &act{"alias " + name, verb, target})
+	}, &modelOp{"alias " + name, verb, target})
 }
 
 func (w *worker) describe(key string, opts ...client.Option) {
@@ -307,13 +309,13 @@ func (w *worker) describe(key string, opts ...client.Option) {
 			return nil, err
 		}
 		return []string{string(a.Key.KeyState)}, nil
-	}, &act{"key " + key, verbRead, ""})
+	}, &modelOp{"key " + key, verbRead, ""})
 }
 
 // describeAlias reads two objects: the alias, and the key that it names.
 func (w *worker) describeAlias(name string) {
-	second := &act{verb: verbRead}
-	acts := []*act{{"alias " + name, verbRead, ""}, second}
+	second := &modelOp{verb: verbRead}
+	acts := []*modelOp{{"alias " + name, verbRead, ""}, second}
 	at := time.Since(w.h.begun)
 	var state string
 	w.h.call(func(ctx context.Context) ([]string, error) {
@@ -332,11 +334,11 @@ func (w *worker) describeAlias(name string) {
 	}
 }
 
-// create makes a key. Which one it was, when the answer is lost, its description tells later.
+// create creates a key. If the response is lost, the description identifies the key later.
 func (w *worker) create() {
 	w.made++
 	description := fmt.Sprintf("%s %d", w.name, w.made)
-	a := &act{"keys", verbCreate, ""}
+	a := &modelOp{"keys", verbCreate, ""}
 	w.h.call(func(ctx context.Context) ([]string, error) {
 		answer, err := w.cl.CreateKey(ctx, &kms.CreateKeyRequest{Description: description})
 		if err != nil {
@@ -363,10 +365,10 @@ func (w *worker) list() {
 			ids += k.KeyID + " "
 		}
 		return []string{strings.Join(slices.Sorted(slices.Values(strings.Fields(ids))), " ")}, nil
-	}, &act{"keys", verbRead, ""})
+	}, &modelOp{"keys", verbRead, ""})
 }
 
-// resolve finds out which keys the creates of unknown outcome made, and reads every object once more.
+// resolve finds the keys that creates of unknown outcome made, and reads every object once more.
 func (w *worker) resolve(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
 	for _, key := range w.o.keys {
@@ -386,27 +388,28 @@ func (w *worker) resolve(t *testing.T, c *testcluster.Cluster) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Also a create that is said not to have happened: then the list shows a key that nobody made.
+		// If a create that was reported as failed did make a key, the list contains an unexplained key and the check
+		// fails.
 		if lost := w.h.unlisted[a.Key.Description]; lost != nil {
 			lost.value = k.KeyID
 		}
 	}
 	made := func(o porcupine.Operation) bool {
-		a := o.Input.(*act)
+		a := o.Input.(*modelOp)
 		return a.object == "keys" && a.verb == verbCreate && a.value == ""
 	}
-	w.h.ops = slices.DeleteFunc(w.h.ops, made) // what shows nowhere did not happen
+	w.h.ops = slices.DeleteFunc(w.h.ops, made) // A create whose key appears nowhere did not happen.
 }
 
-const some = 250 // operations
+const someOperations = 250 // number of operations
 
-// fault is something that happens to the cluster while the clients work.
+// fault is a failure that is injected while the clients work.
 type fault struct {
 	name string
 	do   func(t *testing.T, c *testcluster.Cluster, settle func(operations int64))
 }
 
-// cutFaults are for nodes inside the test process.
+// cutFaults returns the faults for nodes that run inside the test process.
 func cutFaults() []fault {
 	return []fault{
 		{"the leader is cut off", func(t *testing.T, c *testcluster.Cluster, settle func(operations int64)) {
@@ -420,7 +423,7 @@ func cutFaults() []fault {
 				}
 				return notYet("no other node leads")
 			})
-			settle(some)
+			settle(someOperations)
 			c.Net.Heal()
 		}},
 		{"the leader is restarted", func(t *testing.T, c *testcluster.Cluster, settle func(operations int64)) {
@@ -428,14 +431,14 @@ func cutFaults() []fault {
 			if err := n.Stop(); err != nil {
 				t.Errorf("%s ended with %v", n.Name, err)
 			}
-			settle(some)
+			settle(someOperations)
 			n.Start()
 			n.Unseal()
 			n.WaitServing()
 		}},
 		{"the leader loses one follower", func(_ *testing.T, c *testcluster.Cluster, settle func(operations int64)) {
 			c.Net.Cut(c.Leader(), c.Followers()[0])
-			settle(some)
+			settle(someOperations)
 			c.Net.Heal()
 		}},
 		{"the leader is sealed", func(t *testing.T, c *testcluster.Cluster, settle func(operations int64)) {
@@ -443,27 +446,27 @@ func cutFaults() []fault {
 			if _, err := n.Client().Seal(background(t), &kms.SealRequest{}); err != nil {
 				t.Error(err)
 			}
-			settle(some)
+			settle(someOperations)
 			n.Unseal()
 			n.WaitServing()
 		}},
 		{"the followers lose each other", func(_ *testing.T, c *testcluster.Cluster, settle func(operations int64)) {
 			rest := c.Followers()
 			c.Net.Cut(rest[0], rest[1])
-			settle(some)
+			settle(someOperations)
 			c.Net.Heal()
 		}},
 		{"nobody hears anybody", func(_ *testing.T, c *testcluster.Cluster, settle func(operations int64)) {
 			for _, n := range c.Nodes {
 				c.Net.Isolate(n)
 			}
-			settle(12) // each takes until it is refused
+			settle(12) // Each operation is slow, because it waits until it is refused.
 			c.Net.Heal()
 		}},
 	}
 }
 
-// linearRound lets clients work while the faults happen one after the other, and checks what they saw.
+// linearRound runs clients while it injects the faults in sequence, and checks the clients' history.
 func linearRound(t *testing.T, c *testcluster.Cluster, faults []fault) {
 	t.Helper()
 	h, o := newHistory(), newObjects(t, c)
@@ -477,7 +480,7 @@ func linearRound(t *testing.T, c *testcluster.Cluster, faults []fault) {
 	}
 	end := sync.OnceFunc(func() { close(stop); wg.Wait() })
 	defer end()
-	settle := func(operations int64) { // some under the fault, and some after it
+	settle := func(operations int64) { // Some operations run during the fault, and some after it.
 		until := h.done.Load() + operations
 		c.Eventually(30*time.Second, "operations", func(context.Context) error {
 			if n := h.done.Load(); n < until {
@@ -486,11 +489,11 @@ func linearRound(t *testing.T, c *testcluster.Cluster, faults []fault) {
 			return nil
 		})
 	}
-	settle(some)
+	settle(someOperations)
 	var names []string
 	for _, f := range faults {
 		f.do(t, c, settle)
-		settle(some)
+		settle(someOperations)
 		names = append(names, f.name)
 	}
 	end()
@@ -505,11 +508,11 @@ func linearRound(t *testing.T, c *testcluster.Cluster, faults []fault) {
 	}
 }
 
-// TestLinearizable lets clients of every node create, enable, disable, describe and list keys and make,
-// move and delete aliases while leaders are cut off and restarted: what they are told has one order.
+// TestLinearizable checks that the history is linearizable while leaders are isolated and restarted. Clients of every
+// node create, enable, disable, describe and list keys, and create, move and delete aliases.
 func TestLinearizable(t *testing.T) {
 	t.Parallel()
-	// Proposals give up early, so that many outcomes are unknown.
+	// Proposals time out early, so that many outcomes are unknown.
 	c := testcluster.Start(t, testcluster.Options{Hooks: func(_ int, s *server.TestHooks) {
 		s.Timing = func(t *cluster.Timing) { testcluster.FastTiming(t); t.Propose = 300 * time.Millisecond }
 	}})
@@ -522,8 +525,8 @@ func TestLinearizable(t *testing.T) {
 	}
 }
 
-// TestCheckerFindsStaleReads shows that the check can fail: reads that a node answers from its own
-// state while it is cut off are not linearizable.
+// TestCheckerFindsStaleReads shows that the check can fail. Reads that an isolated node serves from its own state are
+// not linearizable.
 func TestCheckerFindsStaleReads(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
@@ -537,7 +540,7 @@ func TestCheckerFindsStaleReads(t *testing.T) {
 	c.Net.Isolate(rest[0])
 	at(rest[1]).set(o.keys[0], false)
 	at(rest[1]).describe(o.keys[0])
-	at(rest[0]).describe(o.keys[0]) // refused, and so no part of the history
+	at(rest[0]).describe(o.keys[0]) // refused, so not part of the history
 	if err := h.check(o.initial); err != nil {
 		t.Fatal(err)
 	}
@@ -555,7 +558,7 @@ func TestLinearModel(t *testing.T) {
 	t.Parallel()
 	type event struct {
 		from, to int64
-		a        act
+		a        modelOp
 		r        result
 	}
 	const forever = math.MaxInt64
@@ -566,21 +569,29 @@ func TestLinearModel(t *testing.T) {
 		events []event
 		good   bool
 	}{
-		{"reads what was written", []event{{1, 2, act{key, verbSet, off}, result{}}, {3, 4, act{key, verbRead, ""}, result{value: off}}}, true},
-		{"reads what was there before", []event{{1, 2, act{key, verbSet, off}, result{}}, {3, 4, act{key, verbRead, ""}, result{value: on}}}, false},
-		{"an unknown write comes late", []event{{1, forever, act{key, verbSet, off}, result{unknown: true}},
-			{3, 4, act{key, verbRead, ""}, result{value: on}}, {5, 6, act{key, verbRead, ""}, result{value: off}}}, true},
-		{"an unknown write comes once", []event{{1, forever, act{key, verbSet, off}, result{unknown: true}},
-			{3, 4, act{key, verbRead, ""}, result{value: off}}, {5, 6, act{key, verbSet, on}, result{}},
-			{7, 8, act{key, verbRead, ""}, result{value: off}}}, false},
-		{"an alias is made twice", []event{{1, 2, act{alias, verbCreate, "x"}, result{}}, {3, 4, act{alias, verbCreate, "y"}, result{}}}, false},
-		{"an alias is there already", []event{{1, 2, act{alias, verbCreate, "x"}, result{}},
-			{3, 4, act{alias, verbCreate, "y"}, result{code: kms.CodeAlreadyExists}}, {5, 6, act{alias, verbRead, ""}, result{value: "x"}}}, true},
-		{"a deleted alias is found", []event{{1, 2, act{alias, verbCreate, "x"}, result{}}, {3, 4, act{alias, verbDelete, ""}, result{}},
-			{5, 6, act{alias, verbRead, ""}, result{value: "x"}}}, false},
-		{"a moved alias is gone", []event{{1, 2, act{alias, verbMove, "x"}, result{code: kms.CodeNotFound}}, {1, 2, act{alias, verbRead, ""}, result{code: kms.CodeNotFound}}}, true},
-		{"a key is not listed", []event{{1, 2, act{keys, verbCreate, "k"}, result{}}, {3, 4, act{keys, verbRead, ""}, result{value: ""}}}, false},
-		{"a key nobody made is listed", []event{{3, 4, act{keys, verbRead, ""}, result{value: "k"}}}, false},
+		{"reads what was written", []event{{1, 2, modelOp{key, verbSet, off}, result{}},
+			{3, 4, modelOp{key, verbRead, ""}, result{value: off}}}, true},
+		{"reads what was there before", []event{{1, 2, modelOp{key, verbSet, off}, result{}},
+			{3, 4, modelOp{key, verbRead, ""}, result{value: on}}}, false},
+		{"an unknown write comes late", []event{{1, forever, modelOp{key, verbSet, off}, result{unknown: true}},
+			{3, 4, modelOp{key, verbRead, ""}, result{value: on}},
+			{5, 6, modelOp{key, verbRead, ""}, result{value: off}}}, true},
+		{"an unknown write comes once", []event{{1, forever, modelOp{key, verbSet, off}, result{unknown: true}},
+			{3, 4, modelOp{key, verbRead, ""}, result{value: off}}, {5, 6, modelOp{key, verbSet, on}, result{}},
+			{7, 8, modelOp{key, verbRead, ""}, result{value: off}}}, false},
+		{"an alias is made twice", []event{{1, 2, modelOp{alias, verbCreate, "x"}, result{}},
+			{3, 4, modelOp{alias, verbCreate, "y"}, result{}}}, false},
+		{"an alias is there already", []event{{1, 2, modelOp{alias, verbCreate, "x"}, result{}},
+			{3, 4, modelOp{alias, verbCreate, "y"}, result{code: kms.CodeAlreadyExists}},
+			{5, 6, modelOp{alias, verbRead, ""}, result{value: "x"}}}, true},
+		{"a deleted alias is found", []event{{1, 2, modelOp{alias, verbCreate, "x"}, result{}},
+			{3, 4, modelOp{alias, verbDelete, ""}, result{}},
+			{5, 6, modelOp{alias, verbRead, ""}, result{value: "x"}}}, false},
+		{"a moved alias is gone", []event{{1, 2, modelOp{alias, verbMove, "x"}, result{code: kms.CodeNotFound}},
+			{1, 2, modelOp{alias, verbRead, ""}, result{code: kms.CodeNotFound}}}, true},
+		{"a key is not listed", []event{{1, 2, modelOp{keys, verbCreate, "k"}, result{}},
+			{3, 4, modelOp{keys, verbRead, ""}, result{value: ""}}}, false},
+		{"a key nobody made is listed", []event{{3, 4, modelOp{keys, verbRead, ""}, result{value: "k"}}}, false},
 	}
 	for _, tc := range cases {
 		h := newHistory()

@@ -14,21 +14,21 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// found is what this test reads of a record.
-type found struct {
+// foundEvent holds the fields of an audit record that this test reads.
+type foundEvent struct {
 	EventID, EventName string
 	Additional         struct{ Node string } `json:"additionalEventData"`
 }
 
-// lookUp returns one page of records that a node answers, and how many members were silent.
-func lookUp(t *testing.T, n *testcluster.Node, q kms.LookupEventsRequest) (all []found, next string, silent int) {
+// lookUp returns one page of records from a node, and the number of members that did not respond.
+func lookUp(t *testing.T, n *testcluster.Node, q kms.LookupEventsRequest) (all []foundEvent, next string, silent int) {
 	t.Helper()
 	a, err := n.Client().LookupEvents(background(t), &q)
 	if err != nil {
 		t.Fatalf("%s: %v", n.Name, err)
 	}
 	for _, line := range a.Events {
-		var f found
+		var f foundEvent
 		if err := json.Unmarshal(line, &f); err != nil {
 			t.Fatal(err)
 		}
@@ -37,12 +37,13 @@ func lookUp(t *testing.T, n *testcluster.Node, q kms.LookupEventsRequest) (all [
 	return all, a.NextMarker, a.SilentNodes
 }
 
-// TestEventsFromEveryNode: what a call left on one node is found through every other as soon as it was answered, and still after
-// the files were rotated from outside and nodes were restarted. A node that is down is told of.
+// TestEventsFromEveryNode checks that a call's record can be found through every other node as soon as the call
+// returns, and also after external file rotation and node restarts. A node that is down is reported.
 func TestEventsFromEveryNode(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
-	for _, name := range []string{"NodeStarted", "SubmitUnsealShare"} { // they belong to no account, the operator's not either
+	// These events belong to no account, not even the operator's.
+	for _, name := range []string{"NodeStarted", "SubmitUnsealShare"} {
 		of := c.Nodes[0].Config.OperatorAccountID
 		all, _, _ := lookUp(t, c.Nodes[0], kms.LookupEventsRequest{EventName: name})
 		own, _, _ := lookUp(t, c.Nodes[0], kms.LookupEventsRequest{EventName: name, AccountID: of})
@@ -57,13 +58,14 @@ func TestEventsFromEveryNode(t *testing.T) {
 		}
 		for _, through := range c.Nodes {
 			all, _, silent := lookUp(t, through, kms.LookupEventsRequest{KeyID: key, EventName: "Encrypt"})
-			if len(all) != i+1 || silent != 0 || !slices.ContainsFunc(all, func(f found) bool { return f.Additional.Node == n.Name }) {
+			if len(all) != i+1 || silent != 0 ||
+				!slices.ContainsFunc(all, func(f foundEvent) bool { return f.Additional.Node == n.Name }) {
 				t.Errorf("through %s right after %s encrypted: %+v, %d silent", through.Name, n.Name, all, silent)
 			}
 		}
 	}
 
-	// Pages have every record once, and the file may be moved away meanwhile.
+	// The pages contain every record once, even if the file is moved away between pages.
 	seen := map[string]int{}
 	q := kms.LookupEventsRequest{KeyID: key, Limit: 2}
 	for i := 0; ; i++ {
@@ -84,7 +86,8 @@ func TestEventsFromEveryNode(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if len(seen) != 4 { // CreateKey, and an Encrypt on each node; those since are newer than the first page
+	// The records are CreateKey and an Encrypt on each node. Later records are newer than the first page.
+	if len(seen) != 4 {
 		t.Errorf("the pages have %d records: %v", len(seen), seen)
 	}
 	for id, n := range seen {

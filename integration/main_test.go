@@ -30,8 +30,9 @@ func TestMain(m *testing.M) {
 		os.Exit(0)
 	}
 	flag.Parse()
-	if parallel := flag.Lookup("test.parallel"); parallel.Value.String() == parallel.DefValue { // clusters wait most of the time
-		perProcessor := rounds(4, 2) // With the tag long, loads run at full speed.
+	// Clusters mostly wait, so many tests can run at once.
+	if parallel := flag.Lookup("test.parallel"); parallel.Value.String() == parallel.DefValue {
+		perProcessor := rounds(4, 2) // With the build tag long, loads run at full speed.
 		_ = parallel.Value.Set(strconv.Itoa(min(perProcessor*runtime.GOMAXPROCS(0), 24)))
 	}
 	debug.SetGCPercent(400)
@@ -72,22 +73,22 @@ func roundTrip(ctx context.Context, key string, on, back *client.Client) error {
 	return nil
 }
 
-// pause is how long a worker of a load rests between its calls. Without the tag long it leaves the processors to the
-// other tests, most of which wait.
+// pause returns how long a load worker sleeps between calls. Without the build tag long, the pause leaves the
+// processors to the other tests, most of which wait.
 func pause() time.Duration { return time.Duration(rounds(10, 0)) * time.Millisecond }
 
-// load is crypto load on some nodes until it is stopped.
+// load sends cryptographic requests to some nodes until it is stopped.
 type load struct {
 	stop     chan struct{}
 	once     sync.Once // closes stop
 	wg       sync.WaitGroup
 	done     atomic.Int64
-	repeated atomic.Int64 // of done and failed
+	repeated atomic.Int64 // requests among done and failed that were retried
 	failed   atomic.Int64
 	first    atomic.Pointer[string]
 }
 
-// cryptoLoad encrypts and decrypts with key on each node, one worker a node.
+// cryptoLoad encrypts and decrypts with key on each node, with one worker per node.
 func cryptoLoad(key string, nodes ...*testcluster.Node) *load {
 	l := &load{stop: make(chan struct{})}
 	for _, n := range nodes {
@@ -115,7 +116,8 @@ func cryptoLoad(key string, nodes ...*testcluster.Node) *load {
 	return l
 }
 
-// userLoad makes keys, and encrypts and decrypts with each, as users of a client do: what it says in the end counts.
+// userLoad creates keys and encrypts and decrypts with each, as a client's user would. Only the result after the
+// client's retries counts.
 func userLoad(t testing.TB, c *client.Client, workers int) *load {
 	l := &load{stop: make(chan struct{})}
 	count := func(what string, meta *client.Meta, err error) bool {
@@ -171,7 +173,7 @@ func (l *load) use(ctx context.Context, c *client.Client, count func(what string
 	}
 }
 
-// progress waits until more was done, and tells how much.
+// progress waits until the load has completed more requests, and logs the count.
 func (l *load) progress(c *testcluster.Cluster, when string) {
 	c.TB.Helper()
 	enough := l.done.Load() + 200
@@ -189,7 +191,7 @@ func (l *load) halt() {
 	l.wg.Wait()
 }
 
-// end stops the load and fails the test when an operation failed.
+// end stops the load and fails the test if an operation failed.
 func (l *load) end(t testing.TB) {
 	t.Helper()
 	l.halt()

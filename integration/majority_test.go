@@ -14,8 +14,8 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 )
 
-// TestOneDirectoryIsLeft has two of three nodes lose their disks for good and follows
-// docs/operations/lost-majority.md, command for command.
+// TestOneDirectoryIsLeft permanently destroys the disks of two of three nodes, and runs each command of
+// docs/operations/lost-majority.md.
 func TestOneDirectoryIsLeft(t *testing.T) {
 	t.Parallel()
 	commands := inlineCommands(t, "operations/lost-majority.md", "Recovering from one node")
@@ -29,7 +29,7 @@ func TestOneDirectoryIsLeft(t *testing.T) {
 		for _, word := range command {
 			args = append(args, strings.NewReplacer("DIR", dir, "OTHER", other).Replace(word))
 		}
-		says(t, into, args...)
+		runForJSON(t, into, args...)
 	}
 	c := testcluster.Start(t, testcluster.Options{Processes: true})
 	early := createKey(t, c.Client(), "all three have it")
@@ -62,7 +62,7 @@ func TestOneDirectoryIsLeft(t *testing.T) {
 	if all.Latest != furthest || len(all.Directories) != 2 || all.Directories[0].Name != behind.Name {
 		t.Errorf("of two directories it says %+v", all)
 	}
-	says(t, &seen, "operator", "recover", "--data-dir", furthest, "--dry-run")
+	runForJSON(t, &seen, "operator", "recover", "--data-dir", furthest, "--dry-run")
 	if seen.Name != left.Name || seen.Keys != 2 || seen.Heard < seen.Last || len(seen.Without) != 2 || seen.Recovered {
 		t.Errorf("a dry run says %+v", seen)
 	}
@@ -92,7 +92,7 @@ func TestOneDirectoryIsLeft(t *testing.T) {
 			n.WaitServing()
 		}
 	}
-	voters(t, c, c.Nodes...)
+	waitForVoters(t, c, c.Nodes...)
 	oneCluster(t, c)
 	release, merge := commands[3], commands[4]
 	o := operator{t, c, t.TempDir(), nil}
@@ -112,8 +112,8 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// says runs a command of the program and reads its answer.
-func says(t *testing.T, into any, args ...string) {
+// runForJSON runs a lockstep command and decodes its JSON output.
+func runForJSON(t *testing.T, into any, args ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), testcluster.Binary(t), append(args, "--output", "json")...)
 	var problem bytes.Buffer

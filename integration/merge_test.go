@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// TestRestoreByMistakeIsUndone restores a running cluster without --drill, and gets the lost key back by the manual:
-// from the saved state on another machine's path, and from a stopped node's directory.
+// TestRestoreByMistakeIsUndone restores a running cluster without --drill, and recovers the lost key as the manual
+// describes. It recovers from the saved state under another machine's path, and from a stopped node's directory.
 func TestRestoreByMistakeIsUndone(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
@@ -79,7 +79,7 @@ func TestRestoreByMistakeIsUndone(t *testing.T) {
 	merges(4, elsewhere, "--dry-run")
 	merges(2, copied, "--key", keys[1], "--yes")
 	for _, section := range []string{"What was destroyed on purpose", "Merging"} {
-		for _, command := range page(t, "merge.md", section) {
+		for _, command := range docCommands(t, "merge.md", section) {
 			o.must(nil, command...)
 		}
 	}

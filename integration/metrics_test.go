@@ -32,7 +32,8 @@ const (
 	metricsDoc = "../docs/reference/metrics.md"
 )
 
-// tool returns the path of a program that Debian has. Where it is missing a test is skipped, but not in CI.
+// tool returns the path of a program that Debian packages. If the program is missing, the test is skipped, except in
+// CI.
 func tool(t *testing.T, name string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
@@ -45,9 +46,9 @@ func tool(t *testing.T, name string) string {
 	return path
 }
 
-// busy has a cluster do one of everything that metrics tell of: a use of a key, one refused because the key is to be deleted,
-// one refused as nobody's, and a request that is none. The use is repeated so that rates are not zero.
-func busy(t *testing.T, c *testcluster.Cluster) (key string) {
+// generateTraffic causes one of each event that the metrics count: a use of a key, a use refused because the key is
+// pending deletion, an unauthenticated request and a malformed request. It repeats the use so that rates are not zero.
+func generateTraffic(t *testing.T, c *testcluster.Cluster) (key string) {
 	t.Helper()
 	all := c.Client()
 	key = createKey(t, all, "in use")
@@ -91,7 +92,7 @@ func parseMetrics(t *testing.T, text []byte) map[string]*dto.MetricFamily {
 	return all
 }
 
-// families are the metrics that some node of a cluster tells.
+// families returns the metric families that any node of the cluster exports.
 func families(t *testing.T, c *testcluster.Cluster) map[string]*dto.MetricFamily {
 	t.Helper()
 	all := map[string]*dto.MetricFamily{}
@@ -107,8 +108,8 @@ func families(t *testing.T, c *testcluster.Cluster) map[string]*dto.MetricFamily
 	return all
 }
 
-// names are the words of an expression that name metrics of a node.
-func names(expr string) (all []string) {
+// metricNames returns the words of an expression that name a node's metrics.
+func metricNames(expr string) (all []string) {
 	for _, word := range regexp.MustCompile(`[a-zA-Z_:][\w:]*`).FindAllString(expr, -1) {
 		if strings.HasPrefix(word, "lockstep_") || strings.HasPrefix(word, "go_") || strings.HasPrefix(word, "process_") {
 			all = append(all, word)
@@ -117,7 +118,7 @@ func names(expr string) (all []string) {
 	return all
 }
 
-// labelValues are those that labels may be compared with in an expression.
+// labelValues holds the values that an expression may compare each label with.
 var labelValues = map[string][]string{
 	"outcome": {"ok", "invalid", "unauthenticated", "denied", "not_found", "method_not_allowed", "state", "precondition", "too_large", "throttled",
 		"internal", "unavailable", "outcome_unknown"},
@@ -128,8 +129,8 @@ var labelValues = map[string][]string{
 	"job":       {"lockstep"},
 }
 
-// strange returns the comparisons of an expression with what a label never is.
-func strange(expr string) (all []string) {
+// impossibleComparisons returns the comparisons in expr with a value that the label never has.
+func impossibleComparisons(expr string) (all []string) {
 	for _, m := range regexp.MustCompile(`(\w+)\s*(=~|!~|!=|=)\s*"([^"]*)"`).FindAllStringSubmatch(expr, -1) {
 		values := []string{regexp.QuoteMeta(m[3])}
 		if strings.HasSuffix(m[2], "~") {
@@ -150,13 +151,13 @@ func TestStrangeComparisons(t *testing.T) {
 		`a{outcome=~"internal|unavailable"} > b{event!="RotateKey",job=~"$job"}`: 0, `a{directory=~"audit.*",job=~"lockstep.*"}`: 0,
 		`a{outcome=~"internal|unavailible"}`: 1, `a{event="RotatedKey"}`: 1, `a{outcom="ok",directory="log"}`: 2, `a{directory="audit.*"}`: 1,
 	} {
-		if got := strange(expr); len(got) != want {
+		if got := impossibleComparisons(expr); len(got) != want {
 			t.Errorf("%s: %q", expr, got)
 		}
 	}
 }
 
-// alert is one rule.
+// alert is a Prometheus alerting or recording rule.
 type alert struct {
 	Alert, Record, Expr string
 	Labels, Annotations map[string]string
@@ -180,7 +181,7 @@ func rules(t *testing.T) (all []alert) {
 	return all
 }
 
-// panel is what tests look at of a panel of a dashboard.
+// panel holds the fields of a dashboard panel that the tests check.
 type panel struct {
 	Type, Title string
 	Datasource  struct{ UID string }
@@ -190,7 +191,7 @@ type panel struct {
 	}
 }
 
-// panels returns the panels of all dashboards, by the file.
+// panels returns the panels of all dashboards, by file.
 func panels(t *testing.T) map[string][]panel {
 	t.Helper()
 	files, err := filepath.Glob(dashboards)
@@ -228,17 +229,17 @@ func panels(t *testing.T) map[string][]panel {
 	return all
 }
 
-// Every metric that an alert, a dashboard or the table of metrics names is one of a real cluster.
+// A real cluster exports every metric that an alert, a dashboard or the table of metrics names.
 func TestMetricsThatAreNamedAreTold(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) {
 		c.Backup.Schedule, c.Backup.To, c.AutoUnseal = time.Hour, t.TempDir(), "file:"+filepath.Join(t.TempDir(), "none")
 	}})
-	busy(t, c)
+	generateTraffic(t, c)
 	all := families(t, c)
 	named := 0
 	check := func(where, expr string) {
-		for _, name := range names(expr) {
+		for _, name := range metricNames(expr) {
 			named++
 			family := name
 			for _, suffix := range []string{"_bucket", "_count", "_sum"} {
@@ -250,7 +251,7 @@ func TestMetricsThatAreNamedAreTold(t *testing.T) {
 				t.Errorf("%s names %s, which no node tells", where, name)
 			}
 		}
-		for _, comparison := range strange(expr) {
+		for _, comparison := range impossibleComparisons(expr) {
 			t.Errorf("%s compares %s, which never is", where, comparison)
 		}
 	}
@@ -279,7 +280,7 @@ func TestMetricsThatAreNamedAreTold(t *testing.T) {
 	}
 }
 
-// checkDoors knocks at every door and fails unless the metrics know it by its name.
+// checkDoors sends a request to every door and fails unless the metrics count it under the door's name.
 func checkDoors(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
 	n := c.Nodes[0]
@@ -311,8 +312,8 @@ func checkDoors(t *testing.T, c *testcluster.Cluster) {
 
 var tableRow = regexp.MustCompile("(?m)^\\| `(lockstep_\\w+)` \\| ")
 
-// checkTable fails unless nodes tell the metrics that docs/reference/metrics.md has rows of, and no others. Package metrics holds the rows to
-// what they say.
+// checkTable fails unless the nodes export exactly the metrics that docs/reference/metrics.md lists. Package metrics
+// checks the contents of the rows.
 func checkTable(t *testing.T, all map[string]*dto.MetricFamily) {
 	t.Helper()
 	doc, err := os.ReadFile(metricsDoc)
@@ -337,7 +338,7 @@ func TestPromtoolAcceptsTheMetrics(t *testing.T) {
 	t.Parallel()
 	promtool := tool(t, "promtool")
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
-	busy(t, c)
+	generateTraffic(t, c)
 	cmd := exec.Command(promtool, "check", "metrics")
 	cmd.Stdin = bytes.NewReader(metricsOf(t, c.Nodes[0]))
 	if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
@@ -345,8 +346,8 @@ func TestPromtoolAcceptsTheMetrics(t *testing.T) {
 	}
 }
 
-// Each alert says what it is and what to do, and has a test in which it fires and one in which it does not. Where it says a value, or one
-// thing or another, a test holds what it says.
+// Each alert has a description and advice, a test in which it fires and a test in which it does not. If its text
+// contains a value or a conditional, a test checks the text.
 func TestAlerts(t *testing.T) {
 	t.Parallel()
 	raw, err := os.ReadFile(testsFile)
@@ -423,7 +424,8 @@ func runPromtool(t *testing.T, args ...string) {
 	}
 }
 
-// Metrics are served on an address of their own to everybody, on the API's to who shows the token, and sealed or not.
+// Metrics are served to everyone on their own address, and on the API address to callers with the token, whether or not
+// the node is sealed.
 func TestWhereMetricsAreServed(t *testing.T) {
 	t.Parallel()
 	const token = "a token of the metrics"

@@ -21,7 +21,7 @@ import (
 type mover struct {
 	t    *testing.T
 	c    *testcluster.Cluster
-	page []string // every other one is a block of commands, after its language
+	page []string // Every second element is a code block that begins with its language.
 	dir  string
 	env  []string
 }
@@ -47,7 +47,7 @@ func newMover(t *testing.T, pageName string, programs ...string) *mover {
 	return m
 }
 
-// follow runs the one block that has a text.
+// follow runs the code block that contains text.
 func (m *mover) follow(text string) {
 	m.t.Helper()
 	for i := 1; i < len(m.page); i += 2 {
@@ -75,7 +75,7 @@ func (m *mover) file(name string, content []byte) {
 	check(m.t, os.WriteFile(filepath.Join(m.dir, name), content, 0o600))
 }
 
-// TestMovingFromAWS has another region of the cluster be AWS KMS, whose protocol it speaks.
+// TestMovingFromAWS uses another region of the cluster as a stand-in for AWS KMS, because it speaks the same protocol.
 func TestMovingFromAWS(t *testing.T) {
 	t.Parallel()
 	m := newMover(t, "moving-from-aws.md", "openssl")
@@ -105,7 +105,7 @@ func TestMovingFromAWS(t *testing.T) {
 	m.run("echo hello > text; lockstep sign alias/signer --in text --raw > signature; openssl dgst -sha256 -prverify signer.pem -signature signature text")
 }
 
-// TestMovingFromVault has a server answer as the API of Vault's transit engine does.
+// TestMovingFromVault uses a server that imitates the API of Vault's transit engine.
 func TestMovingFromVault(t *testing.T) {
 	t.Parallel()
 	m := newMover(t, "moving-from-vault.md", "jq", "curl")

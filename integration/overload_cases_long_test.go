@@ -24,17 +24,18 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// overloads is the cases of TestOverload.
+// overloads returns the cases of TestOverload.
 func overloads(n *noisy) []overload {
 	const ms = time.Millisecond
 	var (
 		repeat   = strings.Repeat
 		stranger = &noisy{t: n.t, credentials: credentials{id: n.id, secret: "wrong"}}
-		refusal  = []int{303, 400, 401, 403, 503} // the console leads back to its form, and XKS waits only briefly for the leader
-		hello    = message{peerPort, clientHello(n.t)}
-		noise    = repeat("\x16\x03\xff\x00\r\n\x80", 4096)
-		unread   = []message{stranger.rest("GET /v1/sys/health", noise), stranger.rest("POST /nowhere", noise), stranger.vault("nowhere", noise)}
-		begun    = slices.Concat(shortened(100, stranger.everyDoor(noise)), shortened(100, unread),
+		// The console redirects to its form, and XKS waits only briefly for the leader.
+		refusal = []int{303, 400, 401, 403, 503}
+		hello   = message{peerPort, clientHello(n.t)}
+		noise   = repeat("\x16\x03\xff\x00\r\n\x80", 4096)
+		unread  = []message{stranger.rest("GET /v1/sys/health", noise), stranger.rest("POST /nowhere", noise), stranger.vault("nowhere", noise)}
+		begun   = slices.Concat(shortened(100, stranger.everyDoor(noise)), shortened(100, unread),
 			[]message{{apiPort, "GET /v1/ke"}, {vaultPort, "GET / HTTP/1.1\r\nA: "}, hello, hello.short(100)})
 		dataKeys = func(items int) message {
 			return n.rest("POST /v1/keys/alias%2Fplain/generate-data-key-batch", `{"items":[`+series(items, `{"number_of_bytes":1024}`, ",")+`]}`)
@@ -54,45 +55,67 @@ func overloads(n *noisy) []overload {
 		{name: "stalled handshakes", conns: 600, kept: 256, senders: each(holds, hello, hello.short(100))},
 		{name: "stalled large bodies", conns: 280, cpu: 5 * ms, senders: each(holds, shortened(1, stranger.everyDoor(repeat(" ", 1e6)))...)},
 
-		// Strangers.
-		{name: "long headers", conns: 32, cpu: 5 * ms, senders: each(asks(1, 431), message{apiPort, "GET /" + repeat("a", 50<<10)}, message{vaultPort, "GET / HTTP/1.1\r\n" + series(6000, "H#: a", "\r\n")})},
-		{name: "long paths and queries", conns: 16, cpu: 5 * ms, senders: each(asks(10, 200, 400, 401, 404), stranger.rest("GET /v1"+repeat("/a", 15000), ""),
+		// Unauthenticated clients.
+		{name: "long headers", conns: 32, cpu: 5 * ms, senders: each(sendsRepeatedly(1, 431), message{apiPort,
+			"GET /" + repeat("a", 50<<10)}, message{vaultPort, "GET / HTTP/1.1\r\n" + series(6000, "H#: a", "\r\n")})},
+		{name: "long paths and queries", conns: 16, cpu: 5 * ms, senders: each(sendsRepeatedly(10, 200, 400, 401, 404),
+			stranger.rest("GET /v1"+repeat("/a", 15000), ""),
 			stranger.rest("GET /v1/"+repeat("a", 30000), ""), stranger.rest("GET /v1/keys?"+series(4000, "a#=", "&"), ""), stranger.rest("GET /ui/keys?"+series(4000, "a#=", "&"), ""))},
-		{name: "announced too large", conns: 70, senders: each(asks(1, 400, 413, 501), shortened(2e6, stranger.everyDoor(repeat(" ", 2e6)))...)},
-		{name: "endless chunks", conns: 16, cpu: 20 * ms, senders: each(asks(1, 413), message{apiPort,
+		{name: "announced too large", conns: 70, senders: each(sendsRepeatedly(1, 400, 413, 501),
+			shortened(2e6, stranger.everyDoor(repeat(" ", 2e6)))...)},
+		{name: "endless chunks", conns: 16, cpu: 20 * ms, senders: each(sendsRepeatedly(1, 413), message{apiPort,
 			"POST /v1/decrypt HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n" + repeat("1000\r\n"+repeat(" ", 4096)+"\r\n", 4096) + "0\r\n\r\n"})},
-		{name: "deep nesting", conns: 28, cpu: 20 * ms, senders: each(asks(1, refusal...), stranger.everyDoor(repeat(`{"a":[`, 160000))...)},
-		{name: "long lists", conns: 32, cpu: 20 * ms, senders: each(asks(1, refusal...), stranger.rest("POST /v1/decrypt-batch", `{"items":[`+series(340000, "{}", ",")+`]}`),
+		{name: "deep nesting", conns: 28, cpu: 20 * ms, senders: each(sendsRepeatedly(1, refusal...),
+			stranger.everyDoor(repeat(`{"a":[`, 160000))...)},
+		{name: "long lists", conns: 32, cpu: 20 * ms, senders: each(sendsRepeatedly(1, refusal...),
+			stranger.rest("POST /v1/decrypt-batch", `{"items":[`+series(340000, "{}", ",")+`]}`),
 			stranger.kms("TagResource", `{"Tags":[`+series(340000, "{}", ",")+`]}`), stranger.rest("POST /v1/sys/root-access-key", `{"shares":[`+series(340000, `""`, ",")+`]}`))},
-		{name: "lists at the limit", conns: 16, cpu: 50 * ms, senders: each(asks(1, refusal...), stranger.rest("POST /v1/decrypt-batch", `{"items":[`+series(50000, "{}", ",")+`]}`))},
-		{name: "many members", conns: 32, cpu: 20 * ms, senders: each(asks(1, refusal...), append(stranger.everyDoor("{"+series(100000, `"#":0`, ",")+"}"),
-			stranger.kms("Encrypt", `{"EncryptionContext":{`+series(90000, `"#":""`, ",")+"}}"))...)},
-		{name: "many form fields", conns: 28, cpu: 20 * ms, senders: each(asks(1, refusal...), stranger.everyDoor(series(120000, "a#=", "&"))...)},
-		{name: "wrong secrets", conns: 700, senders: each(asks(1, refusal...), stranger.everyDoor("{}")...)},
-		{name: "open pages", conns: 64, senders: each(asks(10, 200), stranger.rest("GET /v1/openapi.json", ""), stranger.rest("GET /ui/sign-in", ""), stranger.rest("GET /v1/sys/health", ""))},
+		{name: "lists at the limit", conns: 16, cpu: 50 * ms, senders: each(sendsRepeatedly(1, refusal...),
+			stranger.rest("POST /v1/decrypt-batch", `{"items":[`+series(50000, "{}", ",")+`]}`))},
+		{name: "many members", conns: 32, cpu: 20 * ms, senders: each(sendsRepeatedly(1, refusal...),
+			append(stranger.everyDoor("{"+series(100000, `"#":0`, ",")+"}"),
+				stranger.kms("Encrypt", `{"EncryptionContext":{`+series(90000, `"#":""`, ",")+"}}"))...)},
+		{name: "many form fields", conns: 28, cpu: 20 * ms, senders: each(sendsRepeatedly(1, refusal...),
+			stranger.everyDoor(series(120000, "a#=", "&"))...)},
+		{name: "wrong secrets", conns: 700, senders: each(sendsRepeatedly(1, refusal...), stranger.everyDoor("{}")...)},
+		{name: "open pages", conns: 64, senders: each(sendsRepeatedly(10, 200), stranger.rest("GET /v1/openapi.json",
+			""), stranger.rest("GET /ui/sign-in", ""), stranger.rest("GET /v1/sys/health", ""))},
 		{name: "open pages unread", conns: 500, cpu: 5 * ms, senders: each(stopsReading, stranger.rest("GET /v1/openapi.json", ""))},
 
 		// Tenants.
-		{name: "encryptions", conns: 256, cpu: ms / 2, senders: each(asks(20, 200), n.rest("POST /v1/keys/alias%2Fplain/encrypt", `{"plaintext":"eA=="}`),
+		{name: "encryptions", conns: 256, cpu: ms / 2, senders: each(sendsRepeatedly(20, 200),
+			n.rest("POST /v1/keys/alias%2Fplain/encrypt", `{"plaintext":"eA=="}`),
 			n.kms("Encrypt", `{"KeyId":"alias/plain","Plaintext":"eA=="}`), n.vault("transit/encrypt/plain", `{"plaintext":"eA=="}`))},
-		{name: "batches", conns: 128, cpu: 40 * ms, senders: each(asks(1, 200), dataKeys(500))},
+		{name: "batches", conns: 128, cpu: 40 * ms, senders: each(sendsRepeatedly(1, 200), dataKeys(500))},
 		{name: "batches unread", conns: 300, cpu: 60 * ms, memory: 384 * mebibyte, senders: each(stopsReading, dataKeys(500))},
-		{name: "waits for an index", conns: 1024, senders: each(asks(1, 412), n.rest("POST /v1/random", `{"number_of_bytes":1}`, "Lockstep-Min-Index", "1.99999999"))},
-		{name: "RSA keys", conns: 100, cpu: 40 * ms, senders: each(asks(1, 200), n.rest("POST /v1/keys/alias%2Fplain/generate-data-key-pair", `{"key_pair_spec":"RSA_2048"}`))},
-		{name: "signatures", conns: 400, cpu: 15 * ms, senders: each(asks(2, 200), signatures(1))},
+		{name: "waits for an index", conns: 1024, senders: each(sendsRepeatedly(1, 412),
+			n.rest("POST /v1/random", `{"number_of_bytes":1}`, "Lockstep-Min-Index", "1.99999999"))},
+		{name: "RSA keys", conns: 100, cpu: 40 * ms, senders: each(sendsRepeatedly(1, 200),
+			n.rest("POST /v1/keys/alias%2Fplain/generate-data-key-pair", `{"key_pair_spec":"RSA_2048"}`))},
+		{name: "signatures", conns: 400, cpu: 15 * ms, senders: each(sendsRepeatedly(2, 200), signatures(1))},
 		{name: "abandoned signatures", conns: 32, cpu: 100 * ms, senders: each(halfCloses, signatures(1000))},
-		{name: "costly policy", conns: 300, cpu: 10 * ms, senders: each(asks(2, 400), n.rest("POST /v1/keys/alias%2Fguarded/encrypt", matched))},
-		{name: "costly policy in batches", conns: 16, cpu: 200 * ms, senders: each(asks(1, 200), n.rest("POST /v1/keys/alias%2Fguarded/encrypt-batch", `{"items":[`+series(200, matched, ",")+`]}`))},
-		{name: "simulations", conns: 32, cpu: 100 * ms, senders: each(asks(2, 200), n.query("iam", "Action=SimulatePrincipalPolicy&Version=2010-05-08&PolicySourceArn="+url.QueryEscape(n.user)+"&"+series(100, "ActionNames.member.#=kms:Encrypt", "&")))},
-		{name: "listings and searches", conns: 128, cpu: 20 * ms, senders: each(asks(3, 200), n.rest("GET /v1/keys?limit=1000", ""),
-			n.rest("GET /v1/search-keys?query=aaaaaaab", ""), n.rest("GET /v1/search-keys?query=a&limit=100", ""), n.rest("POST /v1/get-resources", "{}"))},
-		{name: "searches of the trail", conns: 64, cpu: 20 * ms, senders: each(asks(2, 200), n.rest("GET /v1/audit/events?limit=1000", ""), n.rest("GET /v1/audit/events?error=none", ""))},
-		{name: "changes of one key", conns: 200, cpu: 5 * ms, writes: true, senders: each(asks(1, 200, 409, 503), n.rest("POST /v1/keys/"+n.key+"/update-key-description", `{"description":"mine"}`))},
-		{name: "new keys", conns: 200, cpu: 5 * ms, writes: true, senders: each(asks(2, 201), n.rest("POST /v1/keys", "{}"))},
+		{name: "costly policy", conns: 300, cpu: 10 * ms,
+			senders: each(sendsRepeatedly(2, 400), n.rest("POST /v1/keys/alias%2Fguarded/encrypt", matched))},
+		{name: "costly policy in batches", conns: 16, cpu: 200 * ms, senders: each(sendsRepeatedly(1, 200),
+			n.rest("POST /v1/keys/alias%2Fguarded/encrypt-batch", `{"items":[`+series(200, matched, ",")+`]}`))},
+		{name: "simulations", conns: 32, cpu: 100 * ms,
+			senders: each(sendsRepeatedly(2, 200),
+				n.query("iam", "Action=SimulatePrincipalPolicy&Version=2010-05-08&PolicySourceArn="+url.QueryEscape(
+					n.user)+"&"+series(100, "ActionNames.member.#=kms:Encrypt", "&")))},
+		{name: "listings and searches", conns: 128, cpu: 20 * ms,
+			senders: each(sendsRepeatedly(3, 200), n.rest("GET /v1/keys?limit=1000", ""),
+				n.rest("GET /v1/search-keys?query=aaaaaaab", ""), n.rest("GET /v1/search-keys?query=a&limit=100", ""), n.rest("POST /v1/get-resources", "{}"))},
+		{name: "searches of the trail", conns: 64, cpu: 20 * ms, senders: each(sendsRepeatedly(2, 200),
+			n.rest("GET /v1/audit/events?limit=1000", ""), n.rest("GET /v1/audit/events?error=none", ""))},
+		{name: "changes of one key", conns: 200, cpu: 5 * ms, writes: true,
+			senders: each(sendsRepeatedly(1, 200, 409, 503), n.rest("POST /v1/keys/"+n.key+"/update-key-description",
+				`{"description":"mine"}`))},
+		{name: "new keys", conns: 200, cpu: 5 * ms, writes: true,
+			senders: each(sendsRepeatedly(2, 201), n.rest("POST /v1/keys", "{}"))},
 	}
 }
 
-// series joins n copies of an item, in which # counts from 1.
+// series joins n copies of item, replacing # with a counter that starts at 1.
 func series(n int, item, between string) string {
 	all := make([]string, n)
 	for i := range all {
@@ -108,7 +131,7 @@ func shortened(by int, all []message) (short []message) {
 	return short
 }
 
-// clientHello is the beginning of a TLS handshake.
+// clientHello returns the first message of a TLS handshake.
 func clientHello(t *testing.T) string {
 	ours, theirs := net.Pipe()
 	defer theirs.Close()
@@ -123,7 +146,7 @@ func clientHello(t *testing.T) string {
 	return string(b[:n])
 }
 
-// noisy writes the requests of a tenant who asks too much.
+// noisy builds the requests of a tenant that overloads the node.
 type noisy struct {
 	t *testing.T
 	credentials
@@ -138,7 +161,7 @@ func newAccount(t *testing.T, c *testcluster.Cluster, name string) credentials {
 	return credentials{id: a.AccessKeyID, secret: string(a.SecretAccessKey)}
 }
 
-// newNoisy makes an account with things that are costly to use.
+// newNoisy creates an account with resources that are expensive to use.
 func newNoisy(t *testing.T, c *testcluster.Cluster) *noisy {
 	n := &noisy{t: t, credentials: newAccount(t, c, "noisy")}
 	a := &author{t: t, c: c}
@@ -168,7 +191,7 @@ func newNoisy(t *testing.T, c *testcluster.Cluster) *noisy {
 	return n
 }
 
-// everyDoor is one body for each door.
+// everyDoor returns a request with the same body for each door.
 func (n *noisy) everyDoor(body string) []message {
 	return []message{n.rest("POST /v1/decrypt", body), n.rest("POST /v1/sys/root-access-key", body), n.rest("POST /ui/sign-in", body), n.kms("Decrypt", body),
 		n.query("sts", body), n.vault("transit/decrypt/plain", body), n.message("kms-xks-proxy", "POST /xks/us-east-1/kms/xks/v1/health", body)}
@@ -190,7 +213,7 @@ func (n *noisy) vault(path, body string) message {
 	return message{vaultPort, n.message("", "POST /v1/"+path, body, "X-Vault-Token", n.id+"."+n.secret).bytes}
 }
 
-// message is a request as it travels, signed if there is a service to sign for.
+// message returns a request in wire format. It is signed if service is not empty.
 func (n *noisy) message(service, call, body string, header ...string) message {
 	method, path, _ := strings.Cut(call, " ")
 	q, err := http.NewRequest(method, "http://127.0.0.1"+path, strings.NewReader(body))

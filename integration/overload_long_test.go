@@ -25,46 +25,49 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// The bounds that all cases share, beyond what the node uses at rest. docs/design/reliability.md states them.
+// These limits apply to all cases, in addition to the node's idle usage. docs/design/reliability.md states them.
 const (
-	mebibyte     = 1 << 20
-	usualMemory  = 192 * mebibyte // heap and stacks, garbage included
-	mostResident = 768 * mebibyte
-	keptMemory   = 32 * mebibyte // live heap afterwards
-	usualCPU     = 2 * time.Millisecond
-	spare        = 24                     // goroutines and descriptors that come and go by themselves
-	slowerBy     = 10                     // the neighbor's median latency, in those of a quiet node at the same time,
-	slowerPlus   = 250 * time.Millisecond // and this on top
-	mostAhead    = 500 * time.Millisecond // processor time that the node spends during one Encrypt of the neighbor
+	mebibyte    = 1 << 20
+	usualMemory = 192 * mebibyte // heap and stacks, garbage included
+	maxResident = 768 * mebibyte
+	keptMemory  = 32 * mebibyte // live heap afterwards
+	usualCPU    = 2 * time.Millisecond
+	spare       = 24 // goroutines and descriptors that vary regardless of load
+	// allowed ratio of the neighbor's median latency to that on a quiet node at the same time
+	slowerBy            = 10
+	slowerPlus          = 250 * time.Millisecond // latency allowed on top of slowerBy
+	maxCPUDuringEncrypt = 500 * time.Millisecond // CPU time that the node may spend during one Encrypt of the neighbor
 )
 
 // overload is one case: connections from one address that all misbehave at the same time.
 type overload struct {
 	name    string
-	senders []sender      // shared out among the connections
-	conns   int           // at a time
-	kept    int           // of them, how many the node may keep open; 0 is all
-	cpu     time.Duration // for each request; 0 is usualCPU
-	memory  float64       // 0 is usualMemory
-	writes  bool          // the requests are changes
+	senders []sender      // distributed over the connections
+	conns   int           // concurrent connections
+	kept    int           // how many of them the node may keep open; 0 means all
+	cpu     time.Duration // per request; 0 means usualCPU
+	memory  float64       // 0 means usualMemory
+	writes  bool          // whether the requests are writes
 }
 
-// TestOverload sends what strangers, tenants and broken clients can send, to the leader and to a follower in turn. Meanwhile the node stays
-// within bounds and serves a neighbor, who has another account and another address. Afterwards it is as it was before.
+// TestOverload sends the worst traffic of unauthenticated clients, tenants and broken clients to the leader and to a
+// follower in turn. The node must stay within its limits and serve a neighbor with another account and address.
+// Afterwards its usage must return to the earlier level.
 func TestOverload(t *testing.T) {
-	c := testcluster.Start(t, testcluster.Options{Processes: true, Env: []string{"GOMAXPROCS=2"}, Config: func(i int, cfg *server.Config) {
-		patient(i, cfg)
-		cfg.Raft.CheckpointInterval, cfg.Log.Level = time.Hour, "info"
-		cfg.VaultListen, cfg.MetricsListen = freeport.Addr(t), freeport.Addr(t)
-	}})
+	c := testcluster.Start(t, testcluster.Options{Processes: true, Env: []string{"GOMAXPROCS=2"},
+		Config: func(i int, cfg *server.Config) {
+			longRaftTimeouts(i, cfg)
+			cfg.Raft.CheckpointInterval, cfg.Log.Level = time.Hour, "info"
+			cfg.VaultListen, cfg.MetricsListen = freeport.Addr(t), freeport.Addr(t)
+		}})
 	cases, calm := overloads(newNoisy(t, c)), newAccount(t, c, "neighbor")
 	nodes := append([]*testcluster.Node{c.Leader()}, c.Followers()...)
 	key := createKey(t, c.NewClient(calm.id, calm.secret, nodes[0]), "of the neighbor")
 	var targets []*neighbor
 	for _, n := range nodes[:2] {
 		b := &neighbor{c: c, node: n, key: key, here: c.NewClient(calm.id, calm.secret, n), elsewhere: c.NewClient(calm.id, calm.secret, nodes[2])}
-		c.Eventually(30*time.Second, "the neighbor's first calls", b.errands)
-		b.rest = usedBy(t, n)
+		c.Eventually(30*time.Second, "the neighbor's first calls", b.useSharedResources)
+		b.idle = usedBy(t, n)
 		targets = append(targets, b)
 	}
 	for i, o := range cases {
@@ -94,27 +97,29 @@ func (o overload) run(t *testing.T, b *neighbor, from net.IP) {
 	cpu := time.Duration(crowd.requests)*cmp.Or(o.cpu, usualCPU) + time.Duration(seen.rounds)*cpuOfRound + time.Since(began)/20
 	t.Log(crowd.requests, "requests", crowd.statuses,
 		within("CPU ms", 1000*(after.cpu-before.cpu).Seconds(), 1000*cpu.Seconds()),
-		within("MiB", (seen.memory-b.rest.memory)/mebibyte, cmp.Or(o.memory, usualMemory)/mebibyte),
-		within("resident", seen.resident/mebibyte, mostResident/mebibyte),
-		within("goroutines", seen.goroutines-b.rest.goroutines, 3*float64(o.conns)+spare),
-		within("descriptors", seen.descriptors-b.rest.descriptors, kept+spare),
-		within("CPU ms ahead of the neighbor", 1000*seen.ahead.Seconds(), 1000*mostAhead.Seconds()),
-		within("latency ms", 1000*middle(seen.here).Seconds(), 1000*(slowerBy*middle(seen.elsewhere)+slowerPlus).Seconds()))
-	if !o.writes { // by themselves, nodes anchor their audit trails and note which keys were used
+		within("MiB", (seen.memory-b.idle.memory)/mebibyte, cmp.Or(o.memory, usualMemory)/mebibyte),
+		within("resident", seen.resident/mebibyte, maxResident/mebibyte),
+		within("goroutines", seen.goroutines-b.idle.goroutines, 3*float64(o.conns)+spare),
+		within("descriptors", seen.descriptors-b.idle.descriptors, kept+spare),
+		within("CPU ms ahead of the neighbor", 1000*seen.ahead.Seconds(), 1000*maxCPUDuringEncrypt.Seconds()),
+		within("latency ms", 1000*median(seen.here).Seconds(),
+			1000*(slowerBy*median(seen.elsewhere)+slowerPlus).Seconds()))
+	if !o.writes { // Nodes anchor their audit trails and record key usage by themselves.
 		within("log entries", after.applied-before.applied, float64(3*len(b.c.Nodes)))
 	}
 	b.freed(t)
 }
 
-func middle(all []time.Duration) time.Duration { return slices.Sorted(slices.Values(all))[len(all)/2] }
+func median(all []time.Duration) time.Duration { return slices.Sorted(slices.Values(all))[len(all)/2] }
 
-// used is what a node uses, in bytes and counts.
+// used is a node's resource usage, in bytes and counts.
 type used struct {
 	memory, live, resident, goroutines, descriptors, applied float64
 	cpu                                                      time.Duration
 }
 
-// cpuOf asks the kernel, since a busy node would answer late. The clock is that of clock_getcpuclockid(3).
+// cpuOf reads a node's CPU time from the kernel, because a busy node would respond late. It uses the clock of
+// clock_getcpuclockid(3).
 func cpuOf(t *testing.T, n *testcluster.Node) time.Duration {
 	var now unix.Timespec
 	if err := unix.ClockGettime(int32(^n.PID()<<3|2), &now); err != nil {
@@ -144,18 +149,18 @@ func usedBy(t *testing.T, n *testcluster.Node) used {
 		goroutines: of("go_goroutines"), descriptors: of("process_open_fds"), applied: of("lockstep_applied_index")}
 }
 
-// neighbor is a tenant who behaves. Its clients repeat nothing.
+// neighbor is a well-behaved tenant. Its clients do not retry.
 type neighbor struct {
 	c               *testcluster.Cluster
 	node            *testcluster.Node
-	rest            used // by the node before the first case
+	idle            used // the node's usage before the first case
 	key             string
 	here, elsewhere *client.Client
 }
 
-// errands asks for one of everything that others could use up: a place for a large body, an answer of the leader, a handshake at
-// the peer port and a new connection.
-func (b *neighbor) errands(ctx context.Context) error {
+// useSharedResources uses each resource that other clients could exhaust: a slot for a large body, a response from the
+// leader, a handshake on the peer port and a new connection.
+func (b *neighbor) useSharedResources(ctx context.Context) error {
 	peer := tls.Dialer{Config: b.c.ClientTLS()}
 	peer.Config.NextProtos = []string{string(transport.ChannelRPC)}
 	conn, err := peer.DialContext(ctx, "tcp", b.node.PeerAddr())
@@ -172,14 +177,15 @@ func (b *neighbor) errands(ctx context.Context) error {
 		return fmt.Errorf("on a new connection: %w", err)
 	}
 	answer.Body.Close()
-	return errors.Join(b.batch(ctx, 16), failed(b.here.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: b.key})))
+	return errors.Join(b.batch(ctx, 16), errOnly(b.here.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: b.key})))
 }
 
 func (b *neighbor) batch(ctx context.Context, items int) error {
-	return failed(b.here.EncryptBatch(ctx, &kms.EncryptBatchRequest{KeyID: b.key, Items: slices.Repeat([]kms.EncryptItem{{Plaintext: make([]byte, 4096)}}, items)}))
+	return errOnly(b.here.EncryptBatch(ctx, &kms.EncryptBatchRequest{KeyID: b.key,
+		Items: slices.Repeat([]kms.EncryptItem{{Plaintext: make([]byte, 4096)}}, items)}))
 }
 
-// watched is the most that a node used, and how long each Encrypt took.
+// watched holds a node's peak usage and the duration of each Encrypt.
 type watched struct {
 	used
 	rounds          int
@@ -187,10 +193,10 @@ type watched struct {
 	ahead           time.Duration
 }
 
-// cpuOfRound is what one round of watch may cost the node.
+// cpuOfRound is the CPU time that one round of watch may cost the node.
 const cpuOfRound = 25 * time.Millisecond
 
-// probe encrypts at the node and at a quiet one, until stop ends.
+// probe encrypts on the loaded node and on a quiet node until stop ends.
 func (b *neighbor) probe(stop context.Context, t *testing.T, w *watched) {
 	ctx := background(t)
 	timed := func(cl *client.Client) time.Duration {
@@ -208,7 +214,7 @@ func (b *neighbor) probe(stop context.Context, t *testing.T, w *watched) {
 	}
 }
 
-// watch calls and measures until the crowd is ready, and once more then.
+// watch sends requests and measures usage until the crowd is ready, and then once more.
 func (b *neighbor) watch(t *testing.T, ready <-chan struct{}) *watched {
 	ctx, stop := context.WithCancel(background(t))
 	w := new(watched)
@@ -225,31 +231,32 @@ func (b *neighbor) watch(t *testing.T, ready <-chan struct{}) *watched {
 		w.rounds++
 		u := usedBy(t, b.node)
 		w.memory, w.resident, w.goroutines = max(w.memory, u.memory), max(w.resident, u.resident), max(w.goroutines, u.goroutines)
-		w.descriptors = u.descriptors // not the peak: a client that dials again is ahead of the node's closing
-		if err := b.errands(ctx); err != nil {
+		// Use the last value, not the peak, because a client can redial before the node closes the old connection.
+		w.descriptors = u.descriptors
+		if err := b.useSharedResources(ctx); err != nil {
 			t.Fatalf("the neighbor: %v", err)
 		}
 	}
 	return w
 }
 
-// settled waits until goroutines and descriptors are as at rest.
+// settled waits until goroutines and descriptors are back at their idle level.
 func (b *neighbor) settled(t *testing.T) used {
 	for ctx := background(t); ; {
 		u := usedBy(t, b.node)
-		if u.goroutines <= b.rest.goroutines+spare && u.descriptors <= b.rest.descriptors+spare {
+		if u.goroutines <= b.idle.goroutines+spare && u.descriptors <= b.idle.descriptors+spare {
 			return u
 		}
 		if !transport.Pause(ctx, 200*time.Millisecond) {
-			t.Fatalf("afterwards the node uses %+v, at rest %+v", u, b.rest)
+			t.Fatalf("afterwards the node uses %+v, at rest %+v", u, b.idle)
 		}
 	}
 }
 
-// freed makes garbage until the node has collected it, and found no more alive than at rest.
+// freed makes the node allocate until a garbage collection finds no more live memory than when idle.
 func (b *neighbor) freed(t *testing.T) {
 	for i := 0; ; i++ {
-		kept := usedBy(t, b.node).live - b.rest.live
+		kept := usedBy(t, b.node).live - b.idle.live
 		if kept <= keptMemory {
 			return
 		}

@@ -20,24 +20,24 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 )
 
-// crowd is the connections of one case.
+// crowd is the set of connections of one case.
 type crowd struct {
 	t     *testing.T
 	ctx   context.Context
 	node  *testcluster.Node
 	from  net.IP
 	ready chan struct{} // closed when every sender has returned
-	leave func()        // closes what they left open
+	leave func()        // closes the connections that the senders left open
 
 	mu       sync.Mutex
 	requests int
 	statuses map[int]int
 }
 
-// sender is what one client does. The connections that it leaves open stay so until the case ends.
+// sender is the behavior of one client. Connections that it leaves open stay open until the case ends.
 type sender func(*crowd)
 
-// message is bytes for one port of a node.
+// message holds bytes to send to one port of a node.
 type message struct {
 	port  func(*testcluster.Node) string
 	bytes string
@@ -47,7 +47,7 @@ func apiPort(n *testcluster.Node) string   { return n.Config.APIListen }
 func vaultPort(n *testcluster.Node) string { return n.Config.VaultListen }
 func peerPort(n *testcluster.Node) string  { return n.PeerAddr() }
 
-// short leaves out the last n bytes.
+// short returns the message without its last n bytes.
 func (m message) short(n int) message { return message{m.port, m.bytes[:len(m.bytes)-n]} }
 
 func gather(t *testing.T, o overload, n *testcluster.Node, from net.IP) *crowd {
@@ -62,7 +62,7 @@ func gather(t *testing.T, o overload, n *testcluster.Node, from net.IP) *crowd {
 	return c
 }
 
-// fail reports the first thing that goes wrong before the case ends.
+// fail reports the first failure that occurs before the case ends.
 func (c *crowd) fail(m message, what ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -71,7 +71,8 @@ func (c *crowd) fail(m message, what ...any) {
 	}
 }
 
-// dial connects, or ends the sender. Segments are those of Ethernet: with loopback's, the kernel would take megabytes that nobody reads.
+// dial connects, or ends the sender on failure. It uses Ethernet's segment size, because with loopback's the kernel
+// would buffer megabytes of unread data.
 func (c *crowd) dial(m message) *net.TCPConn {
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: c.from}, Control: func(_, _ string, raw syscall.RawConn) (err error) {
 		failed := raw.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_MAXSEG, 1460) })
@@ -86,7 +87,7 @@ func (c *crowd) dial(m message) *net.TCPConn {
 	return conn.(*net.TCPConn)
 }
 
-// write sends what the node takes: it may close the connection before the end.
+// write sends as much as the node accepts. The node may close the connection early.
 func (c *crowd) write(conn *net.TCPConn, m message) *net.TCPConn {
 	c.mu.Lock()
 	c.requests++
@@ -95,7 +96,7 @@ func (c *crowd) write(conn *net.TCPConn, m message) *net.TCPConn {
 	return conn
 }
 
-// answer reads the head of an answer. Its status must be the wanted one, unless the node says that it has too much to do.
+// answer reads the head of a response. The status must be one of want, unless the node reports overload.
 func (c *crowd) answer(conn io.Reader, m message, want ...int) *http.Response {
 	a, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if err != nil {
@@ -112,7 +113,7 @@ func (c *crowd) answer(conn io.Reader, m message, want ...int) *http.Response {
 	return a
 }
 
-// each makes a sender of each message.
+// each returns one sender for each message.
 func each(do func(*crowd, message), all ...message) (senders []sender) {
 	for _, m := range all {
 		senders = append(senders, func(c *crowd) { do(c, m) })
@@ -120,8 +121,8 @@ func each(do func(*crowd, message), all ...message) (senders []sender) {
 	return senders
 }
 
-// asks sends a request so many times, each as soon as the one before is answered.
-func asks(times int, want ...int) func(*crowd, message) {
+// sendsRepeatedly sends a request the given number of times, each as soon as the previous response arrives.
+func sendsRepeatedly(times int, want ...int) func(*crowd, message) {
 	return func(c *crowd, m message) {
 		var conn *net.TCPConn
 		for range times {
@@ -137,10 +138,10 @@ func asks(times int, want ...int) func(*crowd, message) {
 	}
 }
 
-// holds sends, and then does nothing.
+// holds sends a message and leaves the connection idle.
 func holds(c *crowd, m message) { c.write(c.dial(m), m) }
 
-// stopsReading takes the beginning of the answer only, unless the node has given up on it by then.
+// stopsReading reads only the beginning of the response, unless the node has already closed the connection.
 func stopsReading(c *crowd, m message) {
 	r := bufio.NewReader(c.write(c.dial(m), m))
 	if _, err := r.Peek(1); err == nil {
@@ -148,21 +149,21 @@ func stopsReading(c *crowd, m message) {
 	}
 }
 
-// halfCloses closes its direction, and expects the node to close the other.
+// halfCloses closes the sending direction, and expects the node to close the other direction.
 func halfCloses(c *crowd, m message) {
 	conn := c.write(c.dial(m), m)
-	_ = conn.CloseWrite() // the node may have been first
+	_ = conn.CloseWrite() // The node may have closed first.
 	_, _ = io.Copy(io.Discard, conn)
 }
 
-// resets goes away without a word.
+// resets sends a message and resets the connection.
 func resets(c *crowd, m message) {
 	conn := c.write(c.dial(m), m)
 	_ = conn.SetLinger(0)
 	conn.Close()
 }
 
-// trickles goes on with a byte a second, until the node has had enough. That takes it 10 seconds.
+// trickles sends a message and then one byte per second until the node gives up, which takes 10 seconds.
 func trickles(c *crowd, m message) {
 	conn := c.write(c.dial(m), m)
 	for range 30 {

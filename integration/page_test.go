@@ -10,17 +10,17 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 )
 
-// follow does what a section of a page under docs says, in its block of that number, and returns what the commands say.
+// follow runs the given code block of a section of a page under docs, and returns the commands' output.
 func follow(t *testing.T, c *testcluster.Cluster, file, section string, block int) string {
 	t.Helper()
 	return followIn(t, c, "", file, section, block)
 }
 
-// followIn is follow in a directory, where the commands find and leave files.
+// followIn is like follow, but runs the commands in dir.
 func followIn(t *testing.T, c *testcluster.Cluster, dir, file, section string, block int) string {
 	t.Helper()
 	text := pageSection(t, file, section)
-	blocks := strings.Split(text, "```\n") // every other one is text
+	blocks := strings.Split(text, "```\n") // Text and code blocks alternate.
 	var said strings.Builder
 	for line := range strings.Lines(blocks[2*block+1]) {
 		line, _, _ = strings.Cut(line, " #")
@@ -57,7 +57,7 @@ func inlineCommands(t *testing.T, file, section string) (all [][]string) {
 	return all
 }
 
-// command runs the product's command line as the operator of a cluster, and returns all that it says.
+// command runs lockstep as the operator of a cluster and returns its combined output.
 func command(ctx context.Context, t *testing.T, c *testcluster.Cluster, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, testcluster.Binary(t), args...)
 	cmd.Env = environment(c)
@@ -65,7 +65,7 @@ func command(ctx context.Context, t *testing.T, c *testcluster.Cluster, args ...
 	return string(out), err
 }
 
-// environment is that of a cluster's operator.
+// environment returns the environment variables of a cluster's operator.
 func environment(c *testcluster.Cluster) []string {
 	var addrs []string
 	for _, n := range c.Nodes {

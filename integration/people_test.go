@@ -13,22 +13,22 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// people are a tenant's identities, policies and providers. Its user, group, role, managed policy, inline policies and
-// trust anchor have one name, which nobody else uses.
+// people holds a tenant's identities, policies and providers. The tenant's user, group, role, managed policy, inline
+// policies and trust anchor share one name that no other tenant uses.
 type people struct {
 	account, name      string
-	accessKey, rootKey string // ids, of the user and of the root
-	issuer             string // what the OpenID Connect provider is called
-	webToken           string // of that issuer
+	accessKey, rootKey string // IDs of the user's and the root's access keys
+	issuer             string // name of the OpenID Connect provider
+	webToken           string // token from that issuer
 	markers            [4]string
 }
 
-// arnOf is the ARN of what of the tenant has its name, "user" or another kind.
+// arnOf returns the ARN of the tenant's resource of the given kind, such as "user".
 func (p *people) arnOf(kind string) string {
 	return "arn:aws:iam::" + p.account + ":" + kind + "/" + p.name
 }
 
-// invented are people like p that nobody has, of the same account and issuer.
+// invented returns a copy of p with names that do not exist, in the same account.
 func (p people) invented() people {
 	p.name = strings.ToLower(rand.Text())
 	p.accessKey, p.rootKey = "AKIA"+rand.Text()[:16], "AKIA"+rand.Text()[:16]
@@ -42,12 +42,13 @@ const (
 	allowsNone = `{"Version":"2012-10-17","Statement":{"Effect":"Deny","Action":"*","Resource":"*"}}`
 )
 
-// trusting is a trust policy for a principal such as {"AWS":"ARN"}.
+// trusting returns a trust policy for a principal such as {"AWS":"ARN"}.
 func trusting(action, principal string) kms.PolicyDocument {
 	return kms.PolicyDocument(`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"` + action + `","Principal":` + principal + `}}`)
 }
 
-// populate makes one of everything that an account can have beside keys, and a second one of what is listed in pages.
+// populate creates one of every resource that an account can have besides keys, and a second of each kind that is
+// listed in pages.
 func (n *tenant) populate(t *testing.T, issuer *oidctest.Issuer) {
 	t.Helper()
 	ctx, cl, own := background(t), n.nodes[0], &n.own
@@ -65,13 +66,14 @@ func (n *tenant) populate(t *testing.T, issuer *oidctest.Issuer) {
 	own.issuer = strings.TrimPrefix(issuer.URL(), "https://")
 	own.webToken = issuer.Token(map[string]any{"sub": "somebody", "aud": "lockstep"})
 	for _, name := range []string{own.name, own.name + "-second"} {
-		check(failed(cl.CreateUser(ctx, &kms.CreateUserRequest{Name: name, Tags: map[string]string{"a": "b"}})))
-		check(failed(cl.CreateGroup(ctx, &kms.CreateGroupRequest{Name: name})))
-		check(failed(cl.CreatePolicy(ctx, &kms.CreatePolicyRequest{Name: name, PolicyDocument: allowsAll})))
-		check(failed(cl.CreateRole(ctx, &kms.CreateRoleRequest{Name: name, Tags: map[string]string{"a": "b"},
+		check(errOnly(cl.CreateUser(ctx, &kms.CreateUserRequest{Name: name, Tags: map[string]string{"a": "b"}})))
+		check(errOnly(cl.CreateGroup(ctx, &kms.CreateGroupRequest{Name: name})))
+		check(errOnly(cl.CreatePolicy(ctx, &kms.CreatePolicyRequest{Name: name, PolicyDocument: allowsAll})))
+		check(errOnly(cl.CreateRole(ctx, &kms.CreateRoleRequest{Name: name, Tags: map[string]string{"a": "b"},
 			AssumeRolePolicyDocument: trusting("sts:AssumeRole", `{"AWS":"`+n.root()+`"}`)})))
 	}
-	check(failed(cl.CreatePolicyVersion(ctx, &kms.CreatePolicyVersionRequest{PolicyARN: own.arnOf("policy"), PolicyDocument: allowsAll})))
+	check(errOnly(cl.CreatePolicyVersion(ctx, &kms.CreatePolicyVersionRequest{PolicyARN: own.arnOf("policy"),
+		PolicyDocument: allowsAll})))
 	check(cl.AddUserToGroup(ctx, &kms.GroupMemberRequest{Name: own.name, UserName: own.name}))
 	attach, inline := &kms.AttachPolicyRequest{Name: own.name, PolicyARN: own.arnOf("policy")}, &kms.PutInlinePolicyRequest{Name: own.name, PolicyName: own.name, PolicyDocument: allowsAll}
 	bound := &kms.PutBoundaryRequest{Name: own.name, PermissionsBoundary: own.arnOf("policy")}
@@ -83,9 +85,11 @@ func (n *tenant) populate(t *testing.T, issuer *oidctest.Issuer) {
 	key, err := cl.CreateAccessKey(ctx, &kms.IdentityRequest{Name: own.name})
 	check(err)
 	own.accessKey = key.AccessKey.AccessKeyID
-	check(failed(cl.CreateOpenIDConnectProvider(ctx, &kms.CreateOIDCProviderRequest{URL: issuer.URL(), ClientIDList: []string{"lockstep"}, CACertificate: issuer.CA()})))
-	check(failed(cl.CreateTrustAnchor(ctx, &kms.CreateTrustAnchorRequest{Name: own.name, Certificate: string(ca.CertPEM()),
-		Mappings: []kms.CertificateMapping{{Role: own.name, CommonName: "*"}}})))
+	check(errOnly(cl.CreateOpenIDConnectProvider(ctx, &kms.CreateOIDCProviderRequest{URL: issuer.URL(),
+		ClientIDList: []string{"lockstep"}, CACertificate: issuer.CA()})))
+	check(errOnly(cl.CreateTrustAnchor(ctx, &kms.CreateTrustAnchorRequest{Name: own.name,
+		Certificate: string(ca.CertPEM()),
+		Mappings:    []kms.CertificateMapping{{Role: own.name, CommonName: "*"}}})))
 	one := &kms.ListRequest{Limit: 1}
 	users, err := cl.ListUsers(ctx, one)
 	check(err)
@@ -150,7 +154,7 @@ func (n *tenant) people(t *testing.T) string {
 	return string(text)
 }
 
-// sameNames makes what has the other tenant's names, which is the tenant's own, and removes it again.
+// sameNames creates resources in the tenant's own account with the other tenant's names, and deletes them again.
 func (n *tenant) sameNames(t *testing.T, other *tenant) {
 	t.Helper()
 	ctx, cl, name := background(t), n.nodes[2], other.own.name
@@ -184,231 +188,252 @@ func (n *tenant) sameNames(t *testing.T, other *tenant) {
 	}
 }
 
-// namesStrangers writes policies and grants that name the other tenant's people, and people who are not there: the
-// answers are the same, or they would tell who is.
+// namesStrangers writes policies and grants that name the other tenant's identities, and identities that do not exist.
+// The responses must be the same, or they would reveal which identities exist.
 func (n *tenant) namesStrangers(t *testing.T, other *tenant) {
 	t.Helper()
 	ctx, cl, nobody := background(t), n.nodes[0], other.own.invented()
 	for what, name := range map[string]func(arn string) error{
 		"a key policy": func(arn string) error {
-			return failed(cl.PutKeyPolicy(ctx, &kms.PutKeyPolicyRequest{KeyID: n.own.key, Policy: kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[
+			return errOnly(cl.PutKeyPolicy(ctx, &kms.PutKeyPolicyRequest{KeyID: n.own.key,
+				Policy: kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[
 				{"Effect":"Allow","Action":"kms:*","Principal":{"AWS":"` + n.root() + `"},"Resource":"*"},
 				{"Effect":"Allow","Action":"kms:Encrypt","Principal":{"AWS":"` + arn + `"},"Resource":"*"}]}`)}))
 		},
 		"a grant": func(arn string) error {
-			return failed(cl.CreateGrant(ctx, &kms.CreateGrantRequest{KeyID: n.own.key, GranteePrincipal: arn, RetiringPrincipal: arn, Operations: []kms.GrantOperation{"Encrypt"}}))
+			return errOnly(cl.CreateGrant(ctx, &kms.CreateGrantRequest{KeyID: n.own.key, GranteePrincipal: arn,
+				RetiringPrincipal: arn, Operations: []kms.GrantOperation{"Encrypt"}}))
 		},
 		"a trust policy": func(arn string) error {
-			return failed(cl.UpdateAssumeRolePolicy(ctx, &kms.UpdateAssumeRolePolicyRequest{Name: n.own.name, PolicyDocument: trusting("sts:AssumeRole", `{"AWS":"`+arn+`"}`)}))
+			return errOnly(cl.UpdateAssumeRolePolicy(ctx, &kms.UpdateAssumeRolePolicyRequest{Name: n.own.name,
+				PolicyDocument: trusting("sts:AssumeRole", `{"AWS":"`+arn+`"}`)}))
 		},
 	} {
 		for _, kind := range []string{"user", "role"} {
 			real, invented := name(other.own.arnOf(kind)), name(nobody.arnOf(kind))
-			if (real == nil) != (invented == nil) || real != nil && told(real, &other.own) != told(invented, nobody) {
+			if (real == nil) != (invented == nil) || real != nil &&
+				normalizeError(real, &other.own) != normalizeError(invented, nobody) {
 				t.Errorf("%s that names a %s tells who exists: %v; %v", what, kind, real, invented)
 			}
 		}
 	}
 }
 
-// named tries what takes a name: the other's, and where more than a name is asked for, an own name with the rest of it.
-func named(do func(ctx context.Context, cl *client.Client, name string, of *things) error, mixed bool) []try {
-	all := []try{{"its name", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+// named returns the tries for an operation that takes a name. They use the other tenant's name and, if mixed is set,
+// the caller's own name with the other tenant's remaining arguments.
+func named(do func(ctx context.Context, cl *client.Client, name string, of *tenantRefs) error, mixed bool) []try {
+	all := []try{{"its name", func(ctx context.Context, _ *tenant, cl *client.Client, of *tenantRefs) error {
 		return do(ctx, cl, of.name, of)
 	}}}
 	if mixed {
-		all = append(all, try{"an own name with its", func(ctx context.Context, by *tenant, cl *client.Client, of *things) error {
+		all = append(all, try{"an own name with its", func(ctx context.Context, by *tenant, cl *client.Client,
+			of *tenantRefs) error {
 			return do(ctx, cl, by.own.name, of)
 		}})
 	}
 	return all
 }
 
-// get tries what takes the name of an identity and nothing else.
-func get[A any](f func(*client.Client, context.Context, *kms.IdentityRequest, ...client.Option) (A, error)) []try {
-	return named(func(ctx context.Context, cl *client.Client, name string, _ *things) error {
-		return failed(f(cl, ctx, &kms.IdentityRequest{Name: name}))
+// getTries returns the tries for an operation that takes only the name of an identity.
+func getTries[A any](f func(*client.Client, context.Context, *kms.IdentityRequest, ...client.Option) (A, error)) []try {
+	return named(func(ctx context.Context, cl *client.Client, name string, _ *tenantRefs) error {
+		return errOnly(f(cl, ctx, &kms.IdentityRequest{Name: name}))
 	}, false)
 }
 
-// end is get of what answers nothing.
-func end(f func(*client.Client, context.Context, *kms.IdentityRequest, ...client.Option) error) []try {
-	return named(func(ctx context.Context, cl *client.Client, name string, _ *things) error {
+// deleteTries is like getTries for an operation without a response.
+func deleteTries(f func(*client.Client, context.Context, *kms.IdentityRequest, ...client.Option) error) []try {
+	return named(func(ctx context.Context, cl *client.Client, name string, _ *tenantRefs) error {
 		return f(cl, ctx, &kms.IdentityRequest{Name: name})
 	}, false)
 }
 
-// attach tries to attach or detach.
+// attach returns the tries for an operation that attaches or detaches a policy.
 func attach(f func(*client.Client, context.Context, *kms.AttachPolicyRequest, ...client.Option) error) []try {
-	return named(func(ctx context.Context, cl *client.Client, name string, of *things) error {
+	return named(func(ctx context.Context, cl *client.Client, name string, of *tenantRefs) error {
 		return f(cl, ctx, &kms.AttachPolicyRequest{Name: name, PolicyARN: of.arnOf("policy")})
 	}, true)
 }
 
 func putInline(f func(*client.Client, context.Context, *kms.PutInlinePolicyRequest, ...client.Option) error) []try {
-	return named(func(ctx context.Context, cl *client.Client, name string, of *things) error {
+	return named(func(ctx context.Context, cl *client.Client, name string, of *tenantRefs) error {
 		return f(cl, ctx, &kms.PutInlinePolicyRequest{Name: name, PolicyName: of.name, PolicyDocument: allowsNone})
 	}, false)
 }
 
 func getInline(f func(*client.Client, context.Context, *kms.GetInlinePolicyRequest, ...client.Option) (*kms.InlinePolicyAnswer, error)) []try {
-	return named(func(ctx context.Context, cl *client.Client, name string, of *things) error {
-		return failed(f(cl, ctx, &kms.GetInlinePolicyRequest{Name: name, PolicyName: of.name}))
+	return named(func(ctx context.Context, cl *client.Client, name string, of *tenantRefs) error {
+		return errOnly(f(cl, ctx, &kms.GetInlinePolicyRequest{Name: name, PolicyName: of.name}))
 	}, true)
 }
 
 func deleteInline(f func(*client.Client, context.Context, *kms.DeleteInlinePolicyRequest, ...client.Option) error) []try {
-	return named(func(ctx context.Context, cl *client.Client, name string, of *things) error {
+	return named(func(ctx context.Context, cl *client.Client, name string, of *tenantRefs) error {
 		return f(cl, ctx, &kms.DeleteInlinePolicyRequest{Name: name, PolicyName: of.name})
 	}, true)
 }
 
 func tag(f func(*client.Client, context.Context, *kms.TagIdentityRequest, ...client.Option) error) []try {
-	return named(func(ctx context.Context, cl *client.Client, name string, _ *things) error {
+	return named(func(ctx context.Context, cl *client.Client, name string, _ *tenantRefs) error {
 		return f(cl, ctx, &kms.TagIdentityRequest{Name: name, Tags: map[string]string{"a": "stolen"}})
 	}, false)
 }
 
 func untag(f func(*client.Client, context.Context, *kms.UntagIdentityRequest, ...client.Option) error) []try {
-	return named(func(ctx context.Context, cl *client.Client, name string, _ *things) error {
+	return named(func(ctx context.Context, cl *client.Client, name string, _ *tenantRefs) error {
 		return f(cl, ctx, &kms.UntagIdentityRequest{Name: name, TagKeys: []string{"a"}})
 	}, false)
 }
 
 func putBoundary(f func(*client.Client, context.Context, *kms.PutBoundaryRequest, ...client.Option) error) []try {
-	return named(func(ctx context.Context, cl *client.Client, name string, of *things) error {
+	return named(func(ctx context.Context, cl *client.Client, name string, of *tenantRefs) error {
 		return f(cl, ctx, &kms.PutBoundaryRequest{Name: name, PermissionsBoundary: of.arnOf("policy")})
 	}, true)
 }
 
-// paged tries the marker of another's listing.
+// paged returns a try that uses the marker of the other tenant's listing.
 func paged(i int, do func(ctx context.Context, cl *client.Client, marker string) error) []try {
-	return []try{{"its marker", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+	return []try{{"its marker", func(ctx context.Context, _ *tenant, cl *client.Client, of *tenantRefs) error {
 		return do(ctx, cl, of.markers[i])
 	}}}
 }
 
 func userTries() map[*kms.Operation][]try {
 	return map[*kms.Operation][]try{
-		kms.OpCreateUser: named(func(ctx context.Context, cl *client.Client, _ string, of *things) error {
-			return failed(cl.CreateUser(ctx, &kms.CreateUserRequest{Name: "bounded", PermissionsBoundary: of.arnOf("policy")}))
+		kms.OpCreateUser: named(func(ctx context.Context, cl *client.Client, _ string, of *tenantRefs) error {
+			return errOnly(cl.CreateUser(ctx,
+				&kms.CreateUserRequest{Name: "bounded", PermissionsBoundary: of.arnOf("policy")}))
 		}, false),
 		kms.OpListUsers: paged(0, func(ctx context.Context, cl *client.Client, marker string) error {
-			return failed(cl.ListUsers(ctx, &kms.ListRequest{Marker: marker}))
+			return errOnly(cl.ListUsers(ctx, &kms.ListRequest{Marker: marker}))
 		}),
-		kms.OpGetUser: get((*client.Client).GetUser), kms.OpDeleteUser: end((*client.Client).DeleteUser),
+		kms.OpGetUser: getTries((*client.Client).GetUser), kms.OpDeleteUser: deleteTries((*client.Client).DeleteUser),
 		kms.OpTagUser: tag((*client.Client).TagUser), kms.OpUntagUser: untag((*client.Client).UntagUser),
-		kms.OpListGroupsForUser: get((*client.Client).ListGroupsForUser),
+		kms.OpListGroupsForUser: getTries((*client.Client).ListGroupsForUser),
 		kms.OpAttachUserPolicy:  attach((*client.Client).AttachUserPolicy), kms.OpDetachUserPolicy: attach((*client.Client).DetachUserPolicy),
-		kms.OpListAttachedUserPolicies: get((*client.Client).ListAttachedUserPolicies), kms.OpListUserPolicies: get((*client.Client).ListUserPolicies),
-		kms.OpPutUserPolicy: putInline((*client.Client).PutUserPolicy), kms.OpGetUserPolicy: getInline((*client.Client).GetUserPolicy),
+		kms.OpListAttachedUserPolicies: getTries((*client.Client).ListAttachedUserPolicies),
+		kms.OpListUserPolicies:         getTries((*client.Client).ListUserPolicies),
+		kms.OpPutUserPolicy:            putInline((*client.Client).PutUserPolicy), kms.OpGetUserPolicy: getInline((*client.Client).GetUserPolicy),
 		kms.OpDeleteUserPolicy: deleteInline((*client.Client).DeleteUserPolicy), kms.OpPutUserPermissionsBoundary: putBoundary((*client.Client).PutUserPermissionsBoundary),
-		kms.OpDeleteUserPermissionsBoundary: end((*client.Client).DeleteUserPermissionsBoundary),
+		kms.OpDeleteUserPermissionsBoundary: deleteTries((*client.Client).DeleteUserPermissionsBoundary),
 	}
 }
 
 func groupTries() map[*kms.Operation][]try {
 	member := func(f func(*client.Client, context.Context, *kms.GroupMemberRequest, ...client.Option) error) []try {
-		return named(func(ctx context.Context, cl *client.Client, name string, of *things) error {
+		return named(func(ctx context.Context, cl *client.Client, name string, of *tenantRefs) error {
 			return f(cl, ctx, &kms.GroupMemberRequest{Name: name, UserName: of.name})
 		}, true)
 	}
 	return map[*kms.Operation][]try{
 		kms.OpListGroups: paged(1, func(ctx context.Context, cl *client.Client, marker string) error {
-			return failed(cl.ListGroups(ctx, &kms.ListRequest{Marker: marker}))
+			return errOnly(cl.ListGroups(ctx, &kms.ListRequest{Marker: marker}))
 		}),
-		kms.OpGetGroup: named(func(ctx context.Context, cl *client.Client, name string, _ *things) error {
-			return failed(cl.GetGroup(ctx, &kms.IdentityListRequest{Name: name}))
+		kms.OpGetGroup: named(func(ctx context.Context, cl *client.Client, name string, _ *tenantRefs) error {
+			return errOnly(cl.GetGroup(ctx, &kms.IdentityListRequest{Name: name}))
 		}, false),
-		kms.OpDeleteGroup:    end((*client.Client).DeleteGroup),
+		kms.OpDeleteGroup:    deleteTries((*client.Client).DeleteGroup),
 		kms.OpAddUserToGroup: member((*client.Client).AddUserToGroup), kms.OpRemoveUserFromGroup: member((*client.Client).RemoveUserFromGroup),
 		kms.OpAttachGroupPolicy: attach((*client.Client).AttachGroupPolicy), kms.OpDetachGroupPolicy: attach((*client.Client).DetachGroupPolicy),
-		kms.OpListAttachedGroupPolicies: get((*client.Client).ListAttachedGroupPolicies), kms.OpListGroupPolicies: get((*client.Client).ListGroupPolicies),
-		kms.OpPutGroupPolicy: putInline((*client.Client).PutGroupPolicy), kms.OpGetGroupPolicy: getInline((*client.Client).GetGroupPolicy),
+		kms.OpListAttachedGroupPolicies: getTries((*client.Client).ListAttachedGroupPolicies),
+		kms.OpListGroupPolicies:         getTries((*client.Client).ListGroupPolicies),
+		kms.OpPutGroupPolicy:            putInline((*client.Client).PutGroupPolicy), kms.OpGetGroupPolicy: getInline((*client.Client).GetGroupPolicy),
 		kms.OpDeleteGroupPolicy: deleteInline((*client.Client).DeleteGroupPolicy),
 	}
 }
 
 func roleTries() map[*kms.Operation][]try {
 	return map[*kms.Operation][]try{
-		kms.OpCreateRole: named(func(ctx context.Context, cl *client.Client, _ string, of *things) error {
-			return failed(cl.CreateRole(ctx, &kms.CreateRoleRequest{Name: "bounded", PermissionsBoundary: of.arnOf("policy"), AssumeRolePolicyDocument: trusting("sts:AssumeRole", `"*"`)}))
+		kms.OpCreateRole: named(func(ctx context.Context, cl *client.Client, _ string, of *tenantRefs) error {
+			return errOnly(cl.CreateRole(ctx, &kms.CreateRoleRequest{Name: "bounded",
+				PermissionsBoundary: of.arnOf("policy"), AssumeRolePolicyDocument: trusting("sts:AssumeRole", `"*"`)}))
 		}, false),
 		kms.OpListRoles: paged(2, func(ctx context.Context, cl *client.Client, marker string) error {
-			return failed(cl.ListRoles(ctx, &kms.ListRequest{Marker: marker}))
+			return errOnly(cl.ListRoles(ctx, &kms.ListRequest{Marker: marker}))
 		}),
-		kms.OpGetRole: get((*client.Client).GetRole), kms.OpDeleteRole: end((*client.Client).DeleteRole),
+		kms.OpGetRole: getTries((*client.Client).GetRole), kms.OpDeleteRole: deleteTries((*client.Client).DeleteRole),
 		kms.OpTagRole: tag((*client.Client).TagRole), kms.OpUntagRole: untag((*client.Client).UntagRole),
-		kms.OpUpdateRole: named(func(ctx context.Context, cl *client.Client, name string, _ *things) error {
-			return failed(cl.UpdateRole(ctx, &kms.UpdateRoleRequest{Name: name, Description: new("stolen")}))
+		kms.OpUpdateRole: named(func(ctx context.Context, cl *client.Client, name string, _ *tenantRefs) error {
+			return errOnly(cl.UpdateRole(ctx, &kms.UpdateRoleRequest{Name: name, Description: new("stolen")}))
 		}, false),
-		kms.OpUpdateAssumeRolePolicy: {{"its role, for oneself", func(ctx context.Context, by *tenant, cl *client.Client, of *things) error {
-			return failed(cl.UpdateAssumeRolePolicy(ctx, &kms.UpdateAssumeRolePolicyRequest{Name: of.name, PolicyDocument: trusting("sts:AssumeRole", `{"AWS":"`+by.root()+`"}`)}))
-		}}},
-		kms.OpRevokeSessions: named(func(ctx context.Context, cl *client.Client, name string, _ *things) error {
-			return failed(cl.RevokeSessions(ctx, &kms.RevokeSessionsRequest{Name: name}))
+		kms.OpUpdateAssumeRolePolicy: {{"its role, for oneself",
+			func(ctx context.Context, by *tenant, cl *client.Client, of *tenantRefs) error {
+				return errOnly(cl.UpdateAssumeRolePolicy(ctx, &kms.UpdateAssumeRolePolicyRequest{Name: of.name,
+					PolicyDocument: trusting("sts:AssumeRole", `{"AWS":"`+by.root()+`"}`)}))
+			}}},
+		kms.OpRevokeSessions: named(func(ctx context.Context, cl *client.Client, name string, _ *tenantRefs) error {
+			return errOnly(cl.RevokeSessions(ctx, &kms.RevokeSessionsRequest{Name: name}))
 		}, false),
 		kms.OpAttachRolePolicy: attach((*client.Client).AttachRolePolicy), kms.OpDetachRolePolicy: attach((*client.Client).DetachRolePolicy),
-		kms.OpListAttachedRolePolicies: get((*client.Client).ListAttachedRolePolicies), kms.OpListRolePolicies: get((*client.Client).ListRolePolicies),
-		kms.OpPutRolePolicy: putInline((*client.Client).PutRolePolicy), kms.OpGetRolePolicy: getInline((*client.Client).GetRolePolicy),
+		kms.OpListAttachedRolePolicies: getTries((*client.Client).ListAttachedRolePolicies),
+		kms.OpListRolePolicies:         getTries((*client.Client).ListRolePolicies),
+		kms.OpPutRolePolicy:            putInline((*client.Client).PutRolePolicy), kms.OpGetRolePolicy: getInline((*client.Client).GetRolePolicy),
 		kms.OpDeleteRolePolicy: deleteInline((*client.Client).DeleteRolePolicy), kms.OpPutRolePermissionsBoundary: putBoundary((*client.Client).PutRolePermissionsBoundary),
-		kms.OpDeleteRolePermissionsBoundary: end((*client.Client).DeleteRolePermissionsBoundary),
+		kms.OpDeleteRolePermissionsBoundary: deleteTries((*client.Client).DeleteRolePermissionsBoundary),
 	}
 }
 
 func accessKeyTries() map[*kms.Operation][]try {
-	// ofKeys tries the other's access keys with the other's user, an own user and the own root.
+	// ofKeys tries the other tenant's access keys with that tenant's user, the caller's own user and the caller's own
+	// root.
 	ofKeys := func(do func(ctx context.Context, cl *client.Client, user, key string) error) (all []try) {
-		for what, user := range map[string]func(by *tenant, of *things) string{
-			"its user's": func(_ *tenant, of *things) string { return of.name }, "an own user's": func(by *tenant, _ *things) string { return by.own.name },
-			"the own root's": func(*tenant, *things) string { return kms.RootName },
+		for what, user := range map[string]func(by *tenant, of *tenantRefs) string{
+			"its user's":     func(_ *tenant, of *tenantRefs) string { return of.name },
+			"an own user's":  func(by *tenant, _ *tenantRefs) string { return by.own.name },
+			"the own root's": func(*tenant, *tenantRefs) string { return kms.RootName },
 		} {
-			for which, key := range map[string]func(*things) string{"user": func(t *things) string { return t.accessKey }, "root": func(t *things) string { return t.rootKey }} {
-				all = append(all, try{what + ", the key of its " + which, func(ctx context.Context, by *tenant, cl *client.Client, of *things) error {
-					return do(ctx, cl, user(by, of), key(of))
-				}})
+			for which, key := range map[string]func(*tenantRefs) string{"user": func(t *tenantRefs) string {
+				return t.accessKey
+			}, "root": func(t *tenantRefs) string { return t.rootKey }} {
+				all = append(all, try{what + ", the key of its " + which,
+					func(ctx context.Context, by *tenant, cl *client.Client, of *tenantRefs) error {
+						return do(ctx, cl, user(by, of), key(of))
+					}})
 			}
 		}
 		return all
 	}
 	return map[*kms.Operation][]try{
-		kms.OpCreateAccessKey: get((*client.Client).CreateAccessKey), kms.OpListAccessKeys: get((*client.Client).ListAccessKeys),
+		kms.OpCreateAccessKey: getTries((*client.Client).CreateAccessKey),
+		kms.OpListAccessKeys:  getTries((*client.Client).ListAccessKeys),
 		kms.OpUpdateAccessKey: ofKeys(func(ctx context.Context, cl *client.Client, user, key string) error {
-			return failed(cl.UpdateAccessKey(ctx, &kms.UpdateAccessKeyRequest{Name: user, AccessKeyID: key, Status: kms.AccessKeyInactive}))
+			return errOnly(cl.UpdateAccessKey(ctx, &kms.UpdateAccessKeyRequest{Name: user, AccessKeyID: key,
+				Status: kms.AccessKeyInactive}))
 		}),
 		kms.OpDeleteAccessKey: ofKeys(func(ctx context.Context, cl *client.Client, user, key string) error {
 			return cl.DeleteAccessKey(ctx, &kms.DeleteAccessKeyRequest{Name: user, AccessKeyID: key})
 		}),
 		kms.OpGetAccessKeyLastUsed: ofKeys(func(ctx context.Context, cl *client.Client, _, key string) error {
-			return failed(cl.GetAccessKeyLastUsed(ctx, &kms.AccessKeyRequest{AccessKeyID: key}))
+			return errOnly(cl.GetAccessKeyLastUsed(ctx, &kms.AccessKeyRequest{AccessKeyID: key}))
 		}),
 	}
 }
 
 func managedPolicyTries() map[*kms.Operation][]try {
 	byARN := func(do func(ctx context.Context, cl *client.Client, arn string) error) []try {
-		return []try{{"its ARN", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+		return []try{{"its ARN", func(ctx context.Context, _ *tenant, cl *client.Client, of *tenantRefs) error {
 			return do(ctx, cl, of.arnOf("policy"))
 		}}}
 	}
 	return map[*kms.Operation][]try{
 		kms.OpListPolicies: paged(3, func(ctx context.Context, cl *client.Client, marker string) error {
-			return failed(cl.ListPolicies(ctx, &kms.ListRequest{Marker: marker}))
+			return errOnly(cl.ListPolicies(ctx, &kms.ListRequest{Marker: marker}))
 		}),
 		kms.OpGetPolicy: byARN(func(ctx context.Context, cl *client.Client, arn string) error {
-			return failed(cl.GetPolicy(ctx, &kms.PolicyRequest{PolicyARN: arn}))
+			return errOnly(cl.GetPolicy(ctx, &kms.PolicyRequest{PolicyARN: arn}))
 		}),
 		kms.OpDeletePolicy: byARN(func(ctx context.Context, cl *client.Client, arn string) error {
 			return cl.DeletePolicy(ctx, &kms.PolicyRequest{PolicyARN: arn})
 		}),
 		kms.OpCreatePolicyVersion: byARN(func(ctx context.Context, cl *client.Client, arn string) error {
-			return failed(cl.CreatePolicyVersion(ctx, &kms.CreatePolicyVersionRequest{PolicyARN: arn, PolicyDocument: allowsNone, SetAsDefault: true}))
+			return errOnly(cl.CreatePolicyVersion(ctx, &kms.CreatePolicyVersionRequest{PolicyARN: arn,
+				PolicyDocument: allowsNone, SetAsDefault: true}))
 		}),
 		kms.OpGetPolicyVersion: byARN(func(ctx context.Context, cl *client.Client, arn string) error {
-			return failed(cl.GetPolicyVersion(ctx, &kms.GetPolicyVersionRequest{PolicyARN: arn, VersionID: "v1"}))
+			return errOnly(cl.GetPolicyVersion(ctx, &kms.GetPolicyVersionRequest{PolicyARN: arn, VersionID: "v1"}))
 		}),
 		kms.OpListPolicyVersions: byARN(func(ctx context.Context, cl *client.Client, arn string) error {
-			return failed(cl.ListPolicyVersions(ctx, &kms.PolicyRequest{PolicyARN: arn}))
+			return errOnly(cl.ListPolicyVersions(ctx, &kms.PolicyRequest{PolicyARN: arn}))
 		}),
 		kms.OpSetDefaultPolicyVersion: byARN(func(ctx context.Context, cl *client.Client, arn string) error {
 			return cl.SetDefaultPolicyVersion(ctx, &kms.PolicyVersionRequest{PolicyARN: arn, VersionID: "v2"})
@@ -423,55 +448,61 @@ func managedPolicyTries() map[*kms.Operation][]try {
 			return cl.UntagPolicy(ctx, &kms.UntagPolicyRequest{PolicyARN: arn, TagKeys: []string{"a"}})
 		}),
 		kms.OpListEntitiesForPolicy: byARN(func(ctx context.Context, cl *client.Client, arn string) error {
-			return failed(cl.ListEntitiesForPolicy(ctx, &kms.PolicyRequest{PolicyARN: arn}))
+			return errOnly(cl.ListEntitiesForPolicy(ctx, &kms.PolicyRequest{PolicyARN: arn}))
 		}),
 		kms.OpSimulatePrincipalPolicy: simulateTries(),
-		kms.OpWhoCan: with("", func(ctx context.Context, cl *client.Client, key string, _ *things) error {
-			return failed(cl.WhoCan(ctx, &kms.WhoCanRequest{KeyID: key, Action: "kms:Encrypt"}))
+		kms.OpWhoCan: byKeyOfKind("", func(ctx context.Context, cl *client.Client, key string, _ *tenantRefs) error {
+			return errOnly(cl.WhoCan(ctx, &kms.WhoCanRequest{KeyID: key, Action: "kms:Encrypt"}))
 		}),
 	}
 }
 
-// simulateTries ask about the other's people, and about own people with the other's keys. Who an alias ARN belongs to is
-// not looked up: what is asked of one is answered without its key.
+// simulateTries simulates the other tenant's identities, and the caller's identities with the other tenant's keys. The
+// simulation does not resolve an alias ARN, so it evaluates an alias without its key.
 func simulateTries() (all []try) {
 	for _, kind := range []string{"user", "role", "group"} {
-		all = append(all, try{"its " + kind, func(ctx context.Context, by *tenant, cl *client.Client, of *things) error {
-			return failed(cl.SimulatePrincipalPolicy(ctx, &kms.SimulateRequest{PrincipalARN: of.arnOf(kind), Action: "kms:Encrypt", Resource: by.own.key}))
+		all = append(all, try{"its " + kind, func(ctx context.Context, by *tenant, cl *client.Client,
+			of *tenantRefs) error {
+			return errOnly(cl.SimulatePrincipalPolicy(ctx, &kms.SimulateRequest{PrincipalARN: of.arnOf(kind),
+				Action: "kms:Encrypt", Resource: by.own.key}))
 		}})
 	}
 	for _, form := range []string{"key id", "key ARN", "alias"} {
-		all = append(all, try{"its " + form, func(ctx context.Context, by *tenant, cl *client.Client, of *things) error {
-			return failed(cl.SimulatePrincipalPolicy(ctx, &kms.SimulateRequest{PrincipalARN: by.own.arnOf("user"), Action: "kms:Encrypt", Resource: keyForms[form](of)}))
+		all = append(all, try{"its " + form, func(ctx context.Context, by *tenant, cl *client.Client,
+			of *tenantRefs) error {
+			return errOnly(cl.SimulatePrincipalPolicy(ctx, &kms.SimulateRequest{PrincipalARN: by.own.arnOf("user"),
+				Action: "kms:Encrypt", Resource: keyForms[form](of)}))
 		}})
 	}
 	return all
 }
 
 func providerTries() map[*kms.Operation][]try {
-	byName := func(do func(ctx context.Context, cl *client.Client, name string) error, head string, name func(*things) string) []try {
+	byName := func(do func(ctx context.Context, cl *client.Client, name string) error, head string,
+		name func(*tenantRefs) string) []try {
 		return []try{
-			{"its name", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+			{"its name", func(ctx context.Context, _ *tenant, cl *client.Client, of *tenantRefs) error {
 				return do(ctx, cl, name(of))
 			}},
-			{"its ARN", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+			{"its ARN", func(ctx context.Context, _ *tenant, cl *client.Client, of *tenantRefs) error {
 				return do(ctx, cl, strings.Replace(head, "ACCOUNT", of.account, 1)+name(of))
 			}},
 		}
 	}
-	// Both tenants trust one issuer, so its name alone is everybody's own.
+	// Both tenants trust the same issuer, so its bare name refers to the caller's own provider.
 	oidc := func(do func(ctx context.Context, cl *client.Client, name string) error) []try {
-		return byName(do, "arn:aws:iam::ACCOUNT:oidc-provider/", func(t *things) string { return t.issuer })[1:]
+		return byName(do, "arn:aws:iam::ACCOUNT:oidc-provider/", func(t *tenantRefs) string { return t.issuer })[1:]
 	}
 	anchor := func(do func(ctx context.Context, cl *client.Client, name string) error) []try {
-		return byName(do, "arn:aws:rolesanywhere::ACCOUNT:trust-anchor/", func(t *things) string { return t.name })
+		return byName(do, "arn:aws:rolesanywhere::ACCOUNT:trust-anchor/", func(t *tenantRefs) string { return t.name })
 	}
 	return map[*kms.Operation][]try{
 		kms.OpGetOIDCProvider: oidc(func(ctx context.Context, cl *client.Client, name string) error {
-			return failed(cl.GetOpenIDConnectProvider(ctx, &kms.ProviderRequest{Provider: name}))
+			return errOnly(cl.GetOpenIDConnectProvider(ctx, &kms.ProviderRequest{Provider: name}))
 		}),
 		kms.OpUpdateOIDCProvider: oidc(func(ctx context.Context, cl *client.Client, name string) error {
-			return failed(cl.UpdateOpenIDConnectProvider(ctx, &kms.UpdateOIDCProviderRequest{Provider: name, JWKS: new(string)}))
+			return errOnly(cl.UpdateOpenIDConnectProvider(ctx, &kms.UpdateOIDCProviderRequest{Provider: name,
+				JWKS: new(string)}))
 		}),
 		kms.OpDeleteOIDCProvider: oidc(func(ctx context.Context, cl *client.Client, name string) error {
 			return cl.DeleteOpenIDConnectProvider(ctx, &kms.ProviderRequest{Provider: name})
@@ -492,10 +523,11 @@ func providerTries() map[*kms.Operation][]try {
 			return cl.UntagOpenIDConnectProvider(ctx, &kms.UntagProviderRequest{Provider: name, TagKeys: []string{"a"}})
 		}),
 		kms.OpGetTrustAnchor: anchor(func(ctx context.Context, cl *client.Client, name string) error {
-			return failed(cl.GetTrustAnchor(ctx, &kms.ProviderRequest{Provider: name}))
+			return errOnly(cl.GetTrustAnchor(ctx, &kms.ProviderRequest{Provider: name}))
 		}),
 		kms.OpUpdateTrustAnchor: anchor(func(ctx context.Context, cl *client.Client, name string) error {
-			return failed(cl.UpdateTrustAnchor(ctx, &kms.UpdateTrustAnchorRequest{Provider: name, Mappings: []kms.CertificateMapping{{Role: "thief", CommonName: "*"}}}))
+			return errOnly(cl.UpdateTrustAnchor(ctx, &kms.UpdateTrustAnchorRequest{Provider: name,
+				Mappings: []kms.CertificateMapping{{Role: "thief", CommonName: "*"}}}))
 		}),
 		kms.OpDeleteTrustAnchor: anchor(func(ctx context.Context, cl *client.Client, name string) error {
 			return cl.DeleteTrustAnchor(ctx, &kms.ProviderRequest{Provider: name})
@@ -506,16 +538,22 @@ func providerTries() map[*kms.Operation][]try {
 func sessionTries() map[*kms.Operation][]try {
 	return map[*kms.Operation][]try{
 		kms.OpAssumeRole: {
-			{"its role", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
-				return failed(cl.AssumeRole(ctx, &kms.AssumeRoleRequest{RoleARN: of.arnOf("role"), RoleSessionName: "thief"}))
+			{"its role", func(ctx context.Context, _ *tenant, cl *client.Client, of *tenantRefs) error {
+				return errOnly(cl.AssumeRole(ctx, &kms.AssumeRoleRequest{RoleARN: of.arnOf("role"),
+					RoleSessionName: "thief"}))
 			}},
-			{"an own role with its policy", func(ctx context.Context, by *tenant, cl *client.Client, of *things) error {
-				return failed(cl.AssumeRole(ctx, &kms.AssumeRoleRequest{RoleARN: by.own.arnOf("role"), RoleSessionName: "thief", PolicyARNs: []string{of.arnOf("policy")}}))
+			{"an own role with its policy", func(ctx context.Context, by *tenant, cl *client.Client,
+				of *tenantRefs) error {
+				return errOnly(cl.AssumeRole(ctx, &kms.AssumeRoleRequest{RoleARN: by.own.arnOf("role"),
+					RoleSessionName: "thief", PolicyARNs: []string{of.arnOf("policy")}}))
 			}},
 		},
-		// The token is one that the role's account takes; the role does not.
-		kms.OpAssumeRoleWithWebIdentity: {{"its role", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
-			return failed(cl.AssumeRoleWithWebIdentity(ctx, &kms.AssumeRoleWithWebIdentityRequest{RoleARN: of.arnOf("role"), RoleSessionName: "thief", WebIdentityToken: kms.SensitiveString(of.webToken)}))
+		// The role's account accepts the token, but the role does not.
+		kms.OpAssumeRoleWithWebIdentity: {{"its role", func(ctx context.Context, _ *tenant, cl *client.Client,
+			of *tenantRefs) error {
+			return errOnly(cl.AssumeRoleWithWebIdentity(ctx,
+				&kms.AssumeRoleWithWebIdentityRequest{RoleARN: of.arnOf("role"), RoleSessionName: "thief",
+					WebIdentityToken: kms.SensitiveString(of.webToken)}))
 		}}},
 	}
 }

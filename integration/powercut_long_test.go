@@ -23,26 +23,27 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// moment is when the nodes are killed, relative to one request of a command.
+// moment is the time at which the nodes are killed, relative to one request of a command.
 type moment string
 
 const (
 	beforeIt moment = "before" // the request has not reached a node: the old state must hold
 	duringIt moment = "during" // the nodes have begun to write to their logs: either state may hold
-	afterIt  moment = "after"  // the leader has answered: the new state must hold
+	afterIt  moment = "after"  // the leader has responded: the new state must hold
 )
 
-// tripwire is a proxy between a command and the leader. It passes requests on, one at a time, until its moment comes.
+// tripwire is a proxy between a command and the leader. It forwards requests one at a time, and triggers the kill at
+// the chosen moment.
 type tripwire struct {
 	leader  *testcluster.Node
 	logs    []string // the files of the Raft logs
-	path    string   // the end of the path of the change to wait for; "" for the first change
+	path    string   // path suffix of the write request to wait for; "" means the first write
 	at      moment
 	trip    func()
 	tripped context.Context
 
 	mu     sync.Mutex
-	answer []byte // guarded by mu; the leader's answer to the change, if it succeeded
+	answer []byte // guarded by mu; the leader's response to the write, if it succeeded
 }
 
 func (w *tripwire) ServeHTTP(to http.ResponseWriter, q *http.Request) {
@@ -71,10 +72,10 @@ func (w *tripwire) ServeHTTP(to http.ResponseWriter, q *http.Request) {
 	}
 	maps.Copy(to.Header(), answer.Header())
 	to.WriteHeader(answer.Code)
-	_, _ = to.Write(answer.Body.Bytes()) // the command may be dead
+	_, _ = to.Write(answer.Body.Bytes()) // The command may have been killed.
 }
 
-// watchLogs trips, in the background, as soon as every node has begun another write to its log.
+// watchLogs triggers the kill in the background as soon as every node has begun another write to its log.
 func (w *tripwire) watchLogs() {
 	since := map[string]time.Time{}
 	for _, file := range w.logs {
@@ -100,23 +101,23 @@ func modified(file string) time.Time {
 	return info.ModTime()
 }
 
-// powerCuts is a cluster whose nodes are all killed, again and again, in the middle of commands.
+// powerCuts is a cluster whose nodes are all killed repeatedly in the middle of commands.
 type powerCuts struct {
 	*rekeying
 	steps  map[string]bool
 	kills  int
-	answer []byte // what the leader answered before the last kill, if anything
+	answer []byte // the leader's response before the last kill, if any
 }
 
 func newPowerCuts(t *testing.T, r *rekeying) *powerCuts {
-	r.retry("lockstep operator level take") // on a busy machine, init may not have waited for it
+	r.retry("lockstep operator level take") // On a busy machine, init may not have waited for the format level.
 	p := &powerCuts{rekeying: r, steps: map[string]bool{}}
 	t.Cleanup(func() { t.Logf("steps: %d, kills of all nodes: %d", len(p.steps), p.kills) })
 	return p
 }
 
-// interrupt runs a command line, kills all nodes and the command at a moment of its request to path, and starts the nodes again.
-// The test fails if the command never gets that far.
+// interrupt runs a command line, kills all nodes and the command at the given moment of its request to path, and
+// restarts the nodes. The test fails if the command never gets that far.
 func (p *powerCuts) interrupt(at moment, step, line, path string) {
 	p.t.Helper()
 	w := &tripwire{path: path, at: at, leader: p.c.Leader()}
@@ -129,7 +130,7 @@ func (p *powerCuts) interrupt(at moment, step, line, path string) {
 	w.tripped, w.trip = context.WithCancel(p.t.Context())
 	proxy := httptest.NewServer(w)
 	defer proxy.Close()
-	var failure error // the first, since the last may only say that time is up
+	var failure error // the first error, because the last may only be a timeout
 	p.c.Eventually(2*time.Minute, "the moment "+string(at)+" "+step, func(ctx context.Context) error {
 		cmd := exec.CommandContext(ctx, testcluster.Binary(p.t), strings.Fields(line)[1:]...)
 		cmd.Env = append(environment(p.c), "LOCKSTEP_ADDR="+proxy.URL)
@@ -157,8 +158,8 @@ func (p *powerCuts) interrupt(at moment, step, line, path string) {
 	}
 }
 
-// persisting is a step of a ceremony that changes what the cluster stores.
-type persisting struct {
+// persistentStep is a step of a ceremony that changes the cluster's stored state.
+type persistentStep struct {
 	name    string
 	command func() (line, path string)
 	applied func() bool // checks that the restarted cluster works, and reports whether it has the new state
@@ -166,7 +167,7 @@ type persisting struct {
 }
 
 // walk kills the cluster before, during and after a step, and leaves it in the new state.
-func (p *powerCuts) walk(s persisting) {
+func (p *powerCuts) walk(s persistentStep) {
 	p.t.Helper()
 	for _, at := range []moment{beforeIt, duringIt, afterIt} {
 		line, path := s.command()
@@ -184,7 +185,7 @@ func (p *powerCuts) walk(s persisting) {
 	}
 }
 
-// fixed is a command that is the same each time.
+// fixed returns a command function that always returns the same line and path.
 func fixed(line, path string) func() (string, string) {
 	return func() (string, string) { return line, path }
 }
@@ -194,7 +195,7 @@ func (p *powerCuts) reopen() {
 	p.t.Helper()
 	p.c.Eventually(2*time.Minute, "every node works", func(ctx context.Context) error {
 		for _, n := range p.c.Nodes {
-			n.Unseal() // each time: a restore that was cut off may be committed only now, and seals the nodes
+			n.Unseal() // Unseal on every try, because an interrupted restore may commit only now and seal the nodes.
 		}
 		made, err := p.c.Client().CreateKey(ctx, &kms.CreateKeyRequest{})
 		if err != nil {
@@ -212,7 +213,7 @@ func (p *powerCuts) reopen() {
 	})
 }
 
-// agreed asks every node a question until all give the same answer.
+// agreed calls ask for every node until all nodes give the same result.
 func (p *powerCuts) agreed(whether string, ask func(context.Context, *testcluster.Node) (bool, error)) (answer bool) {
 	p.t.Helper()
 	p.c.Eventually(time.Minute, "all nodes agree whether "+whether, func(ctx context.Context) error {
@@ -228,7 +229,7 @@ func (p *powerCuts) agreed(whether string, ask func(context.Context, *testcluste
 	return answer
 }
 
-// refusedWith reports whether err has the code, and passes any other error on.
+// refusedWith reports whether err has the code, and returns any other error.
 func refusedWith(code kms.Code, err error) (bool, error) {
 	if kms.CodeOf(err) == code {
 		return true, nil

@@ -20,7 +20,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// production makes nodes ask for a token and serve metrics on own addresses, which it fills in.
+// production configures nodes to require a token and to serve metrics on separate addresses, which it stores in own.
 func production(t *testing.T, token string, own []string) func(int, *server.Config) {
 	return func(i int, c *server.Config) {
 		own[i] = freeport.Addr(t)
@@ -34,7 +34,7 @@ type prometheus struct {
 	base string
 }
 
-// startPrometheus has Debian's Prometheus scrape nodes at these addresses every second, with the rules of deploy/.
+// startPrometheus starts Debian's Prometheus with the rules of deploy/. It scrapes the nodes at addrs every second.
 func startPrometheus(t *testing.T, addrs []string, flags ...string) prometheus {
 	t.Helper()
 	binary, dir := tool(t, "prometheus"), t.TempDir()
@@ -78,7 +78,7 @@ func startPrometheus(t *testing.T, addrs []string, flags ...string) prometheus {
 	return p
 }
 
-// get asks the HTTP API and decodes the data of its answer.
+// get calls the HTTP API and decodes the data of the response.
 func (p prometheus) get(path string, data any) error {
 	r, err := http.Get(p.base + path)
 	if err != nil {
@@ -98,7 +98,7 @@ func (p prometheus) get(path string, data any) error {
 	return nil
 }
 
-// sample is one series of an answer.
+// sample is one series of a query result.
 type sample struct {
 	Metric map[string]string
 	Value  [2]any
@@ -123,8 +123,8 @@ func (p prometheus) eventually(what, expr string, ok func([]sample) bool) {
 	})
 }
 
-// Debian's Prometheus scrapes a cluster, and its API answers every query of the dashboards with data. One that takes native
-// histograms gets those.
+// Debian's Prometheus scrapes a cluster, and every query of the dashboards returns data. A Prometheus that accepts
+// native histograms gets them.
 func TestPrometheusAnswersTheDashboards(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
@@ -133,14 +133,14 @@ func TestPrometheusAnswersTheDashboards(t *testing.T) {
 		addrs = append(addrs, strings.TrimPrefix(n.APIAddr, "http://"))
 	}
 	classic, native := startPrometheus(t, addrs), startPrometheus(t, addrs, "--enable-feature=native-histograms")
-	key := busy(t, c)
+	key := generateTraffic(t, c)
 	sealed := c.Followers()[0]
 	if _, err := sealed.Client().Seal(background(t), &kms.SealRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	load := cryptoLoad(key, c.Leader())
 	defer load.end(t)
-	// What a sealed node refuses is what the cluster fails.
+	// Requests that a sealed node refuses count as failures of the cluster.
 	ctx, cancel := context.WithCancel(context.Background())
 	refused := make(chan struct{})
 	go func() {
@@ -149,7 +149,7 @@ func TestPrometheusAnswersTheDashboards(t *testing.T) {
 			_, _ = sealed.Client().Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x")})
 			select {
 			case <-ctx.Done():
-			case <-time.After(100 * time.Millisecond): // a rate, not a wait
+			case <-time.After(100 * time.Millisecond): // This sets the request rate.
 			}
 		}
 	}()
@@ -183,7 +183,8 @@ func TestPrometheusAnswersTheDashboards(t *testing.T) {
 	checkRules(t, classic)
 }
 
-// checkRules fails unless every rule was evaluated without an error, and no alert but that of the sealed node and what follows from it is there.
+// checkRules fails unless every rule was evaluated without an error and the only alerts are those that the sealed node
+// causes.
 func checkRules(t *testing.T, p prometheus) {
 	t.Helper()
 	var data struct {

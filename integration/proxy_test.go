@@ -28,9 +28,9 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-const balancer = "kms.example.com" // of the recipes
+const balancer = "kms.example.com" // host name in the recipes
 
-// recipe returns the configuration in docs/deploy/load-balancers.md whose first line names a file.
+// recipe returns the configuration in docs/deploy/load-balancers.md whose first line names file.
 func recipe(t *testing.T, file string) string {
 	t.Helper()
 	page, err := os.ReadFile("../docs/deploy/load-balancers.md")
@@ -46,7 +46,8 @@ func recipe(t *testing.T, file string) string {
 	return ""
 }
 
-// proxies are the load balancers that docs/deploy/load-balancers.md has a recipe for: the file of the recipe, what Debian has around it, and how it is run.
+// proxies lists the load balancers that have a recipe in docs/deploy/load-balancers.md. Each entry has the recipe's
+// file name, Debian's surrounding configuration and the command to run.
 var proxies = map[string]struct {
 	file   string
 	around func(t *testing.T, dir, recipe string) string
@@ -57,7 +58,8 @@ var proxies = map[string]struct {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, defaults, _ := strings.Cut(string(debian), "\ndefaults\n") // what is before is about users, sockets and files of the service
+		// The earlier part configures the service's users, sockets and files.
+		_, defaults, _ := strings.Cut(string(debian), "\ndefaults\n")
 		return "defaults\n" + defaults + "\n" + recipe
 	}, func(config string) []string { return []string{"-db", "-f", config} }},
 	"nginx": {"/etc/nginx/conf.d/lockstep.conf", func(_ *testing.T, dir, recipe string) string {
@@ -65,8 +67,8 @@ var proxies = map[string]struct {
 	}, func(config string) []string { return []string{"-e", "stderr", "-c", config} }},
 }
 
-// The recipes for load balancers, run as they are documented: signatures and names with slashes come through, and nobody notices that
-// one node of three is sealed.
+// The load balancer recipes work as documented. Signatures and names with slashes pass through, and clients do not
+// notice that one of three nodes is sealed.
 func TestLoadBalancers(t *testing.T) {
 	t.Parallel()
 	for name, p := range proxies {
@@ -112,17 +114,17 @@ func TestLoadBalancers(t *testing.T) {
 					t.Logf("%s said:\n%s", name, out.String())
 				}
 			})
-			balanced(t, c, "https://"+addr)
+			checkThroughBalancer(t, c, "https://"+addr)
 		})
 	}
 }
 
-// certify writes a certificate that has the name of the balancer beside its own.
+// certify writes a certificate that contains the load balancer's name in addition to the node's.
 func certify(t *testing.T, c *testcluster.Cluster, name, cert, key string) {
 	t.Helper()
 	pair, err := c.CA.IssueNode(name, []string{"127.0.0.1", balancer}, transport.Validity{})
 	if err == nil {
-		os.Remove(cert) // one that has another name
+		os.Remove(cert) // Remove any certificate with other names.
 		os.Remove(key)
 		err = pair.Save(cert, key)
 	}
@@ -131,8 +133,8 @@ func certify(t *testing.T, c *testcluster.Cluster, name, cert, key string) {
 	}
 }
 
-// balanced uses a cluster through a load balancer.
-func balanced(t *testing.T, c *testcluster.Cluster, url string) {
+// checkThroughBalancer uses a cluster through a load balancer.
+func checkThroughBalancer(t *testing.T, c *testcluster.Cluster, url string) {
 	cl, err := client.New(client.Config{Addrs: []string{url}, Attempts: 1, AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, TLS: c.ClientTLS()})
 	if err != nil {
 		t.Fatal(err)

@@ -13,8 +13,9 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
-// TestOneRequestInAnswerLogAndRecord seals a cluster within a trace: request and trace are the same in the answer, in the record
-// and in the log of the node that was asked, and the trace is in the records and logs of the others.
+// TestOneRequestInAnswerLogAndRecord seals a cluster within a trace. The request ID and trace ID must be the same in
+// the response, the audit record and the log of the node that was called. The trace ID must also be in the records and
+// logs of the other nodes.
 func TestOneRequestInAnswerLogAndRecord(t *testing.T) {
 	t.Parallel()
 	const traceID = "4bf92f3577b34da6a3ce929d0e0e4736"
@@ -55,7 +56,7 @@ func TestOneRequestInAnswerLogAndRecord(t *testing.T) {
 	}
 }
 
-// TestNodeEventsAreRecorded: what nodes do by themselves stands in their audit files, each change once.
+// TestNodeEventsAreRecorded checks that the nodes' own actions appear in their audit files, each change once.
 func TestNodeEventsAreRecorded(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})

@@ -13,10 +13,13 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// TestRegionLeftOut takes a region out of the configuration that holds a key: the node says so as soon as it sees the keys.
+// TestRegionLeftOut removes a region that holds a key from the configuration. The node must report this as soon as it
+// can read the keys.
 func TestRegionLeftOut(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(_ int, c *server.Config) { c.Regions = []string{"us-east-1", "eu-west-1"} }})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(_ int, c *server.Config) {
+		c.Regions = []string{"us-east-1", "eu-west-1"}
+	}})
 	n := c.Nodes[0]
 	there := n.ClientWith(client.Config{AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, Region: "eu-west-1"})
 	if _, err := there.CreateKey(background(t), &kms.CreateKeyRequest{}); err != nil {

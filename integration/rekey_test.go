@@ -23,7 +23,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// rekeying is a cluster of processes whose key shares are replaced, and a ciphertext from before that.
+// rekeying is a cluster of processes whose key shares are replaced, and a ciphertext from before the rekey.
 type rekeying struct {
 	t          *testing.T
 	c          *testcluster.Cluster
@@ -41,7 +41,7 @@ func rekeyingOf(t *testing.T, o testcluster.Options) *rekeying {
 	return &rekeying{t, c, answer.CiphertextBlob}
 }
 
-// run runs a command line of the page with shares on its standard input.
+// run runs a command line of the docs page with shares on its standard input.
 func (r *rekeying) run(line string, shares []string) (string, error) {
 	r.t.Helper()
 	var addrs []string
@@ -55,8 +55,8 @@ func (r *rekeying) run(line string, shares []string) (string, error) {
 	return string(out), err
 }
 
-// done is run of a command that has to succeed.
-func (r *rekeying) done(line string, shares []string) string {
+// mustRun is like run, but fails the test if the command fails.
+func (r *rekeying) mustRun(line string, shares []string) string {
 	r.t.Helper()
 	out, err := r.run(line, shares)
 	if err != nil {
@@ -65,7 +65,7 @@ func (r *rekeying) done(line string, shares []string) string {
 	return out
 }
 
-// decrypts has every node decrypt what was encrypted before the rekey.
+// decrypts checks that every node decrypts the ciphertext from before the rekey.
 func (r *rekeying) decrypts() {
 	r.t.Helper()
 	for _, n := range r.c.Nodes {
@@ -77,8 +77,8 @@ func (r *rekeying) decrypts() {
 	}
 }
 
-// cut kills every node at once and starts them again.
-func (r *rekeying) cut() {
+// powerCut kills every node at once and restarts them.
+func (r *rekeying) powerCut() {
 	r.t.Helper()
 	for _, n := range r.c.Nodes {
 		n.Kill()
@@ -88,7 +88,7 @@ func (r *rekeying) cut() {
 	}
 }
 
-// opens says whether shares are those that unseal now.
+// opens reports whether share belongs to the set that currently unseals the cluster.
 func (r *rekeying) opens(share string) bool {
 	r.t.Helper()
 	var code kms.Code
@@ -102,7 +102,7 @@ func (r *rekeying) opens(share string) bool {
 	return code != kms.CodeShareSuperseded
 }
 
-// pageBlock returns the command lines of a block of a page.
+// pageBlock returns the command lines of the code block under a heading of a page.
 func pageBlock(t *testing.T, page, heading string) []string {
 	t.Helper()
 	text, err := os.ReadFile(page)
@@ -117,7 +117,7 @@ func pageBlock(t *testing.T, page, heading string) []string {
 	return nil
 }
 
-// TestRekeyCeremony follows docs/operations/rekey.md on a cluster that serves, with a power cut after each step.
+// TestRekeyCeremony follows docs/operations/rekey.md on a serving cluster, with a power cut after each step.
 func TestRekeyCeremony(t *testing.T) {
 	t.Parallel()
 	r := newRekeying(t)
@@ -130,27 +130,29 @@ func TestRekeyCeremony(t *testing.T) {
 		RekeyID string   `json:"rekey_id"`
 		Shares  []string `json:"shares"`
 	}
-	check(t, json.Unmarshal([]byte(r.done(lines[0]+" -o json", old[:3])), &made))
+	check(t, json.Unmarshal([]byte(r.mustRun(lines[0]+" -o json", old[:3])), &made))
 	if len(made.Shares) != 5 || made.RekeyID == "" {
 		t.Fatalf("%d shares, id %q", len(made.Shares), made.RekeyID)
 	}
-	r.cut()
+	r.powerCut()
 	r.c.Unseal() // with the old shares
 	for _, share := range made.Shares[:2] {
-		r.done(lines[1], []string{share})
+		r.mustRun(lines[1], []string{share})
 	}
-	r.cut()
+	r.powerCut()
 	r.c.Unseal()
-	if said := r.done(lines[2], nil); !strings.Contains(said, made.RekeyID) || !strings.Contains(said, "1, 2\n") || !strings.Contains(said, "3, 4, 5\n") {
+	if said := r.mustRun(lines[2], nil); !strings.Contains(said, made.RekeyID) || !strings.Contains(said, "1, 2\n") ||
+		!strings.Contains(said, "3, 4, 5\n") {
 		t.Errorf("%s", said)
 	}
 	r.decrypts()
-	if said := r.done(lines[3], made.Shares[1:4]); !strings.Contains(said, "any 3 of 5 shares") || strings.Contains(said, "TO UNSEAL") {
+	if said := r.mustRun(lines[3], made.Shares[1:4]); !strings.Contains(said, "any 3 of 5 shares") ||
+		strings.Contains(said, "TO UNSEAL") {
 		t.Errorf("%s", said)
 	}
-	r.decrypts() // nobody was sealed
+	r.decrypts() // No node was sealed.
 	createKey(t, r.c.Client(), "after")
-	r.cut()
+	r.powerCut()
 	if r.opens(old[0]) || !r.opens(made.Shares[0]) {
 		t.Fatal("after the rekey the old shares unseal, or the new ones do not")
 	}
@@ -159,7 +161,8 @@ func TestRekeyCeremony(t *testing.T) {
 	r.decrypts()
 }
 
-// TestRekeyKilled kills the nodes while a rekey is being finished, sooner and later: then one set of shares unseals them, and not the other.
+// TestRekeyKilled kills the nodes at various times while a rekey is finishing. Afterwards exactly one of the two sets
+// of shares must unseal them.
 func TestRekeyKilled(t *testing.T) {
 	t.Parallel()
 	r := newRekeying(t)
@@ -177,13 +180,14 @@ func TestRekeyKilled(t *testing.T) {
 			defer close(ended)
 			ctx, cancel := context.WithTimeout(background(t), 5*time.Second)
 			defer cancel()
-			_, _ = asked.RekeyFinish(ctx, &ceremony.KeySharesRequest{KeyShares: secrets(made[2:])}) // what became of it is looked for
+			// The outcome is checked below.
+			_, _ = asked.RekeyFinish(ctx, &ceremony.KeySharesRequest{KeyShares: secrets(made[2:])})
 		}()
 		select {
 		case <-ended:
 		case <-time.After(after):
 		}
-		r.cut()
+		r.powerCut()
 		<-ended
 		if before, now := r.opens(r.c.Shares[0]), r.opens(made[0]); before == now {
 			t.Fatalf("killed after %v: the old shares unseal: %v, and the new ones: %v", after, before, now)
@@ -210,7 +214,8 @@ func secrets(shares []string) []kms.SensitiveString {
 	return all
 }
 
-// ageProgram stands in for the age command, with the library that it is made of. TestMain runs it where the program is called so.
+// ageProgram stands in for the age command, using the age library. TestMain runs it when the test binary is invoked
+// under that name.
 func ageProgram() error {
 	flags := flag.NewFlagSet("age", flag.ContinueOnError)
 	decrypt, identity := flags.Bool("decrypt", false, ""), flags.String("identity", "", "")
@@ -236,7 +241,8 @@ func ageProgram() error {
 	return err
 }
 
-// TestSharesToRecipients initializes a cluster whose holders get their shares encrypted, and follows the page in sending new ones.
+// TestSharesToRecipients initializes a cluster with shares that are encrypted to their holders, and follows the docs
+// page to distribute new shares.
 func TestSharesToRecipients(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Processes: true, Nodes: 1, Empty: true})
@@ -284,7 +290,7 @@ func TestSharesToRecipients(t *testing.T) {
 		t.Errorf("%s", said)
 	}
 
-	// The access key is lost, and the shares make another.
+	// The access key is lost, and the shares are used to create a new access key.
 	env = append(env, "LOCKSTEP_ACCESS_KEY_ID=", "LOCKSTEP_SECRET_ACCESS_KEY=")
 	var found client.RootAccessKeyAnswer
 	check(t, json.Unmarshal(sh(pageBlock(t, "../docs/operations/rekey.md", "## When the last root access key is lost")[0]+" -o json", old.String()), &found))

@@ -26,23 +26,24 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// keep makes the archives of a release anew, with its program. That is only right while nobody relies on them.
+// keep regenerates the archives of a release with that release's binary. Do this only while nobody relies on the
+// archives.
 var keep = flag.Int("keep-release", 0, "make the directories in testdata/releaseN anew, for this N")
 
-// keptBackup is the backup in a kept directory. Release 1 made none.
+// keptBackup is the name of the backup in an archived directory. Release 1 made no backups.
 const keptBackup = "lockstep.backup"
 
-// kept is the known.json of a directory that a node of a release left behind. Beside it lie the data directory, the
-// audit file, the node's certificate and a backup.
+// kept is the known.json of an archived directory that a node of some release left behind. The archive also holds the
+// data directory, the audit file, the node's certificate and a backup.
 type kept struct {
-	Time            time.Time `json:"time"` // when it was stopped: sessions and dates are of then
+	Time            time.Time `json:"time"` // The node was stopped at this time. Sessions and dates are relative to it.
 	Shares          []string  `json:"shares"`
 	AccessKeyID     string    `json:"access_key_id"`
 	SecretAccessKey string    `json:"secret_access_key"`
 	transcript
 }
 
-// histories are the directories, each with what shaped it.
+// histories maps each archived directory to the Raft settings that produced it.
 var histories = map[string]func(*server.RaftConfig){
 	"log": func(*server.RaftConfig) {},
 	"snapshot": func(r *server.RaftConfig) {
@@ -50,8 +51,8 @@ var histories = map[string]func(*server.RaftConfig){
 	},
 }
 
-// TestDirectoriesOfReleases opens what each release wrote: whatever it answered then is answered alike, the state has
-// the digests that it had, and the audit trail is whole and goes on.
+// TestDirectoriesOfReleases opens the data that each release wrote. Requests get the same responses as then, the state
+// has the same digests, and the audit trail is intact and continues.
 func TestDirectoriesOfReleases(t *testing.T) {
 	t.Parallel()
 	for release := range testcluster.Commits {
@@ -68,14 +69,15 @@ func TestDirectoriesOfReleases(t *testing.T) {
 	}
 }
 
-// TestBackupOfRelease2 restores a backup that release 2 saved into a new cluster, which answers as that release did.
+// TestBackupOfRelease2 restores a backup from release 2 into a new cluster, which must respond as that release did.
 func TestBackupOfRelease2(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	k := unpackKept(t, filepath.Join("testdata", "release2", "log.tar.gz"), dir)
-	clock := &thatTime{then: k.Time, start: time.Now()}
+	clock := &pastClock{then: k.Time, start: time.Now()}
 	hooks := func(_ int, s *server.TestHooks) { s.Clock = clock }
-	c := testcluster.Start(t, testcluster.Options{Nodes: 1, TLS: true, Config: worldly, Empty: true, Hooks: hooks})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, TLS: true, Config: configureForWorld, Empty: true,
+		Hooks: hooks})
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
 	c.Eventually(30*time.Second, "the new cluster takes the backup", func(context.Context) error {
 		if problem, err := (operator{t, c, dir, nil}).run(nil, "operator", "snapshot", "restore",
@@ -88,7 +90,7 @@ func TestBackupOfRelease2(t *testing.T) {
 	k.withoutSessions().askAgain(t, c, c.Nodes[0])
 }
 
-// unpackKept puts the files of a kept directory into dir, and returns what is known of them.
+// unpackKept extracts an archived directory into dir and returns its known.json.
 func unpackKept(t *testing.T, archive, dir string) (k kept) {
 	t.Helper()
 	check(t, unpack(archive, dir))
@@ -98,13 +100,13 @@ func unpackKept(t *testing.T, archive, dir string) (k kept) {
 	return k
 }
 
-// oldNode prepares a cluster of one node whose directory holds its certificate too, under own/.
+// oldNode prepares a one-node cluster whose directory also holds the node's certificate, under own/.
 func oldNode(t *testing.T, o testcluster.Options) (*testcluster.Cluster, *testcluster.Node) {
 	t.Helper()
 	o.Nodes, o.Stopped, o.TLS = 1, true, true
 	config := o.Config
 	o.Config = func(i int, cfg *server.Config) {
-		worldly(i, cfg)
+		configureForWorld(i, cfg)
 		own := filepath.Join(filepath.Dir(cfg.DataDir), "own")
 		cfg.PeerTLS = server.TLSFiles{CAFile: filepath.Join(own, transport.CACertFile), CertFile: filepath.Join(own, "node.pem"), KeyFile: filepath.Join(own, "node-key.pem")}
 		if config != nil {
@@ -115,10 +117,11 @@ func oldNode(t *testing.T, o testcluster.Options) (*testcluster.Cluster, *testcl
 	return c, c.Nodes[0]
 }
 
-// keepDirectory lets a node of a release make everything, and packs what it leaves behind.
+// keepDirectory creates every kind of object on a node of a release, and archives the node's files.
 func keepDirectory(t *testing.T, release int, archive string, raft func(*server.RaftConfig)) {
 	t.Helper()
-	c, n := oldNode(t, testcluster.Options{Processes: true, Binary: testcluster.Release(t, testcluster.Commits[release]),
+	c, n := oldNode(t, testcluster.Options{Processes: true,
+		Binary: testcluster.Release(t, testcluster.Commits[release]),
 		Config: func(_ int, cfg *server.Config) { raft(&cfg.Raft) }})
 	must := func(err error) {
 		t.Helper()
@@ -156,7 +159,7 @@ func keepDirectory(t *testing.T, release int, archive string, raft func(*server.
 	must(pack(n.Dir, archive, files...))
 }
 
-// pack puts files and directories below dir into an archive.
+// pack archives the named files and directories of dir.
 func pack(dir, archive string, names ...string) error {
 	f, err := os.Create(archive)
 	if err != nil {
@@ -196,7 +199,7 @@ func pack(dir, archive string, names ...string) error {
 	return z.Close()
 }
 
-// unpack puts the files of an archive into dir.
+// unpack extracts an archive into dir.
 func unpack(archive, dir string) error {
 	f, err := os.Open(archive)
 	if err != nil {
@@ -232,16 +235,17 @@ func unpack(archive, dir string) error {
 	}
 }
 
-// thatTime is a clock that goes on from a moment in the past.
-type thatTime struct{ then, start time.Time }
+// pastClock is a clock that starts running at a moment in the past.
+type pastClock struct{ then, start time.Time }
 
-func (c thatTime) Wall() time.Time     { return c.then.Add(c.Boot()) }
-func (c thatTime) Boot() time.Duration { return time.Since(c.start) }
+func (c pastClock) Wall() time.Time     { return c.then.Add(c.Boot()) }
+func (c pastClock) Boot() time.Duration { return time.Since(c.start) }
 
-// openDirectory starts a node of this release on a directory of an earlier one, at the time when that was left.
+// openDirectory starts a node of this release on a directory of an earlier release, with the clock set to the time at
+// which the earlier node stopped.
 func openDirectory(t *testing.T, release int, archive string) {
 	t.Helper()
-	clock := &thatTime{start: time.Now()}
+	clock := &pastClock{start: time.Now()}
 	c, n := oldNode(t, testcluster.Options{Hooks: func(_ int, s *server.TestHooks) { s.Clock = clock }})
 	k := unpackKept(t, archive, n.Dir)
 	clock.then = k.Time
@@ -254,27 +258,28 @@ func openDirectory(t *testing.T, release int, archive string) {
 	n.Start()
 	n.Unseal()
 	n.WaitServing()
-	verified(t, c, n)
+	verifyTrail(t, c, n)
 	k.askAgain(t, c, n)
 	found, err := n.Client().LookupEvents(background(t), &kms.LookupEventsRequest{EventName: "CreateTrustAnchor"})
 	if err != nil || len(found.Events) != 1 {
 		t.Errorf("in the audit trail of then: %+v, %v", found, err)
 	}
-	w := newWorld(t, c, oidctest.New(t)) // beside what is there
+	w := newWorld(t, c, oidctest.New(t)) // in addition to the existing data
 	if release >= 2 {
 		w.level2()
 		check(t, c.Client().SaveSnapshot(background(t), io.Discard))
 	}
-	if *keep != release { // Otherwise the release itself has just written the text.
+	if *keep != release { // Otherwise the release itself has just written the file.
 		released.HoldRelease(t, release, "audit", recordFields(t, n, before))
 	}
-	verified(t, c, n)
+	verifyTrail(t, c, n)
 }
 
-// once are events that a kept directory has behind it, and one that comes by the clock.
-var once = []string{"InitializeCluster", "MemberJoined", "LevelTaken", "AuditHead"}
+// oneTimeEvents lists the events that have already happened in an archived directory, and an event that a timer
+// triggers.
+var oneTimeEvents = []string{"InitializeCluster", "MemberJoined", "LevelTaken", "AuditHead"}
 
-// recordFields lists the fields that audit records have, by the event, from a line of the node's file on.
+// recordFields lists the fields of the audit records by event, starting at the given line of the node's file.
 func recordFields(t *testing.T, n *testcluster.Node, from int) (all []string) {
 	t.Helper()
 	raw, err := os.ReadFile(filepath.Join(n.Dir, "audit.jsonl"))
@@ -283,8 +288,8 @@ func recordFields(t *testing.T, n *testcluster.Node, from int) (all []string) {
 	}
 	fields := map[string][]string{}
 	for i, line := range slices.Collect(bytes.Lines(raw)) {
-		record := decoded(t, line).(map[string]any)
-		if name, _ := record["eventName"].(string); i >= from && !slices.Contains(once, name) {
+		record := decodeJSON(t, line).(map[string]any)
+		if name, _ := record["eventName"].(string); i >= from && !slices.Contains(oneTimeEvents, name) {
 			fields[name] = append(fields[name], fieldsOf("", record)...)
 		}
 	}
@@ -312,9 +317,9 @@ func fieldsOf(at string, v any) (all []string) {
 	return []string{fmt.Sprintf("%s=%s", strings.TrimPrefix(at, "."), strings.TrimPrefix(fmt.Sprintf("%T", v), "json."))}
 }
 
-// sameDigests replays the log from each snapshot to the next, and says how often: the digests that were written then must come
-// out again.
-func sameDigests(t *testing.T, s *stored) (compared int) {
+// sameDigests replays the log from each snapshot to the next and checks that the recorded digests are reproduced. It
+// returns the number of comparisons.
+func sameDigests(t *testing.T, s *storedState) (compared int) {
 	t.Helper()
 	for i, index := range slices.Sorted(maps.Keys(s.snapshots)) {
 		then, err := s.digest(index)
@@ -325,7 +330,7 @@ func sameDigests(t *testing.T, s *stored) (compared int) {
 		earlier.snapshots = maps.Clone(s.snapshots)
 		maps.DeleteFunc(earlier.snapshots, func(other uint64, _ []byte) bool { return other >= index })
 		if i == 0 && s.first > 1 {
-			continue // nothing leads there
+			continue // The log does not cover the way to this snapshot.
 		}
 		if now, err := earlier.digest(index); err != nil || now != then {
 			t.Errorf("at index %d the digest was %x and is %x: %v", index, then, now, err)

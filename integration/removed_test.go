@@ -17,11 +17,11 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// allowCommand is how a refused node says what lets it join.
+// allowCommand matches the command that a refused node logs for an operator to admit it.
 var allowCommand = regexp.MustCompile(`lockstep operator allow ([a-z0-9.-]+) --key (SHA256:[0-9a-f]{64})`)
 
-// TestRemovedNodeStaysOut removes a node and empties it: neither its name nor its certificate's key gets it back in, until an
-// operator types what its log says.
+// TestRemovedNodeStaysOut removes a node and wipes it. Neither its name nor its certificate's key lets it rejoin, until
+// an operator runs the command from its log.
 func TestRemovedNodeStaysOut(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
@@ -58,8 +58,8 @@ func TestRemovedNodeStaysOut(t *testing.T) {
 	oneCluster(t, c)
 }
 
-// TestRemovedNodeSealsItself removes a running node: with wait=all the answer comes when that node answers nothing any more. One
-// that was cut off seals itself when it hears of its removal.
+// TestRemovedNodeSealsItself removes a running node. With wait=all, the call returns once that node has stopped
+// serving. A node that was cut off seals itself when it learns of its removal.
 func TestRemovedNodeSealsItself(t *testing.T) {
 	t.Parallel()
 	for name, away := range map[string]bool{"in contact": false, "cut off": true} {
@@ -67,13 +67,16 @@ func TestRemovedNodeSealsItself(t *testing.T) {
 			t.Parallel()
 			file := filepath.Join(t.TempDir(), "unseal.key")
 			check(t, provider.WriteFile(file))
-			c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) { cfg.AutoUnseal = "file:" + file }})
+			c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) {
+				cfg.AutoUnseal = "file:" + file
+			}})
 			ctx := background(t)
 			_, err := c.Client().AddAutoUnseal(ctx, &ceremony.AddAutoUnsealRequest{KeyShares: secrets(c.Shares[:3])})
 			check(t, err)
 			key := createKey(t, c.Client(), "kept")
 			n, leader := c.Followers()[0], c.Leader()
-			if err := roundTrip(ctx, key, n.Client(), leader.Client()); err != nil { // it has the key
+			// Make sure that the node has the key.
+			if err := roundTrip(ctx, key, n.Client(), leader.Client()); err != nil {
 				t.Fatal(err)
 			}
 			var meta client.Meta

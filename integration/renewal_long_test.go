@@ -14,8 +14,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// TestRenewalBesideRelease1 renews keys while a member runs release 1, which would refuse them: the old certificates stay, and the nodes say
-// for whose sake, until that member is upgraded, and allowed, since it has a new key by then.
+// TestRenewalBesideRelease1 renews keys while a member runs release 1, which would refuse them. The nodes keep their
+// old certificates and name the member that they wait for, until it is upgraded. That member has a new key by then, so
+// it must also be allowed.
 func TestRenewalBesideRelease1(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Processes: true, Stopped: true})
@@ -28,7 +29,7 @@ func TestRenewalBesideRelease1(t *testing.T) {
 	c.Unseal()
 	issuePeers(t, c.CA, c.Nodes...)
 	for _, n := range c.Nodes[:2] {
-		before, err := shownKey(n)
+		before, err := presentedKey(n)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,7 +44,7 @@ func TestRenewalBesideRelease1(t *testing.T) {
 			}
 			return nil
 		})
-		if now, err := shownKey(n); err != nil || now != before {
+		if now, err := presentedKey(n); err != nil || now != before {
 			t.Errorf("%s shows another key, %v", n.Name, err)
 		}
 	}
@@ -52,7 +53,7 @@ func TestRenewalBesideRelease1(t *testing.T) {
 	}
 	old.Binary = testcluster.Binary(t)
 	old.Start()
-	// It starts with a key of which the others have not heard.
+	// The node starts with a key that the others do not know.
 	c.Eventually(30*time.Second, "the refusal in its log", func(context.Context) error {
 		if log, err := os.ReadFile(filepath.Join(old.Dir, "server.log")); err != nil || !strings.Contains(string(log), "lockstep operator allow "+old.Name) {
 			return notYet("no refusal yet: %v", err)

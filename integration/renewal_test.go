@@ -18,8 +18,8 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// TestRenewedPeerCertificates renews the certificates of the port between nodes, with new keys and at once on all nodes that are up,
-// under load: no call fails, no node is sealed, and in the end each shows its new key.
+// TestRenewedPeerCertificates renews the peer certificates with new keys, on all running nodes at once and under load.
+// No call fails, no node is sealed, and in the end each node presents its new key.
 func TestRenewedPeerCertificates(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct{ away, newCA bool }{
@@ -39,7 +39,7 @@ func TestRenewedPeerCertificates(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			for _, n := range up { // by now each must know the key
+			for _, n := range up { // By now each node must know the key.
 				if err := roundTrip(background(t), key, n.Client(), n.Client()); err != nil {
 					t.Fatal(err)
 				}
@@ -71,7 +71,8 @@ func TestRenewedPeerCertificates(t *testing.T) {
 	}
 }
 
-// changeLoad makes keys on each of the nodes, and repeats nothing. The function that it returns ends that, and fails the test when one was not made.
+// changeLoad creates keys on each of the nodes, without retries. The returned function stops the load and fails the
+// test if any creation failed.
 func changeLoad(t *testing.T, nodes ...*testcluster.Node) (end func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -98,8 +99,8 @@ func changeLoad(t *testing.T, nodes ...*testcluster.Node) (end func()) {
 	return end
 }
 
-// TestNewCAOfOneNode gives one node certificates of a new CA before the others: it stays connected with them, also when connections have to
-// be made anew, and shows nothing that they would not take.
+// TestNewCAOfOneNode gives one node certificates of a new CA before the others. The node stays connected, even after
+// redialing, and presents no certificate that the others would reject.
 func TestNewCAOfOneNode(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
@@ -109,7 +110,7 @@ func TestNewCAOfOneNode(t *testing.T) {
 			rest = append(rest, n)
 		}
 	}
-	ca := replaceCA(t, first) // the others keep the old one in use, since it is that of their certificates
+	ca := replaceCA(t, first) // The others keep using the old CA, because it issued their certificates.
 	issuePeers(t, ca, first)
 	first.Renew()
 	c.Eventually(30*time.Second, "the new certificate is refused", func(ctx context.Context) error {
@@ -138,8 +139,9 @@ func TestNewCAOfOneNode(t *testing.T) {
 	oneCluster(t, c)
 }
 
-// TestRenewedBetweenStarts restarts nodes with new keys. One whose files were renewed before it was stopped is known when it comes back;
-// nodes whose files were renewed while all were off are let in by an operator.
+// TestRenewedBetweenStarts restarts nodes with new keys. A node whose files were renewed before it stopped is
+// recognized when it returns. Nodes whose files were renewed while the whole cluster was down must be allowed by an
+// operator.
 func TestRenewedBetweenStarts(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Processes: true})
@@ -174,7 +176,7 @@ func TestRenewedBetweenStarts(t *testing.T) {
 	oneCluster(t, c)
 }
 
-// renewPeers gives running nodes certificates with new keys, and waits until they show them.
+// renewPeers gives running nodes certificates with new keys, and waits until the nodes present them.
 func renewPeers(t *testing.T, c *testcluster.Cluster, ca *transport.CA, nodes ...*testcluster.Node) {
 	t.Helper()
 	want := issuePeers(t, ca, nodes...)
@@ -183,7 +185,7 @@ func renewPeers(t *testing.T, c *testcluster.Cluster, ca *transport.CA, nodes ..
 	}
 	c.Eventually(time.Minute, "the new keys", func(ctx context.Context) error {
 		for _, n := range nodes {
-			if got, err := shownKey(n); err != nil || got != want[n.Name] {
+			if got, err := presentedKey(n); err != nil || got != want[n.Name] {
 				return notYet("%s shows its old key, %v", n.Name, err)
 			}
 		}
@@ -191,7 +193,7 @@ func renewPeers(t *testing.T, c *testcluster.Cluster, ca *transport.CA, nodes ..
 	})
 }
 
-// issuePeers puts certificates with new keys in the place of those of nodes, and returns the keys by the nodes' names.
+// issuePeers replaces the nodes' certificates with certificates for new keys, and returns the keys by node name.
 func issuePeers(t *testing.T, ca *transport.CA, nodes ...*testcluster.Node) map[string][32]byte {
 	t.Helper()
 	keys := map[string][32]byte{}
@@ -215,8 +217,8 @@ func issuePeers(t *testing.T, ca *transport.CA, nodes ...*testcluster.Node) map[
 	return keys
 }
 
-// shownKey is the key of the certificate that a node shows other nodes.
-func shownKey(n *testcluster.Node) (key [32]byte, err error) {
+// presentedKey returns the key of the certificate that a node presents to its peers.
+func presentedKey(n *testcluster.Node) (key [32]byte, err error) {
 	conn, err := tls.Dial("tcp", n.PeerAddr(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{string(transport.ChannelRPC)}})
 	if err != nil {
 		return key, err
@@ -225,7 +227,7 @@ func shownKey(n *testcluster.Node) (key [32]byte, err error) {
 	return sha256.Sum256(conn.ConnectionState().PeerCertificates[0].RawSubjectPublicKeyInfo), nil
 }
 
-// replaceCA puts another CA in the place of the one that all nodes have.
+// replaceCA replaces the CA that all nodes share with a new CA.
 func replaceCA(t *testing.T, n *testcluster.Node) *transport.CA {
 	t.Helper()
 	ca, err := transport.NewCA("next", transport.Validity{})
@@ -238,7 +240,8 @@ func replaceCA(t *testing.T, n *testcluster.Node) *transport.CA {
 	return ca
 }
 
-// TestNewCAByItsPage replaces the CA of a running cluster by the commands of docs/operations/certificates.md, and the certificates keep their keys.
+// TestNewCAByItsPage replaces the CA of a running cluster with the commands in docs/operations/certificates.md. The
+// certificates keep their keys.
 func TestNewCAByItsPage(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Processes: true})
@@ -261,7 +264,7 @@ func TestNewCAByItsPage(t *testing.T) {
 	keys := map[string][32]byte{}
 	for i, n := range c.Nodes {
 		copyFile(t, n.Config.PeerTLS.CertFile, certificate(i))
-		key, err := shownKey(n)
+		key, err := presentedKey(n)
 		check(t, err)
 		keys[n.Name] = key
 	}
@@ -289,7 +292,7 @@ func TestNewCAByItsPage(t *testing.T) {
 		return nil
 	})
 	for _, n := range c.Nodes {
-		if key, err := shownKey(n); err != nil || key != keys[n.Name] {
+		if key, err := presentedKey(n); err != nil || key != keys[n.Name] {
 			t.Errorf("%s has another key, %v", n.Name, err)
 		}
 	}

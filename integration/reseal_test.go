@@ -10,7 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// TestOldKeysGo replaces the keys of a cluster, whose leader is stopped while records are being sealed anew. A week later the old keys are gone, and everything opens.
+// TestOldKeysGo replaces a cluster's keys and stops the leader while records are being re-encrypted. A week later the
+// old keys are gone and all data still decrypts.
 func TestOldKeysGo(t *testing.T) {
 	t.Parallel()
 	s := startScheduled(t, nil)
@@ -55,7 +56,7 @@ func TestOldKeysGo(t *testing.T) {
 		return err
 	})
 	for _, n := range s.Nodes {
-		n.WaitServing() // The days that passed have ended its lease.
+		n.WaitServing() // The clock jump has ended the node's lease.
 		answer, err := n.Client().Decrypt(background(t), &kms.DecryptRequest{CiphertextBlob: e.CiphertextBlob})
 		if err != nil || string(answer.Plaintext) != "before" {
 			t.Errorf("%s: %v", n.Name, err)

@@ -18,25 +18,25 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// ambush stops the log writes of new keys on several nodes until all of them have one under way, and
-// then springs: what happens comes before any of those nodes can say that it has the entry.
+// ambush blocks the log writes of a new key on several nodes until all of them have such a write in progress, and then
+// runs a function. The function runs before any of those nodes can acknowledge the entry.
 type ambush struct {
 	set   atomic.Pointer[func()]
 	mu    sync.Mutex
 	there map[int]bool  // guarded by mu; nodes whose write waits
-	open  chan struct{} // guarded by mu; closed when they may go on
+	open  chan struct{} // guarded by mu; closed when the writes may proceed
 }
 
-// lay arms the ambush for the next key.
-func (a *ambush) lay(spring func()) {
+// arm sets up the ambush for the next key.
+func (a *ambush) arm(spring func()) {
 	a.mu.Lock()
 	a.there, a.open = map[int]bool{}, make(chan struct{})
 	a.mu.Unlock()
 	a.set.Store(&spring)
 }
 
-// pass is where the writes of node i come along; those of the leader are not stopped.
-func (a *ambush) pass(i, leader int, logs []*raft.Log) {
+// intercept is called for each log write of node i. The leader's writes are not blocked.
+func (a *ambush) intercept(i, leader int, logs []*raft.Log) {
 	spring := a.set.Load()
 	holdsKey := func() bool {
 		for _, l := range logs {
@@ -59,7 +59,7 @@ func (a *ambush) pass(i, leader int, logs []*raft.Log) {
 	}
 	select {
 	case <-gate:
-	case <-time.After(20 * time.Second): // another node never got there
+	case <-time.After(20 * time.Second): // Another node never reached its write.
 	}
 }
 
@@ -75,17 +75,17 @@ func (s ambushedStore) StoreLogs(logs []*raft.Log) error {
 
 func (s ambushedStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// TestCreateWhoseLeaderIsCutOff cuts the leader off in the middle of a create: before anyone else has
-// the entry, or when all have it and the leader does not know. Its client is not told that nothing
-// happened when something did; and repeated under its idempotency key through any node, then and after
-// the cut has healed, it makes one key.
+// TestCreateWhoseLeaderIsCutOff cuts off the leader in the middle of a create, either before any other node has the
+// entry, or after all have it but before the leader knows. The client is never told that nothing happened if something
+// did. Retries with the same idempotency key, through any node and before or after the cut heals, create exactly one
+// key.
 func TestCreateWhoseLeaderIsCutOff(t *testing.T) {
 	t.Parallel()
 	var a ambush
 	var leads atomic.Int32
 	c := testcluster.Start(t, testcluster.Options{Hooks: func(i int, s *server.TestHooks) {
 		s.Log.Wrap = func(inner storage.Store) storage.Store {
-			return ambushedStore{inner, func(logs []*raft.Log) { a.pass(i, int(leads.Load()), logs) }}
+			return ambushedStore{inner, func(logs []*raft.Log) { a.intercept(i, int(leads.Load()), logs) }}
 		}
 	}})
 	for round := range rounds(2, 12) {
@@ -108,7 +108,7 @@ func TestCreateWhoseLeaderIsCutOff(t *testing.T) {
 			return k.Key.KeyID, nil
 		}
 		if replicated {
-			a.lay(func() { c.Net.Isolate(old) })
+			a.arm(func() { c.Net.Isolate(old) })
 		} else {
 			c.Net.Isolate(old)
 		}
@@ -147,7 +147,7 @@ func TestCreateWhoseLeaderIsCutOff(t *testing.T) {
 	}
 }
 
-// keysDescribed counts the keys with a description.
+// keysDescribed counts the keys that have the given description.
 func keysDescribed(t *testing.T, cl *client.Client, description string) (n int) {
 	t.Helper()
 	ctx := background(t)

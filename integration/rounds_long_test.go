@@ -2,5 +2,5 @@
 
 package integration
 
-// rounds picks the number of rounds of this run.
+// rounds returns the number of rounds for a build with the long tag.
 func rounds(_, long int) int { return long }

@@ -2,5 +2,5 @@
 
 package integration
 
-// rounds picks the number of rounds of this run.
+// rounds returns the number of rounds for a build without the long tag.
 func rounds(short, _ int) int { return short }

@@ -24,32 +24,32 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster"
 )
 
-// shifted is a clock that can be set.
-type shifted struct {
+// shiftedClock is a clock that a test can shift.
+type shiftedClock struct {
 	begin time.Time
-	by    atomic.Int64 // ns
+	by    atomic.Int64 // offset in nanoseconds
 
-	passed *atomic.Int64 // ns that have passed on all clocks of the cluster, the boot clocks too; nil: none
+	passed *atomic.Int64 // nanoseconds added to all clocks of the cluster, including the boot clocks; may be nil
 }
 
-func (c *shifted) now() time.Time {
+func (c *shiftedClock) now() time.Time {
 	if c.passed == nil {
 		return time.Now()
 	}
 	return time.Now().Add(time.Duration(c.passed.Load()))
 }
 
-// Wall implements replica.Clock.
-func (c *shifted) Wall() time.Time { return c.now().Add(time.Duration(c.by.Load())) }
+// Wall implements cluster.Clock.
+func (c *shiftedClock) Wall() time.Time { return c.now().Add(time.Duration(c.by.Load())) }
 
-// Boot implements replica.Clock.
-func (c *shifted) Boot() time.Duration { return c.now().Sub(c.begin) }
+// Boot implements cluster.Clock.
+func (c *shiftedClock) Boot() time.Duration { return c.now().Sub(c.begin) }
 
-// scheduled is a cluster that does what is due soon after it is.
+// scheduled is a cluster that runs scheduled work soon after it falls due.
 type scheduled struct {
 	*testcluster.Cluster
 	t      *testing.T
-	clocks []*shifted
+	clocks []*shiftedClock
 	passed atomic.Int64
 
 	// suspends makes nodes that start from now on take a step of their boot clock for a suspension, as real ones do.
@@ -63,30 +63,32 @@ func startScheduled(t *testing.T, config func(int, *server.Config)) *scheduled {
 func startScheduledOf(t *testing.T, nodes int, config func(int, *server.Config)) *scheduled {
 	s := &scheduled{t: t}
 	for range nodes {
-		s.clocks = append(s.clocks, &shifted{begin: time.Now().Add(-time.Hour), passed: &s.passed})
+		s.clocks = append(s.clocks, &shiftedClock{begin: time.Now().Add(-time.Hour), passed: &s.passed})
 	}
-	s.Cluster = testcluster.Start(t, testcluster.Options{Nodes: nodes, Config: config, Hooks: func(i int, hooks *server.TestHooks) {
-		hooks.Clock = s.clocks[i]
-		timing := hooks.Timing
-		hooks.Timing = func(to *cluster.Timing) {
-			timing(to)
-			to.Schedule, to.Calm = 50*time.Millisecond, 300*time.Millisecond
-			if !s.suspends {
-				to.Stall = math.MaxInt64
+	s.Cluster = testcluster.Start(t, testcluster.Options{Nodes: nodes, Config: config,
+		Hooks: func(i int, hooks *server.TestHooks) {
+			hooks.Clock = s.clocks[i]
+			timing := hooks.Timing
+			hooks.Timing = func(to *cluster.Timing) {
+				timing(to)
+				to.Schedule, to.Calm = 50*time.Millisecond, 300*time.Millisecond
+				if !s.suspends {
+					to.Stall = math.MaxInt64
+				}
 			}
-		}
-	}})
+		}})
 	return s
 }
 
-// tick returns when the scheduler has done something that fell due just now: material that is imported for three
-// seconds. What else was due then is done too.
+// tick imports key material that expires in three seconds and waits until the scheduler has expired it. By then, all
+// other work that was due has been done too.
 func (s *scheduled) tick(now func() time.Time) {
 	s.t.Helper()
 	s.tickAfter(now, 3*time.Second)
 }
 
-// tickAfter is tick with material that lasts so long, or longer if it expires on its way.
+// tickAfter is like tick with material of the given lifetime. The lifetime is extended if the material expires before
+// it is imported.
 func (s *scheduled) tickAfter(now func() time.Time, lasts time.Duration) {
 	s.t.Helper()
 	ctx, cl := background(s.t), s.Client()
@@ -126,7 +128,7 @@ func (s *scheduled) tickAfter(now func() time.Time, lasts time.Duration) {
 	})
 }
 
-// recorded counts the successes of an event in the audit files of all nodes.
+// recorded counts the successful records of an event in the audit files of all nodes.
 func (s *scheduled) recorded(event string) (n int) {
 	s.t.Helper()
 	for _, node := range s.Nodes {
@@ -147,9 +149,9 @@ func (s *scheduled) recorded(event string) (n int) {
 	return n
 }
 
-// TestScheduledWork has a key that is to be destroyed and one that is to be rotated. One clock that is wrong does
-// neither. When all clocks say that it is time and a person agrees,
-// both are done once, whoever leads, stops or is sealed meanwhile.
+// TestScheduledWork schedules one key for destruction and another for rotation. A single wrong clock triggers neither.
+// Once all clocks agree that it is time and a person approves, both happen exactly once, even if nodes change leader,
+// stop or are sealed meanwhile.
 func TestScheduledWork(t *testing.T) {
 	t.Parallel()
 	s := startScheduled(t, nil)

@@ -27,11 +27,12 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// TestSealedNodeApplies keeps a node sealed while keys are made; unsealed later it serves them at once.
+// TestSealedNodeApplies keeps a node sealed while keys are created. Once unsealed, the node serves them at once.
 func TestSealedNodeApplies(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
-	late, up := c.Followers()[0], c.Followers()[1] // not the leader: on a busy machine the sealed one may lead for a moment
+	// Do not rely on the leader: on a busy machine the sealed node may briefly lead.
+	late, up := c.Followers()[0], c.Followers()[1]
 	late.Stop()
 	late.Start()
 	var keys []string
@@ -66,7 +67,7 @@ func TestSealedNodeApplies(t *testing.T) {
 	}
 }
 
-// TestSealingUnderLoad seals a node while it encrypts: every ciphertext that was answered decrypts.
+// TestSealingUnderLoad seals a node while it encrypts. Every ciphertext that the node returned must decrypt.
 func TestSealingUnderLoad(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
@@ -121,7 +122,7 @@ func TestSealingUnderLoad(t *testing.T) {
 	}
 }
 
-// TestSealCluster seals every node through one.
+// TestSealCluster seals all nodes with a request to one node.
 func TestSealCluster(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
@@ -138,13 +139,13 @@ func TestSealCluster(t *testing.T) {
 	createKey(t, c.Client(), "open again")
 }
 
-// TestNothingReadableAtRest plants canaries in everything a user can name or store, and looks for
-// them in every file of every data directory and every log, in several encodings. The access key,
-// the shares and the key material are canaries too.
+// TestNothingReadableAtRest plants canaries in everything that a user can name or store, and searches for them, in
+// several encodings, in every data directory and log. The access key, the shares and the key material are canaries too.
 func TestNothingReadableAtRest(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) {
-		cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval = 8, 200*time.Millisecond // snapshots are files too
+		// Snapshot files must be searched too.
+		cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval = 8, 200*time.Millisecond
 		cfg.MetricsToken = "canary of the metrics_token"
 	}})
 	ctx := background(t)
@@ -229,7 +230,8 @@ func TestNothingReadableAtRest(t *testing.T) {
 		})
 	}
 	canaries["token of the metrics"] = []byte(c.Nodes[0].Config.MetricsToken)
-	shown := only(canaries, "plaintext", "secret access key", "share", "token", "description", "alias", "tag", "context", "account name", "user", "policy")
+	shown := filterCanaries(canaries, "plaintext", "secret access key", "share", "token", "description", "alias", "tag",
+		"context", "account name", "user", "policy")
 	for _, n := range c.Nodes {
 		search(t, scrape(t, n), shown)
 	}
@@ -254,8 +256,11 @@ func TestNothingReadableAtRest(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		search(t, filepath.Join(n.Dir, "server.log"), only(canaries, "plaintext", "secret access key", "share", "description", "alias", "tag", "context", "account name", "user", "policy", "token", "subject of a token"))
-		search(t, filepath.Join(n.Dir, "audit.jsonl"), only(canaries, "plaintext", "secret access key", "share", "token", "subject of a token"))
+		search(t, filepath.Join(n.Dir, "server.log"), filterCanaries(canaries, "plaintext", "secret access key",
+			"share", "description", "alias", "tag", "context", "account name", "user", "policy", "token",
+			"subject of a token"))
+		search(t, filepath.Join(n.Dir, "audit.jsonl"), filterCanaries(canaries, "plaintext", "secret access key",
+			"share", "token", "subject of a token"))
 	}
 	if snapshots == 0 {
 		t.Error("no snapshot file was searched")
@@ -286,13 +291,13 @@ func scrape(t *testing.T, n *testcluster.Node) string {
 	return path
 }
 
-// accessKeyHolder is the ARN of a user of the operator account.
+// accessKeyHolder returns the ARN of a user in the operator account.
 func accessKeyHolder(c *testcluster.Cluster, user string) string {
 	return "arn:aws:iam::" + c.Nodes[0].Config.OperatorAccountID + ":user/" + user
 }
 
-// only returns the canaries whose name begins with one of the prefixes.
-func only(canaries map[string][]byte, prefixes ...string) map[string][]byte {
+// filterCanaries returns the canaries whose name begins with one of the prefixes.
+func filterCanaries(canaries map[string][]byte, prefixes ...string) map[string][]byte {
 	out := map[string][]byte{}
 	for what, canary := range canaries {
 		for _, p := range prefixes {
@@ -322,8 +327,8 @@ func search(t *testing.T, path string, canaries map[string][]byte) {
 	}
 }
 
-// TestMemoryIsProtected reads a node process's status as the kernel shows it: pages are locked, and
-// another process of the same user may not look inside.
+// TestMemoryIsProtected checks the kernel's status of a node process: pages are locked, and other processes of the same
+// user cannot read its memory.
 func TestMemoryIsProtected(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Processes: true})
@@ -346,7 +351,7 @@ func TestMemoryIsProtected(t *testing.T) {
 	if !regexp.MustCompile(`(?m)^Max core file size\s+0\s+0\s`).Match(limits) {
 		t.Errorf("core dumps are possible:\n%s", limits)
 	}
-	// The kernel gives the files of a process that is not dumpable to root.
+	// The kernel makes root the owner of the /proc files of a non-dumpable process.
 	if os.Getuid() != 0 {
 		if f, err := os.Open(fmt.Sprintf("/proc/%d/mem", pid)); err == nil {
 			f.Close()
@@ -355,7 +360,8 @@ func TestMemoryIsProtected(t *testing.T) {
 	}
 }
 
-// TestUnsealAttempts covers the life of an attempt: its id is told only to who submits, cancel needs it.
+// TestUnsealAttempts covers the lifecycle of an unseal attempt. Only callers who submit a share learn its id, and
+// cancelling requires the id.
 func TestUnsealAttempts(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Sealed: true})
@@ -383,8 +389,8 @@ func TestUnsealAttempts(t *testing.T) {
 	}
 }
 
-// give submits shares to one node, which relays them.
-func give(c *testcluster.Cluster, n *testcluster.Node, shares ...string) {
+// submitShares submits shares to one node, which relays them.
+func submitShares(c *testcluster.Cluster, n *testcluster.Node, shares ...string) {
 	c.TB.Helper()
 	for _, share := range shares {
 		c.Eventually(10*time.Second, "a share", func(ctx context.Context) error {
@@ -397,7 +403,7 @@ func give(c *testcluster.Cluster, n *testcluster.Node, shares ...string) {
 	}
 }
 
-// staySealed watches nodes for several rounds of a relay.
+// staySealed checks that nodes stay sealed for several rounds of relaying.
 func staySealed(c *testcluster.Cluster, nodes ...*testcluster.Node) {
 	c.TB.Helper()
 	enough := time.After(2500 * time.Millisecond)
@@ -417,8 +423,8 @@ func staySealed(c *testcluster.Cluster, nodes ...*testcluster.Node) {
 	}
 }
 
-// TestSealedClusterStaysSealed seals a cluster through each node while one still relays shares to a
-// member that is down: nothing unseals by itself, the member that comes back neither.
+// TestSealedClusterStaysSealed seals a cluster through each node in turn while one node is still relaying shares to a
+// member that is down. No node unseals itself, not even the member that comes back.
 func TestSealedClusterStaysSealed(t *testing.T) {
 	t.Parallel()
 	for name, through := range map[string]int{"through the one that relays": 0, "through another": 1} {
@@ -426,7 +432,7 @@ func TestSealedClusterStaysSealed(t *testing.T) {
 			t.Parallel()
 			c := testcluster.Start(t, testcluster.Options{Sealed: true})
 			c.Nodes[2].Stop()
-			give(c, c.Nodes[0], c.Shares[:3]...)
+			submitShares(c, c.Nodes[0], c.Shares[:3]...)
 			c.Nodes[0].WaitServing()
 			c.Nodes[1].WaitServing()
 			a, err := c.Nodes[through].Client().Seal(background(t), &kms.SealRequest{Cluster: true})
@@ -436,7 +442,7 @@ func TestSealedClusterStaysSealed(t *testing.T) {
 			staySealed(c, c.Nodes[:2]...)
 			c.Nodes[2].Start()
 			staySealed(c, c.Nodes...)
-			give(c, c.Nodes[2], c.Shares[2:]...)
+			submitShares(c, c.Nodes[2], c.Shares[2:]...)
 			for _, n := range c.Nodes {
 				n.WaitServing()
 			}
@@ -444,14 +450,14 @@ func TestSealedClusterStaysSealed(t *testing.T) {
 	}
 }
 
-// TestSealedNodeStaysSealed seals one node while another relays shares to a member that is down. The
-// sealed node stays so, also when it restarts; the member that was only down gets its shares.
+// TestSealedNodeStaysSealed seals one node while another relays shares to a member that is down. The sealed node stays
+// sealed, even after a restart. The member that was only down gets its shares.
 func TestSealedNodeStaysSealed(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Sealed: true})
 	down := c.Nodes[2]
 	down.Stop()
-	give(c, c.Nodes[0], c.Shares[:3]...)
+	submitShares(c, c.Nodes[0], c.Shares[:3]...)
 	c.Nodes[0].WaitServing()
 	c.Nodes[1].WaitServing()
 	if _, err := c.Nodes[1].Client().Seal(background(t), &kms.SealRequest{}); err != nil {
@@ -464,11 +470,11 @@ func TestSealedNodeStaysSealed(t *testing.T) {
 	down.Start()
 	down.WaitServing()
 	staySealed(c, c.Nodes[1])
-	give(c, c.Nodes[0], c.Shares[2:]...)
+	submitShares(c, c.Nodes[0], c.Shares[2:]...)
 	c.Nodes[1].WaitServing()
 }
 
-// TestSealForgetsShares: the shares that a sealed node has so far are gone when it is told to seal.
+// TestSealForgetsShares checks that a seal request discards the shares that a sealed node has collected.
 func TestSealForgetsShares(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
@@ -495,7 +501,7 @@ func TestSealForgetsShares(t *testing.T) {
 	}
 }
 
-// TestUnsealedNodeNamesSharesToo: who tests a share against a node that is unsealed learns the same.
+// TestUnsealedNodeNamesSharesToo checks that an unsealed node diagnoses a share in the same way as a sealed node.
 func TestUnsealedNodeNamesSharesToo(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
@@ -529,17 +535,19 @@ func auditLines(t *testing.T, n *testcluster.Node, event string) (lines []string
 	return lines
 }
 
-// TestSystemCallsAreAudited: init, shares, cancel and seal leave records, refused or not, without what
-// was given.
+// TestSystemCallsAreAudited checks that init, unseal, cancel and seal are audited, whether refused or not, and that the
+// records omit the submitted secrets.
 func TestSystemCallsAreAudited(t *testing.T) {
 	t.Parallel()
 	const token, wrong = "a token of the configuration", "not the token at all, and secret"
-	c := testcluster.Start(t, testcluster.Options{Sealed: true, Config: func(_ int, cfg *server.Config) { cfg.InitToken = token }})
+	c := testcluster.Start(t, testcluster.Options{Sealed: true, Config: func(_ int, cfg *server.Config) {
+		cfg.InitToken = token
+	}})
 	ctx := background(t)
 	first := c.Nodes[0].Client()
 	_, err := first.Init(ctx, client.InitRequest{Shares: 5, Threshold: 3, Again: true, InitToken: wrong})
 	mustCode(t, err, kms.CodeAccessDenied)
-	give(c, c.Nodes[0], c.Shares[0])
+	submitShares(c, c.Nodes[0], c.Shares[0])
 	_, err = first.Unseal(ctx, client.UnsealRequest{Share: kms.SensitiveString(c.Shares[0])})
 	mustCode(t, err, kms.CodeShareDuplicate)
 	a, err := first.Unseal(ctx, client.UnsealRequest{Share: kms.SensitiveString(c.Shares[1])})
@@ -549,7 +557,7 @@ func TestSystemCallsAreAudited(t *testing.T) {
 	if _, err := first.CancelUnseal(ctx, a.AttemptID); err != nil {
 		t.Fatal(err)
 	}
-	give(c, c.Nodes[0], c.Shares[:3]...)
+	submitShares(c, c.Nodes[0], c.Shares[:3]...)
 	for _, n := range c.Nodes {
 		n.WaitServing()
 	}
@@ -587,11 +595,13 @@ func TestSystemCallsAreAudited(t *testing.T) {
 	}
 }
 
-// TestInitIsNotBegunUnaudited: where records cannot be written, nothing is proposed, and a share does
-// not count.
+// TestInitIsNotBegunUnaudited checks that nothing is proposed and no share is counted while audit records cannot be
+// written.
 func TestInitIsNotBegunUnaudited(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Empty: true, Config: func(_ int, cfg *server.Config) { cfg.Audit.File = "/dev/full" }})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Empty: true, Config: func(_ int, cfg *server.Config) {
+		cfg.Audit.File = "/dev/full"
+	}})
 	c.Leader()
 	n := c.Nodes[0].Client()
 	var index uint64

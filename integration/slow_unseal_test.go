@@ -17,36 +17,36 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// stallsAt is a log that holds up the writer of one message until a context ends.
-type stallsAt struct {
+// stallingHandler is a log handler that blocks on one message until a context ends.
+type stallingHandler struct {
 	message string
 	until   context.Context
 }
 
-func (s stallsAt) Enabled(context.Context, slog.Level) bool { return true }
-func (s stallsAt) WithAttrs([]slog.Attr) slog.Handler       { return s }
-func (s stallsAt) WithGroup(string) slog.Handler            { return s }
+func (s stallingHandler) Enabled(context.Context, slog.Level) bool { return true }
+func (s stallingHandler) WithAttrs([]slog.Attr) slog.Handler       { return s }
+func (s stallingHandler) WithGroup(string) slog.Handler            { return s }
 
-func (s stallsAt) Handle(_ context.Context, line slog.Record) error {
+func (s stallingHandler) Handle(_ context.Context, line slog.Record) error {
 	if line.Message == s.message {
 		<-s.until.Done()
 	}
 	return nil
 }
 
-// A million keys take a while to decrypt. The nodes do it at the same time, and say so.
+// Decrypting a million keys takes a while. The nodes do it concurrently and report that they are doing so.
 func TestNodesOpenTogether(t *testing.T) {
 	t.Parallel()
 	decrypting, finish := context.WithCancel(t.Context())
 	defer finish()
 	c := testcluster.Start(t, testcluster.Options{Sealed: true, Hooks: func(_ int, s *server.TestHooks) {
-		s.Logger = slog.New(stallsAt{"decrypting the records", decrypting})
+		s.Logger = slog.New(stallingHandler{"decrypting the records", decrypting})
 	}})
 	given := make(chan struct{})
 	go func() {
 		defer close(given)
 		for i, tick := 0, time.Tick(50*time.Millisecond); decrypting.Err() == nil; i++ {
-			// A refused share comes round again.
+			// A refused share is submitted again in a later round.
 			_, _ = c.Nodes[0].Client().Unseal(t.Context(), client.UnsealRequest{Share: kms.SensitiveString(c.Shares[i%3]), Cluster: true})
 			<-tick
 		}
@@ -67,7 +67,8 @@ func TestNodesOpenTogether(t *testing.T) {
 	}
 }
 
-// A node that has the seal configuration but not the end of the log takes no share yet: a rekey or a restore may follow.
+// A node that has the seal configuration but not the end of the log accepts no share yet, because a rekey or a restore
+// may follow.
 func TestNodeCatchesUpBeforeItUnseals(t *testing.T) {
 	t.Parallel()
 	behind, catchUp := context.WithCancel(t.Context())
@@ -78,7 +79,7 @@ func TestNodeCatchesUpBeforeItUnseals(t *testing.T) {
 			c.Raft.SnapshotThreshold, c.Raft.SnapshotInterval = 1, 50*time.Millisecond
 		},
 		Hooks: func(i int, s *server.TestHooks) {
-			s.Log.Ticks = make(chan time.Time) // a slow disk, not one that hangs
+			s.Log.Ticks = make(chan time.Time) // The disk should count as slow, not as hung.
 			s.Log.Wrap = func(inner storage.Store) storage.Store {
 				return ambushedStore{inner, func([]*raft.Log) {
 					if i == 2 && stalled.Load() {

@@ -19,8 +19,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster"
 )
 
-// TestColdStartInAnyOrder starts the nodes in every order, each only when the one before had time to
-// look for the others: exactly one cluster comes out.
+// TestColdStartInAnyOrder starts the nodes in every order, each after the previous node has had time to look for peers.
+// Exactly one cluster must form.
 func TestColdStartInAnyOrder(t *testing.T) {
 	t.Parallel()
 	for _, order := range [][]int{{0, 1, 2}, {2, 1, 0}, {1, 2, 0}} {
@@ -29,7 +29,7 @@ func TestColdStartInAnyOrder(t *testing.T) {
 			c := testcluster.Start(t, testcluster.Options{Stopped: true})
 			for _, i := range order {
 				c.Nodes[i].Start()
-				// The next starts when this one answers and so has begun to look around.
+				// Start the next node once this node responds, which means that it has begun to look for peers.
 				c.Eventually(10*time.Second, "an answer", func(ctx context.Context) error {
 					_, err := c.Nodes[i].Client().Health(ctx)
 					return err
@@ -73,7 +73,7 @@ func oneCluster(t *testing.T, c *testcluster.Cluster) {
 	})
 }
 
-// TestRacingInits lets two nodes initialize at once: one wins, and its shares are the ones that unseal.
+// TestRacingInits initializes through two nodes at once. One request wins, and its shares unseal the cluster.
 func TestRacingInits(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Empty: true})
@@ -100,24 +100,27 @@ func TestRacingInits(t *testing.T) {
 	createKey(t, c.Nodes[2].Client(), "after the race")
 }
 
-// ahead is a node's clock whose running time can be moved on.
-type ahead struct {
+// skewedBootClock is a node's clock whose boot time can be advanced.
+type skewedBootClock struct {
 	start time.Time
-	by    atomic.Int64 // ns
+	by    atomic.Int64 // offset in nanoseconds
 }
 
-func (c *ahead) Wall() time.Time     { return time.Now() }
-func (c *ahead) Boot() time.Duration { return time.Since(c.start) + time.Duration(c.by.Load()) }
+func (c *skewedBootClock) Wall() time.Time { return time.Now() }
+func (c *skewedBootClock) Boot() time.Duration {
+	return time.Since(c.start) + time.Duration(c.by.Load())
+}
 
-// TestInitWithoutTheTime initializes through a node that does not know the time of the log, as in a cluster that has just formed: what
-// it proposes is refused as stale, which does not say that the cluster has keys.
+// TestInitWithoutTheTime initializes through a node that does not know the log's time, as in a newly formed cluster.
+// Its proposal is refused as stale, which must not be taken to mean that the cluster already has keys.
 func TestInitWithoutTheTime(t *testing.T) {
 	t.Parallel()
-	clocks := []*ahead{{start: time.Now()}, {start: time.Now()}, {start: time.Now()}}
+	clocks := []*skewedBootClock{{start: time.Now()}, {start: time.Now()}, {start: time.Now()}}
 	c := testcluster.Start(t, testcluster.Options{Empty: true, Hooks: func(i int, s *server.TestHooks) {
 		s.Clock = clocks[i]
 		timing := s.Timing
-		s.Timing = func(to *cluster.Timing) { timing(to); to.Contact = 4 * time.Second } // a node asks for the time each second
+		// A node then asks for the time every second.
+		s.Timing = func(to *cluster.Timing) { timing(to); to.Contact = 4 * time.Second }
 	}})
 	leader := c.Leader()
 	for i, n := range c.Nodes {
@@ -143,13 +146,15 @@ func TestInitWithoutTheTime(t *testing.T) {
 	createKey(t, c.Nodes[2].Client(), "after all")
 }
 
-// TestLostInitAnswer shows that an init whose answer was lost can be done again, with the token, and
-// that the first unseal ends that.
+// TestLostInitAnswer checks that an init whose response was lost can be repeated with the token, but only until the
+// first unseal.
 func TestLostInitAnswer(t *testing.T) {
 	t.Parallel()
 	const token = "a token of the configuration"
-	c := testcluster.Start(t, testcluster.Options{Empty: true, Config: func(_ int, cfg *server.Config) { cfg.InitToken = token }})
-	c.Init() // its answer is lost
+	c := testcluster.Start(t, testcluster.Options{Empty: true, Config: func(_ int, cfg *server.Config) {
+		cfg.InitToken = token
+	}})
+	c.Init() // Pretend that the response is lost.
 	lost, lostKey := c.Shares, c.AccessKeyID
 	ctx := background(t)
 	again := func(r client.InitRequest) (*client.InitAnswer, error) {
@@ -181,7 +186,7 @@ func TestLostInitAnswer(t *testing.T) {
 	mustCode(t, err, kms.CodeUnauthenticated)
 }
 
-// TestSharesAreNamed walks what can be wrong with a share; progress survives each of them.
+// TestSharesAreNamed submits every kind of bad share. None of them resets the unseal progress.
 func TestSharesAreNamed(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Sealed: true})
@@ -234,7 +239,7 @@ func TestSharesAreNamed(t *testing.T) {
 	}
 }
 
-// swapped exchanges two neighbouring characters that differ: the commonest typo.
+// swapped swaps two adjacent characters that differ, which is the most common typo.
 func swapped(s string) string {
 	for i := 0; i+1 < len(s); i++ {
 		if s[i] != s[i+1] {
@@ -244,8 +249,7 @@ func swapped(s string) string {
 	return s + "q"
 }
 
-// TestClusterUnseal gives three shares to one node: all nodes are unsealed, one that is restarted
-// midway included.
+// TestClusterUnseal gives three shares to one node. All nodes are unsealed, including a node that restarts midway.
 func TestClusterUnseal(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Sealed: true})
@@ -277,8 +281,8 @@ func TestClusterUnseal(t *testing.T) {
 	}
 }
 
-// TestCreateHereUseThere creates keys on one node and uses each at once on another, with clients
-// that never repeat: no first try fails.
+// TestCreateHereUseThere creates keys on one node and uses each key at once on another node. The clients never retry,
+// and no call may fail.
 func TestCreateHereUseThere(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})

@@ -17,17 +17,17 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// stored is what a stopped node's data directory holds.
-type stored struct {
+// storedState holds the contents of a stopped node's data directory.
+type storedState struct {
 	snapshots   map[uint64][]byte // by index
-	commands    []*raft.Log       // in the log
-	first, last uint64            // indexes in the log
+	commands    []*raft.Log       // the commands in the log
+	first, last uint64            // the log's first and last index
 }
 
-// readState reads the data directory of a stopped node; whatever is wrong with it fails the test.
-func readState(t testing.TB, dir string) *stored {
+// readState reads the data directory of a stopped node. Any damage fails the test.
+func readState(t testing.TB, dir string) *storedState {
 	t.Helper()
-	s := &stored{snapshots: map[uint64][]byte{}}
+	s := &storedState{snapshots: map[uint64][]byte{}}
 	r, err := storage.Fsck(dir, storage.FsckOptions{
 		Snapshot: func(r io.Reader) error {
 			raw, err := io.ReadAll(r)
@@ -52,8 +52,9 @@ func readState(t testing.TB, dir string) *stored {
 	return s
 }
 
-// digest is that of the state at an index: of the newest snapshot until then and of the commands behind it.
-func (s *stored) digest(at uint64) (d [32]byte, err error) {
+// digest returns the digest of the state at an index, computed from the newest snapshot up to that index and the
+// commands after it.
+func (s *storedState) digest(at uint64) (d [32]byte, err error) {
 	f := fsm.New(fsm.Options{Fatal: func(e error) { err = errors.Join(err, e) }})
 	from := uint64(0)
 	for index := range s.snapshots {
@@ -77,20 +78,20 @@ func (s *stored) digest(at uint64) (d [32]byte, err error) {
 	return f.View().Digest(), errors.Join(err, f.Err())
 }
 
-// disputed reports whether the logs that still have an index differ there.
-func disputed(all []*stored, index uint64) bool {
+// logsDiffer reports whether the logs that still contain an index differ at that index.
+func logsDiffer(all []*storedState, index uint64) bool {
 	commands := map[string]bool{}
 	for _, s := range all {
 		if i := slices.IndexFunc(s.commands, func(l *raft.Log) bool { return l.Index == index }); i >= 0 {
 			commands[string(s.commands[i].Data)] = true
 		} else if index >= s.first {
-			commands[""] = true // an entry of Raft's own
+			commands[""] = true // an internal Raft entry
 		}
 	}
 	return len(commands) > 1
 }
 
-// sameState stops the nodes, to which nobody writes any more, and fails the test unless their data directories hold one state.
+// sameState stops the nodes, which must be idle, and fails the test unless their data directories hold the same state.
 func sameState(t testing.TB, c *testcluster.Cluster) {
 	t.Helper()
 	var applied uint64
@@ -110,15 +111,16 @@ func sameState(t testing.TB, c *testcluster.Cluster) {
 		return nil
 	})
 	c.Stop()
-	var all []*stored
+	var all []*storedState
 	at := ^uint64(0)
 	for _, n := range c.Nodes {
 		s := readState(t, n.DataDir())
 		all, at = append(all, s), min(at, s.last)
 	}
-	// Nodes that stop together anchor their audit trails and hand leadership on, so their logs may end with entries that were never committed.
+	// Nodes that stop together anchor their audit trails and transfer leadership, so their logs may end with
+	// uncommitted entries.
 	for index := applied + 1; index <= at; index++ {
-		if disputed(all, index) {
+		if logsDiffer(all, index) {
 			t.Logf("all have applied %d, and the logs differ at %d", applied, index)
 			at = index - 1
 		}

@@ -20,31 +20,32 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// TestNobodyReadsStandardError has a cluster whose nodes log everything into pipes that nobody reads, and whose readers then go away:
-// keys are created all the while, no node ends, and what can be told is told.
+// TestNobodyReadsStandardError runs nodes that log everything to pipes whose readers first do not read and then go
+// away. Keys can be created throughout, no node exits, and the lines that can still be delivered arrive.
 func TestNobodyReadsStandardError(t *testing.T) {
 	t.Parallel()
 	const pipeName = "stderr.pipe"
-	script := filepath.Join(t.TempDir(), "node") // server --config DIR/config.yaml
+	script := filepath.Join(t.TempDir(), "node") // called as: server --config DIR/config.yaml
 	text := fmt.Sprintf("#!/bin/sh\nexec '%s' \"$@\" 2>\"$(dirname \"$3\")/%s\"\n", testcluster.Binary(t), pipeName)
 	if err := os.WriteFile(script, []byte(text), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	pipes := make([]*os.File, 3)
-	c := testcluster.Start(t, testcluster.Options{Processes: true, Binary: script, Config: func(i int, c *server.Config) {
-		c.Log.Level = "debug"
-		path := filepath.Join(filepath.Dir(c.Audit.File), pipeName)
-		err := syscall.Mkfifo(path, 0o600)
-		if err == nil {
-			pipes[i], err = os.OpenFile(path, os.O_RDWR, 0) // a reader that does not read
-		}
-		if err == nil {
-			err = shorten(pipes[i], 4096) // less than a node says while it starts
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}})
+	c := testcluster.Start(t, testcluster.Options{Processes: true, Binary: script,
+		Config: func(i int, c *server.Config) {
+			c.Log.Level = "debug"
+			path := filepath.Join(filepath.Dir(c.Audit.File), pipeName)
+			err := syscall.Mkfifo(path, 0o600)
+			if err == nil {
+				pipes[i], err = os.OpenFile(path, os.O_RDWR, 0) // a reader that does not read
+			}
+			if err == nil {
+				err = setPipeSize(pipes[i], 4096) // less than a node logs at startup
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}})
 	create := func(when string) {
 		t.Helper()
 		for i := range 20 {
@@ -57,7 +58,7 @@ func TestNobodyReadsStandardError(t *testing.T) {
 		}
 	}
 	create("while nobody reads")
-	kept := slices.Index(c.Nodes, c.Followers()[0]) // the one whose log is read in the end
+	kept := slices.Index(c.Nodes, c.Followers()[0]) // This node's log is read at the end.
 	for i, p := range pipes {
 		if i == kept {
 			continue
@@ -75,7 +76,7 @@ func TestNobodyReadsStandardError(t *testing.T) {
 		}
 		return err
 	})
-	if err := leader.Stop(); err != nil { // which the others have much to say about
+	if err := leader.Stop(); err != nil { // This makes the other nodes log a lot.
 		t.Errorf("%s: %v", leader.Name, err)
 	}
 	for i, n := range c.Nodes {
@@ -101,14 +102,15 @@ func TestNobodyReadsStandardError(t *testing.T) {
 		read <- string(all)
 	}()
 	c.Stop()
-	pipes[kept].SetReadDeadline(time.Now().Add(time.Second)) // it has a writer: itself
+	// There will be no EOF, because this descriptor is also a writer.
+	pipes[kept].SetReadDeadline(time.Now().Add(time.Second))
 	if all := <-read; !strings.Contains(all, "msg=stopping") || !strings.Contains(all, "msg=\"the node is up\"") {
 		t.Errorf("without the first line or the last:\n%s", all)
 	}
 }
 
-// shorten sets how much a pipe holds. (Fd would take its deadlines away.)
-func shorten(p *os.File, size int) error {
+// setPipeSize sets the capacity of a pipe. It avoids Fd, which would disable the pipe's deadlines.
+func setPipeSize(p *os.File, size int) error {
 	raw, err := p.SyscallConn()
 	if err == nil {
 		if failed := raw.Control(func(fd uintptr) { _, err = unix.FcntlInt(fd, unix.F_SETPIPE_SZ, size) }); failed != nil {

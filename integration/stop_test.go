@@ -12,11 +12,13 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// TestStopIsToldFirst stops the leader behind a load balancer: health says so, and another leads, while requests are still
-// served; a second signal ends the wait, and the node ends in order.
+// TestStopIsToldFirst stops the leader behind a load balancer. The health check reports the stop and another node takes
+// the lead while requests are still served. A second signal ends the delay, and the node shuts down cleanly.
 func TestStopIsToldFirst(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Processes: true, Config: func(_ int, c *server.Config) { c.StopDelay = time.Minute }})
+	c := testcluster.Start(t, testcluster.Options{Processes: true, Config: func(_ int, c *server.Config) {
+		c.StopDelay = time.Minute
+	}})
 	n := c.Leader()
 	key := createKey(t, n.Client(), "served to the end")
 	if err := syscall.Kill(n.PID(), syscall.SIGTERM); err != nil {
@@ -60,8 +62,8 @@ func TestStopIsToldFirst(t *testing.T) {
 	}
 }
 
-// TestRollingRestart restarts every node, the leader as soon as it is one again, under load through a client of all nodes: no
-// request is lost.
+// TestRollingRestart restarts every node, including the leader each time that there is a new leader, under load from a
+// client of all nodes. No request is lost.
 func TestRollingRestart(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Processes: true})

@@ -7,10 +7,10 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// secretTries are what a stranger might do with the name of a secret, or with a key for secrets of its own.
+// secretTries returns another tenant's attempts to use a secret's name, or to use a key for its own secrets.
 func secretTries() map[*kms.Operation][]try {
 	byName := func(do func(ctx context.Context, cl *client.Client, name string) error) []try {
-		return []try{{"a secret", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+		return []try{{"a secret", func(ctx context.Context, _ *tenant, cl *client.Client, of *tenantRefs) error {
 			return do(ctx, cl, "kv/"+of.name)
 		}}}
 	}

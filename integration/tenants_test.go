@@ -20,8 +20,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// things are the names of a tenant's objects, as another tenant may have learned them.
-type things struct {
+// tenantRefs holds the names of a tenant's objects, as another tenant may have learned them.
+type tenantRefs struct {
 	key, keyARN, alias, aliasARN string
 	ciphertext                   []byte
 	keyMarker, aliasMarker       string // next_marker of a listing
@@ -29,18 +29,18 @@ type things struct {
 }
 
 // keyForms are the ways to name a key.
-var keyForms = map[string]func(*things) string{
-	"key id":    func(t *things) string { return t.key },
-	"key ARN":   func(t *things) string { return t.keyARN },
-	"alias":     func(t *things) string { return t.alias },
-	"alias ARN": func(t *things) string { return t.aliasARN },
+var keyForms = map[string]func(*tenantRefs) string{
+	"key id":    func(t *tenantRefs) string { return t.key },
+	"key ARN":   func(t *tenantRefs) string { return t.keyARN },
+	"alias":     func(t *tenantRefs) string { return t.alias },
+	"alias ARN": func(t *tenantRefs) string { return t.aliasARN },
 }
 
 // tenant is an account with a client on each node.
 type tenant struct {
 	account string
 	nodes   []*client.Client
-	own     things
+	own     tenantRefs
 	keys    []string // of the account, sorted
 }
 
@@ -95,8 +95,8 @@ func newTenant(t *testing.T, c *testcluster.Cluster, name string) *tenant {
 	return n
 }
 
-// invented returns what is like t, of objects that nobody has.
-func (t *things) invented() *things {
+// invented returns references like t's to objects that do not exist.
+func (t *tenantRefs) invented() *tenantRefs {
 	n, raw := t.inventedNames()
 	n.ciphertext = bytes.Clone(t.ciphertext)
 	real, _ := kms.KeyIDBytes(t.key)
@@ -106,35 +106,36 @@ func (t *things) invented() *things {
 	return n
 }
 
-// inventedNames returns names like those of t, of a key that nobody has.
-func (t *things) inventedNames() (*things, [16]byte) {
+// inventedNames returns names like t's for a key that does not exist.
+func (t *tenantRefs) inventedNames() (*tenantRefs, [16]byte) {
 	var raw [16]byte
 	rand.Read(raw[:])
 	id, alias := kms.KeyIDFromBytes(raw), "alias/"+rand.Text()
 	if kms.IsMultiRegionID(t.key) {
 		id = kms.MultiRegionIDFromBytes(raw)
 	}
-	return &things{key: id, keyARN: strings.ReplaceAll(t.keyARN, t.key, id), alias: alias, aliasARN: strings.ReplaceAll(t.aliasARN, t.alias, alias)}, raw
+	return &tenantRefs{key: id, keyARN: strings.ReplaceAll(t.keyARN, t.key, id), alias: alias,
+		aliasARN: strings.ReplaceAll(t.aliasARN, t.alias, alias)}, raw
 }
 
-// try is a use of somebody else's things.
+// try is an attempt to use another tenant's objects.
 type try struct {
 	what string
-	do   func(ctx context.Context, by *tenant, cl *client.Client, of *things) error
+	do   func(ctx context.Context, by *tenant, cl *client.Client, of *tenantRefs) error
 }
 
-// byKey tries every way to name a key.
+// byKey returns an attempt for every way to name a key.
 func byKey(do func(ctx context.Context, cl *client.Client, key string) error) (all []try) {
 	for form, name := range keyForms {
-		all = append(all, try{form, func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+		all = append(all, try{form, func(ctx context.Context, _ *tenant, cl *client.Client, of *tenantRefs) error {
 			return do(ctx, cl, name(of))
 		}})
 	}
 	return all
 }
 
-// tries holds, for each operation that can name an object of an account, what a stranger might do; strangers_test.go
-// has most of them.
+// tries returns another tenant's attempts for each operation that can name an object of an account. Most of them are in
+// strangers_test.go.
 func tries() map[*kms.Operation][]try {
 	all := map[*kms.Operation][]try{
 		kms.OpDescribeKey: byKey(func(ctx context.Context, cl *client.Client, key string) error {
@@ -169,48 +170,53 @@ func tries() map[*kms.Operation][]try {
 		kms.OpReEncrypt:   reEncryptTries(),
 		kms.OpCreateAlias: createAliasTries(),
 		kms.OpUpdateAlias: {
-			{"its alias to an own key", func(ctx context.Context, by *tenant, cl *client.Client, of *things) error {
+			{"its alias to an own key", func(ctx context.Context, by *tenant, cl *client.Client, of *tenantRefs) error {
 				_, err := cl.UpdateAlias(ctx, &kms.UpdateAliasRequest{AliasName: of.alias, TargetKeyID: by.own.key})
 				return err
 			}},
-			{"an own alias to its key", func(ctx context.Context, by *tenant, cl *client.Client, of *things) error {
+			{"an own alias to its key", func(ctx context.Context, by *tenant, cl *client.Client, of *tenantRefs) error {
 				_, err := cl.UpdateAlias(ctx, &kms.UpdateAliasRequest{AliasName: by.own.alias, TargetKeyID: of.key})
 				return err
 			}},
-			{"an own alias to its key ARN", func(ctx context.Context, by *tenant, cl *client.Client, of *things) error {
+			{"an own alias to its key ARN", func(ctx context.Context, by *tenant, cl *client.Client,
+				of *tenantRefs) error {
 				_, err := cl.UpdateAlias(ctx, &kms.UpdateAliasRequest{AliasName: by.own.alias, TargetKeyID: of.keyARN})
 				return err
 			}},
 		},
-		kms.OpDeleteAlias: {{"its alias", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+		kms.OpDeleteAlias: {{"its alias", func(ctx context.Context, _ *tenant, cl *client.Client,
+			of *tenantRefs) error {
 			return cl.DeleteAlias(ctx, &kms.DeleteAliasRequest{AliasName: of.alias})
 		}}},
-		kms.OpLookupEvents: {{"its alias", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+		kms.OpLookupEvents: {{"its alias", func(ctx context.Context, _ *tenant, cl *client.Client,
+			of *tenantRefs) error {
 			_, err := cl.LookupEvents(ctx, &kms.LookupEventsRequest{KeyID: of.aliasARN})
 			return err
 		}}},
-		kms.OpListKeys: {{"its marker", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+		kms.OpListKeys: {{"its marker", func(ctx context.Context, _ *tenant, cl *client.Client, of *tenantRefs) error {
 			_, err := cl.ListKeys(ctx, &kms.ListRequest{Marker: of.keyMarker})
 			return err
 		}}},
-		kms.OpSearchKeys: {{"its marker", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+		kms.OpSearchKeys: {{"its marker", func(ctx context.Context, _ *tenant, cl *client.Client,
+			of *tenantRefs) error {
 			_, err := cl.SearchKeys(ctx, &kms.SearchKeysRequest{Marker: of.keyMarker})
 			return err
 		}}},
-		kms.OpGetResources: {{"its marker", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+		kms.OpGetResources: {{"its marker", func(ctx context.Context, _ *tenant, cl *client.Client,
+			of *tenantRefs) error {
 			_, err := cl.GetResources(ctx, &kms.GetResourcesRequest{PaginationToken: of.keyMarker})
 			return err
 		}}},
 		kms.OpListAliases: {
-			{"its marker", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+			{"its marker", func(ctx context.Context, _ *tenant, cl *client.Client, of *tenantRefs) error {
 				_, err := cl.ListAliases(ctx, &kms.ListAliasesRequest{Marker: of.aliasMarker})
 				return err
 			}},
-			{"those of its key", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+			{"those of its key", func(ctx context.Context, _ *tenant, cl *client.Client, of *tenantRefs) error {
 				_, err := cl.ListAliases(ctx, &kms.ListAliasesRequest{KeyID: of.key})
 				return err
 			}},
-			{"those of its key ARN", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+			{"those of its key ARN", func(ctx context.Context, _ *tenant, cl *client.Client, of *tenantRefs) error {
 				_, err := cl.ListAliases(ctx, &kms.ListAliasesRequest{KeyID: of.keyARN})
 				return err
 			}},
@@ -218,28 +224,34 @@ func tries() map[*kms.Operation][]try {
 	}
 	maps.Copy(all, moreTries())
 	maps.Copy(all, secretTries())
-	all[kms.OpEncrypt] = append(all[kms.OpEncrypt], with("", func(ctx context.Context, cl *client.Client, key string, of *things) error {
-		return failed(cl.Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x"), GrantTokens: []string{of.grantToken}}))
-	})...)
-	all[kms.OpDecrypt] = append(all[kms.OpDecrypt], try{"its ciphertext and grant token", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
-		return failed(cl.Decrypt(ctx, &kms.DecryptRequest{CiphertextBlob: of.ciphertext, GrantTokens: []string{of.grantToken}}))
-	}})
+	all[kms.OpEncrypt] = append(all[kms.OpEncrypt],
+		byKeyOfKind("", func(ctx context.Context, cl *client.Client, key string, of *tenantRefs) error {
+			return errOnly(cl.Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x"),
+				GrantTokens: []string{of.grantToken}}))
+		})...)
+	all[kms.OpDecrypt] = append(all[kms.OpDecrypt], try{"its ciphertext and grant token",
+		func(ctx context.Context, _ *tenant, cl *client.Client, of *tenantRefs) error {
+			return errOnly(cl.Decrypt(ctx, &kms.DecryptRequest{CiphertextBlob: of.ciphertext,
+				GrantTokens: []string{of.grantToken}}))
+		}})
 	return all
 }
 
 func decryptTries() []try {
 	all := []try{
-		{"its ciphertext", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+		{"its ciphertext", func(ctx context.Context, _ *tenant, cl *client.Client, of *tenantRefs) error {
 			_, err := cl.Decrypt(ctx, &kms.DecryptRequest{CiphertextBlob: of.ciphertext})
 			return err
 		}},
-		{"its ciphertext with an own key", func(ctx context.Context, by *tenant, cl *client.Client, of *things) error {
+		{"its ciphertext with an own key", func(ctx context.Context, by *tenant, cl *client.Client,
+			of *tenantRefs) error {
 			_, err := cl.Decrypt(ctx, &kms.DecryptRequest{KeyID: by.own.key, CiphertextBlob: of.ciphertext})
 			return err
 		}},
 	}
 	for form, name := range keyForms {
-		all = append(all, try{"its ciphertext with its " + form, func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+		all = append(all, try{"its ciphertext with its " + form, func(ctx context.Context, _ *tenant, cl *client.Client,
+			of *tenantRefs) error {
 			_, err := cl.Decrypt(ctx, &kms.DecryptRequest{KeyID: name(of), CiphertextBlob: of.ciphertext})
 			return err
 		}})
@@ -248,17 +260,19 @@ func decryptTries() []try {
 }
 
 func reEncryptTries() []try {
-	all := []try{{"its ciphertext to an own key", func(ctx context.Context, by *tenant, cl *client.Client, of *things) error {
+	all := []try{{"its ciphertext to an own key", func(ctx context.Context, by *tenant, cl *client.Client,
+		of *tenantRefs) error {
 		_, err := cl.ReEncrypt(ctx, &kms.ReEncryptRequest{KeyID: by.own.key, CiphertextBlob: of.ciphertext})
 		return err
 	}}}
 	for form, name := range keyForms {
 		all = append(all,
-			try{"an own ciphertext to its " + form, func(ctx context.Context, by *tenant, cl *client.Client, of *things) error {
+			try{"an own ciphertext to its " + form, func(ctx context.Context, by *tenant, cl *client.Client,
+				of *tenantRefs) error {
 				_, err := cl.ReEncrypt(ctx, &kms.ReEncryptRequest{KeyID: name(of), CiphertextBlob: by.own.ciphertext})
 				return err
 			}},
-			try{"from its " + form, func(ctx context.Context, by *tenant, cl *client.Client, of *things) error {
+			try{"from its " + form, func(ctx context.Context, by *tenant, cl *client.Client, of *tenantRefs) error {
 				_, err := cl.ReEncrypt(ctx, &kms.ReEncryptRequest{KeyID: by.own.key, SourceKeyID: name(of), CiphertextBlob: of.ciphertext})
 				return err
 			}})
@@ -268,7 +282,8 @@ func reEncryptTries() []try {
 
 func createAliasTries() (all []try) {
 	for _, form := range []string{"key id", "key ARN"} {
-		all = append(all, try{"of its " + form, func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+		all = append(all, try{"of its " + form, func(ctx context.Context, _ *tenant, cl *client.Client,
+			of *tenantRefs) error {
 			_, err := cl.CreateAlias(ctx, &kms.CreateAliasRequest{AliasName: "alias/thief", TargetKeyID: keyForms[form](of)})
 			return err
 		}})
@@ -276,7 +291,7 @@ func createAliasTries() (all []try) {
 	return all
 }
 
-// forOperators holds what tenants ask of the cluster.
+// forOperators returns calls of the operator-only operations, for a tenant to attempt.
 func forOperators(victim *tenant, node string) map[*kms.Operation]func(context.Context, *client.Client) error {
 	return map[*kms.Operation]func(context.Context, *client.Client) error{
 		kms.OpCreateAccount: func(ctx context.Context, cl *client.Client) error {
@@ -388,25 +403,30 @@ func forOperators(victim *tenant, node string) map[*kms.Operation]func(context.C
 	}
 }
 
-// namesNobody are the operations whose request names no object: what they answer is checked instead.
-var namesNobody = []*kms.Operation{kms.OpCreateKey, kms.OpGenerateRandom, kms.OpGetCallerIdentity, kms.OpGetSessionToken,
-	kms.OpCreateCustomKeyStore, kms.OpUpdateCustomKeyStore, kms.OpDeleteCustomKeyStore, kms.OpConnectCustomKeyStore, kms.OpDisconnectCustomKeyStore, // there are no stores
+// opsWithoutTarget lists the operations whose request names no object. Their responses are checked instead.
+var opsWithoutTarget = []*kms.Operation{kms.OpCreateKey, kms.OpGenerateRandom, kms.OpGetCallerIdentity,
+	kms.OpGetSessionToken,
+	// No key stores exist.
+	kms.OpCreateCustomKeyStore, kms.OpUpdateCustomKeyStore, kms.OpDeleteCustomKeyStore, kms.OpConnectCustomKeyStore,
+	kms.OpDisconnectCustomKeyStore,
 	kms.OpDescribeCustomKeyStores, kms.OpUpdateSecret,
 	kms.OpCreateGroup, kms.OpCreatePolicy, kms.OpCreateOIDCProvider, kms.OpCreateTrustAnchor, kms.OpListOIDCProviders, kms.OpListTrustAnchors,
 	kms.OpCreateAccountAlias, kms.OpListAccountAliases, kms.OpDeleteAccountAlias}
 
-// TestTenantsAreApart lets two tenants walk every operation there is against each other's objects, on
-// every node: all is refused, in the same words as for objects that do not exist, and nothing changes.
+// TestTenantsAreApart has two tenants try every operation on each other's objects, on every node. Every attempt is
+// refused with the same message as for an object that does not exist, and nothing changes.
 func TestTenantsAreApart(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) { c.Regions = []string{"us-east-1", "eu-west-1"} }})
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) {
+		c.Regions = []string{"us-east-1", "eu-west-1"}
+	}})
 	a, b := newTenant(t, c, "first"), newTenant(t, c, "second")
-	a.equip(t, true)
-	b.equip(t, false)
+	a.createKeys(t, true)
+	b.createKeys(t, false)
 	issuer := oidctest.New(t)
 	a.populate(t, issuer)
 	b.populate(t, issuer)
-	before := [2]string{a.all(t), b.all(t)}
+	before := [2]string{a.describeAll(t), b.describeAll(t)}
 	strangers, operators := tries(), forOperators(a, c.Nodes[0].Name)
 	ctx := background(t)
 	for _, pair := range [][2]*tenant{{a, b}, {b, a}} {
@@ -416,7 +436,7 @@ func TestTenantsAreApart(t *testing.T) {
 			ask, hasTry := operators[op]
 			switch {
 			case op.Resource == kms.ResourceCluster && !hasTry,
-				op.Resource != kms.ResourceCluster && strangers[op] == nil && !slices.Contains(namesNobody, op):
+				op.Resource != kms.ResourceCluster && strangers[op] == nil && !slices.Contains(opsWithoutTarget, op):
 				t.Errorf("no tenant tries %s", op.Name)
 			case hasTry:
 				for _, cl := range by.nodes {
@@ -438,27 +458,27 @@ func TestTenantsAreApart(t *testing.T) {
 				default:
 					t.Errorf("%s of %s: %v", op.Name, try.what, real)
 				}
-				if x, y := told(real, &victim.own), told(invented, nobody); x != y {
+				if x, y := normalizeError(real, &victim.own), normalizeError(invented, nobody); x != y {
 					t.Errorf("%s of %s tells what exists:\n%s\n%s", op.Name, try.what, x, y)
 				}
 			}
 		}
 		by.seesItself(t, victim)
 	}
-	if after := [2]string{a.all(t), b.all(t)}; after != before {
+	if after := [2]string{a.describeAll(t), b.describeAll(t)}; after != before {
 		t.Errorf("objects have changed, from\n%s\nto\n%s", before, after)
 	}
 	a.namesStrangers(t, b)
 }
 
-// told is what an error tells beside the names that the caller sent.
-func told(err error, sent *things) string {
+// normalizeError returns an error's text without the names that the caller sent.
+func normalizeError(err error, sent *tenantRefs) string {
 	var e *kms.Error
 	if !errors.As(err, &e) {
 		return err.Error()
 	}
 	var names []string
-	for _, n := range slices.AppendSeq([]*things{sent}, maps.Values(sent.kinds)) {
+	for _, n := range slices.AppendSeq([]*tenantRefs{sent}, maps.Values(sent.kinds)) {
 		names = append(names, n.keyARN, "KEY", n.key, "KEY", n.aliasARN, "ALIAS", n.alias, "ALIAS")
 	}
 	if sent.grantID != "" {
@@ -473,8 +493,8 @@ func told(err error, sent *things) string {
 		Replace(string(e.Code) + " " + e.Reason + " " + e.Message)
 }
 
-// all describes everything of the account as the tenant sees it, on a node of its choice.
-func (n *tenant) all(t *testing.T) string {
+// describeAll describes everything in the account as the tenant sees it through one of the nodes.
+func (n *tenant) describeAll(t *testing.T) string {
 	t.Helper()
 	ctx := background(t)
 	var all []any
@@ -489,7 +509,7 @@ func (n *tenant) all(t *testing.T) string {
 	add(keys, err)
 	for _, k := range keys.Keys {
 		d, err := cl.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: k.KeyID})
-		if err == nil { // the tenant's own uses are not the matter
+		if err == nil { // Ignore the tenant's own use of the key.
 			d.Key.LastUse, d.Key.RecentCallers = nil, nil
 		}
 		add(d, err)
@@ -514,7 +534,8 @@ func (n *tenant) all(t *testing.T) string {
 	return string(text)
 }
 
-// seesItself checks what the operations that name nobody answer, and that equal names do not meet.
+// seesItself checks the responses of the operations that name no object, and that equal names in two accounts do not
+// collide.
 func (n *tenant) seesItself(t *testing.T, other *tenant) {
 	t.Helper()
 	ctx := background(t)
@@ -567,7 +588,7 @@ func (n *tenant) seesItself(t *testing.T, other *tenant) {
 	}
 }
 
-// hasNoKeyStores sees that no key store outside the cluster is made, changed or listed, whatever name it has.
+// hasNoKeyStores checks that no external key store can be created, changed or listed, under any name.
 func (n *tenant) hasNoKeyStores(t *testing.T, cl *client.Client) {
 	t.Helper()
 	ctx, id := background(t), "cks-"+rand.Text()
@@ -590,7 +611,7 @@ func (n *tenant) hasNoKeyStores(t *testing.T, cl *client.Client) {
 	}
 }
 
-// TestTenantsIdempotencyKeysAreApart uses one idempotency key in two accounts: two keys are made.
+// TestTenantsIdempotencyKeysAreApart uses the same idempotency key in two accounts, which must create two keys.
 func TestTenantsIdempotencyKeysAreApart(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
@@ -610,12 +631,12 @@ func TestTenantsIdempotencyKeysAreApart(t *testing.T) {
 	}
 }
 
-// TestDisabledAccount disables an account with wait=all: when that returns, no node serves it, and it
-// is refused in the words that an unknown access key is refused in.
+// TestDisabledAccount disables an account with wait=all. Once the call returns, every node refuses the account with the
+// same message as for an unknown access key.
 func TestDisabledAccount(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
-	bound(t, c, "1h") // a wait for a lease's end would fail
+	setRevocationBound(t, c, "1h") // Waiting for a lease to expire would fail the test.
 	a, b := newTenant(t, c, "leaves"), newTenant(t, c, "stays")
 	ctx := background(t)
 	use := func(n *tenant, i int) []error {
@@ -640,7 +661,7 @@ func TestDisabledAccount(t *testing.T) {
 	mustCode(t, unknown, kms.CodeUnauthenticated)
 	for i, n := range c.Nodes {
 		for k, err := range use(a, i) {
-			if told(err, &a.own) != told(unknown, &a.own) {
+			if normalizeError(err, &a.own) != normalizeError(unknown, &a.own) {
 				t.Errorf("%s, request %d of a disabled account: %v, of an unknown access key: %v", n.Name, k, err, unknown)
 			}
 		}

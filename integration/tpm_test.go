@@ -14,10 +14,12 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// withTPMs starts three processes, each with a TPM of its own, and adds their keys with the commands of the page.
+// withTPMs starts three processes, each with its own TPM, and adds their keys with the commands in the documentation.
 func withTPMs(t *testing.T, scheme string) (r *rekeying, tpms []*tpmtest.Emulator, add func(i int)) {
 	tpms = []*tpmtest.Emulator{tpmtest.Start(t), tpmtest.Start(t), tpmtest.Start(t)}
-	r = rekeyingOf(t, testcluster.Options{Processes: true, Config: func(i int, c *server.Config) { c.AutoUnseal = scheme + tpms[i].Path }})
+	r = rekeyingOf(t, testcluster.Options{Processes: true, Config: func(i int, c *server.Config) {
+		c.AutoUnseal = scheme + tpms[i].Path
+	}})
 	lines := pageBlock(t, "../docs/operations/auto-unseal.md", "## A TPM")
 	add = func(i int) {
 		t.Helper()
@@ -28,7 +30,7 @@ func withTPMs(t *testing.T, scheme string) (r *rekeying, tpms []*tpmtest.Emulato
 			}
 			return nil
 		})
-		unsealState(r.c, r.c.Nodes[i], ceremony.AutoUnsealReady)
+		waitUnsealState(r.c, r.c.Nodes[i], ceremony.AutoUnsealReady)
 	}
 	for i := range tpms {
 		add(i)
@@ -41,7 +43,7 @@ func TestUnsealByTPM(t *testing.T) {
 	r, tpms, add := withTPMs(t, "tpm:")
 	nodes := r.c.Nodes
 
-	// A power cut, in which a mainboard dies.
+	// Simulate a power cut in which a mainboard dies.
 	for i, n := range nodes {
 		n.Kill()
 		tpms[i].PowerCycle()
@@ -50,11 +52,11 @@ func TestUnsealByTPM(t *testing.T) {
 	for _, n := range nodes {
 		n.Start()
 	}
-	unsealState(r.c, nodes[2], ceremony.AutoUnsealMissing)
+	waitUnsealState(r.c, nodes[2], ceremony.AutoUnsealMissing)
 	nodes[2].Unseal()
 	r.decrypts()
 	add(2)
-	if said := r.done("lockstep operator auto-unseal", nil); strings.Count(said, "tpm:") != 3 {
+	if said := r.mustRun("lockstep operator auto-unseal", nil); strings.Count(said, "tpm:") != 3 {
 		t.Errorf("the new TPM did not take the place of the old one:\n%s", said)
 	}
 
@@ -81,12 +83,12 @@ func TestUnsealByPeers(t *testing.T) {
 		}
 	}
 
-	// A rolling restart needs nobody. The last node is unsealed by one that was itself restarted.
+	// A rolling restart needs no operator. The last node is unsealed by a node that was itself restarted.
 	for i, n := range nodes {
 		n.Kill()
 		tpms[i].PowerCycle()
 		n.Start()
-		unsealState(r.c, n, ceremony.AutoUnsealReady)
+		waitUnsealState(r.c, n, ceremony.AutoUnsealReady)
 		n.WaitServing()
 	}
 	r.decrypts()
@@ -102,13 +104,13 @@ func TestUnsealByPeers(t *testing.T) {
 		t.Errorf("the trail has %v", granted)
 	}
 
-	r.done("lockstep operator seal --addr "+nodes[0].APIAddr, nil)
+	r.mustRun("lockstep operator seal --addr "+nodes[0].APIAddr, nil)
 	check(t, nodes[0].Stop())
 	nodes[0].Start()
-	unsealState(r.c, nodes[0], ceremony.AutoUnsealShares)
+	waitUnsealState(r.c, nodes[0], ceremony.AutoUnsealShares)
 
-	// All disks, TPMs and certificates together open nothing.
-	r.cut()
+	// All disks, TPMs and certificates together are not enough to unseal.
+	r.powerCut()
 	stays(nodes[1], nodes[2].Name+": it is sealed itself")
 	nodes[0].Unseal()
 	stays(nodes[1], nodes[0].Name+": it has not seen the node unsealed")

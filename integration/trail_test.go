@@ -22,7 +22,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// trailLine is what these tests read of a line of an audit file.
+// trailLine holds the fields of an audit line that these tests read.
 type trailLine struct {
 	Name      string `json:"eventName"`
 	ErrorCode string
@@ -57,8 +57,9 @@ func readTrail(t *testing.T, n *testcluster.Node) (all []trailLine) {
 	return all
 }
 
-// anchorOf returns what the cluster has of a node's trail.
-func anchorOf(ctx context.Context, c *testcluster.Cluster, through, of *testcluster.Node) (a kms.AuditAnchorEntry, clusterID string, err error) {
+// anchorOf returns the cluster's anchor of a node's trail.
+func anchorOf(ctx context.Context, c *testcluster.Cluster, through, of *testcluster.Node) (
+	a kms.AuditAnchorEntry, clusterID string, err error) {
 	answer, err := through.Client().GetAuditCheckpoint(ctx)
 	if err != nil {
 		return a, "", err
@@ -71,8 +72,8 @@ func anchorOf(ctx context.Context, c *testcluster.Cluster, through, of *testclus
 	return a, "", fmt.Errorf("no anchor of %s", of.Name)
 }
 
-// TestAuditAnchors: every unsealed node signs its trail and anchors it; a node whose file lost records that the cluster
-// knows of says so, in the trail itself.
+// TestAuditAnchors checks that every unsealed node signs and anchors its trail. If a node's file has lost anchored
+// records, the node reports that in the trail itself.
 func TestAuditAnchors(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
@@ -117,7 +118,7 @@ func TestAuditAnchors(t *testing.T) {
 		t.Errorf("the stop was not anchored and signed: %+v, and the file ends with %s, %s, %d", anchor, before.Name, last.Name, last.link.Seq)
 	}
 
-	// Somebody cuts off the end.
+	// Truncate the end of the trail.
 	cut := lines[len(lines)-10]
 	path := filepath.Join(node.Dir, "audit.jsonl")
 	raw, err := os.ReadFile(path)
@@ -148,10 +149,13 @@ func TestAuditAnchors(t *testing.T) {
 	})
 }
 
-// TestRotationIsAnchored: the head that ends a rotated file is followed by one that is anchored at once, not at the next minute.
+// TestRotationIsAnchored checks that the head that ends a rotated file is followed by a head that is anchored at once,
+// not a minute later.
 func TestRotationIsAnchored(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) { cfg.Audit.MaxSize = 1 << 20 }})
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) {
+		cfg.Audit.MaxSize = 1 << 20
+	}})
 	node, other := c.Followers()[0], c.Leader()
 	key := createKey(t, node.Client(), "rotated")
 	var before uint64
@@ -185,11 +189,13 @@ func TestRotationIsAnchored(t *testing.T) {
 	})
 }
 
-// TestCompressedRecordsAreFound: what stands in compressed files only is found through every node, and the trail is whole, also when the
-// node is killed while it compresses.
+// TestCompressedRecordsAreFound checks that records that exist only in compressed files are found through every node.
+// The trail stays intact even if the node is killed during compression.
 func TestCompressedRecordsAreFound(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Processes: true, Config: func(_ int, cfg *server.Config) { cfg.Audit.MaxSize = 1 << 20 }})
+	c := testcluster.Start(t, testcluster.Options{Processes: true, Config: func(_ int, cfg *server.Config) {
+		cfg.Audit.MaxSize = 1 << 20
+	}})
 	node, other := c.Followers()[0], c.Leader()
 	key := createKey(t, node.Client(), "compressed")
 	long := map[string]string{"context": strings.Repeat("x", 1000), "more": strings.Repeat("y", 1000), "most": strings.Repeat("z", 1000)}
@@ -227,8 +233,8 @@ func TestCompressedRecordsAreFound(t *testing.T) {
 	}
 }
 
-// TestLeaderThatCannotAuditHandsOver: a leader whose records cannot be written refuses everything, so another one leads; it
-// serves again by itself.
+// TestLeaderThatCannotAuditHandsOver checks that a leader that cannot write audit records refuses everything and
+// transfers leadership. It later resumes serving on its own.
 func TestLeaderThatCannotAuditHandsOver(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) {
@@ -262,7 +268,7 @@ func TestLeaderThatCannotAuditHandsOver(t *testing.T) {
 	c.Eventually(30*time.Second, "it serves again", func(ctx context.Context) error { return encrypt(ctx, leader) })
 }
 
-// TestTrailOfCrashes: a node that is killed again and again, sealed or not, leaves a trail that verifies.
+// TestTrailOfCrashes checks that a node that is killed repeatedly, sealed or not, leaves a trail that verifies.
 func TestTrailOfCrashes(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{Processes: true})
@@ -283,7 +289,7 @@ func TestTrailOfCrashes(t *testing.T) {
 		return seq
 	}
 	last := anchored(0)
-	for _, sealed := range []int{0, 2} { // how often it is killed before it is unsealed
+	for _, sealed := range []int{0, 2} { // number of kills before the node is unsealed
 		for range sealed {
 			n.Kill()
 			n.Start()
@@ -308,12 +314,12 @@ func TestTrailOfCrashes(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		verified(t, c, n)
+		verifyTrail(t, c, n)
 	}
 }
 
-// verified holds a node's trail against the cluster's checkpoint.
-func verified(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) {
+// verifyTrail verifies a node's trail against the cluster's checkpoint.
+func verifyTrail(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) {
 	t.Helper()
 	answer, err := c.Leader().Client().GetAuditCheckpoint(background(t))
 	if err != nil {

@@ -19,8 +19,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// transcript is what a cluster was asked and what it answered: requests to the REST door as programs send them, none of which
-// changes anything. A later release must answer them alike. In testdata it is JSON, one question a line.
+// transcript records read-only requests to a cluster's REST door, as programs send them, and the responses. A later
+// release must give the same responses. In testdata it is stored as JSON, one question per line.
 type transcript struct {
 	Callers   map[string]caller // by name
 	Questions []question
@@ -28,14 +28,14 @@ type transcript struct {
 	clients map[string]*http.Client // by the caller's name
 }
 
-// caller is how a request shows whose it is.
+// caller holds the credentials of a request.
 type caller struct {
 	Authorization string `json:"authorization,omitempty"`
-	Certificate   string `json:"certificate,omitempty"` // PEM, of a client certificate, with its key
-	Account       string `json:"account,omitempty"`     // of the role that the certificate is for
+	Certificate   string `json:"certificate,omitempty"` // client certificate and its key, in PEM
+	Account       string `json:"account,omitempty"`     // account of the role that the certificate is for
 }
 
-// question is a request and what an answer to it must hold.
+// question is a request and the values that its response must contain.
 type question struct {
 	As     string          `json:"as"`
 	Region string          `json:"region,omitempty"`
@@ -45,10 +45,12 @@ type question struct {
 	Answer json.RawMessage `json:"answer,omitempty"`
 }
 
-// passing are members that change although nobody writes: when something was used last, and texts for people.
-var passing = []string{"last_use", "recent_callers", "last_used_at", "operations", "message", "request_id", "tracking_start_date"}
+// volatileFields lists the fields that can change without a write, such as times of last use and human-readable
+// messages.
+var volatileFields = []string{"last_use", "recent_callers", "last_used_at", "operations", "message", "request_id",
+	"tracking_start_date"}
 
-// client returns what sends the requests of a caller.
+// client returns the HTTP client for a caller.
 func (s *transcript) client(t *testing.T, c *testcluster.Cluster, as string) *http.Client {
 	t.Helper()
 	if s.clients[as] != nil {
@@ -71,12 +73,14 @@ func (s *transcript) client(t *testing.T, c *testcluster.Cluster, as string) *ht
 	return s.clients[as]
 }
 
-// send sends a question's request to a node. Like a client, it tries again while the node cannot confirm that it is up to date.
-func (s *transcript) send(t *testing.T, c *testcluster.Cluster, n *testcluster.Node, q *question) (status int, answer any) {
+// send sends a question's request to a node. Like a client, it retries while the node cannot confirm that it is up to
+// date.
+func (s *transcript) send(t *testing.T, c *testcluster.Cluster, n *testcluster.Node, q *question) (
+	status int, answer any) {
 	t.Helper()
 	unconfirmed := map[string]any{"error": map[string]any{"code": "cannot_confirm"}}
 	c.Eventually(time.Minute, q.Call+" to "+n.Name, func(context.Context) error {
-		if status, answer = s.sendOnce(t, c, n, q); missing(unconfirmed, answer, "") == "" {
+		if status, answer = s.sendOnce(t, c, n, q); findMissing(unconfirmed, answer, "") == "" {
 			return notYet("%v", answer)
 		}
 		return nil
@@ -84,7 +88,8 @@ func (s *transcript) send(t *testing.T, c *testcluster.Cluster, n *testcluster.N
 	return status, answer
 }
 
-func (s *transcript) sendOnce(t *testing.T, c *testcluster.Cluster, n *testcluster.Node, q *question) (status int, answer any) {
+func (s *transcript) sendOnce(t *testing.T, c *testcluster.Cluster, n *testcluster.Node, q *question) (
+	status int, answer any) {
 	t.Helper()
 	method, path, _ := strings.Cut(q.Call, " ")
 	h, err := http.NewRequestWithContext(background(t), method, n.APIAddr+path, bytes.NewReader(q.Body))
@@ -109,11 +114,11 @@ func (s *transcript) sendOnce(t *testing.T, c *testcluster.Cluster, n *testclust
 	if len(bytes.TrimSpace(raw)) == 0 {
 		return w.StatusCode, nil
 	}
-	return w.StatusCode, decoded(t, raw)
+	return w.StatusCode, decodeJSON(t, raw)
 }
 
-// decoded is JSON with its numbers as they are written.
-func decoded(t *testing.T, raw []byte) (v any) {
+// decodeJSON decodes JSON and keeps numbers as they are written.
+func decodeJSON(t *testing.T, raw []byte) (v any) {
 	t.Helper()
 	d := json.NewDecoder(bytes.NewReader(raw))
 	d.UseNumber()
@@ -123,8 +128,9 @@ func decoded(t *testing.T, raw []byte) (v any) {
 	return v
 }
 
-// common returns what two answers to one question have in common: members that are new in each answer are no promise.
-func common(a, b any) (any, bool) {
+// commonParts returns the parts that two responses to the same question share. Fields that differ in every response are
+// not part of the contract.
+func commonParts(a, b any) (any, bool) {
 	switch a := a.(type) {
 	case map[string]any:
 		b, ok := b.(map[string]any)
@@ -133,7 +139,7 @@ func common(a, b any) (any, bool) {
 		}
 		both := map[string]any{}
 		for name, value := range a {
-			if v, ok := common(value, b[name]); ok && !slices.Contains(passing, name) {
+			if v, ok := commonParts(value, b[name]); ok && !slices.Contains(volatileFields, name) {
 				both[name] = v
 			}
 		}
@@ -145,7 +151,7 @@ func common(a, b any) (any, bool) {
 		}
 		both := make([]any, len(a))
 		for i := range a {
-			if both[i], ok = common(a[i], b[i]); !ok {
+			if both[i], ok = commonParts(a[i], b[i]); !ok {
 				return nil, false
 			}
 		}
@@ -155,8 +161,9 @@ func common(a, b any) (any, bool) {
 	}
 }
 
-// missing says where an answer does not hold what it held; what it holds besides is free. "" means that it holds all.
-func missing(was, is any, at string) string {
+// findMissing returns the place where a new response lacks something that the old response had, or "" if it lacks
+// nothing. Additions are allowed.
+func findMissing(was, is any, at string) string {
 	switch was := was.(type) {
 	case map[string]any:
 		is, ok := is.(map[string]any)
@@ -168,7 +175,7 @@ func missing(was, is any, at string) string {
 			if !there {
 				return at + "." + name + " is gone"
 			}
-			if m := missing(was[name], value, at+"."+name); m != "" {
+			if m := findMissing(was[name], value, at+"."+name); m != "" {
 				return m
 			}
 		}
@@ -178,7 +185,7 @@ func missing(was, is any, at string) string {
 			return fmt.Sprintf("%s was %v and is %v", at, was, is)
 		}
 		for i := range was {
-			if m := missing(was[i], is[i], fmt.Sprintf("%s[%d]", at, i)); m != "" {
+			if m := findMissing(was[i], is[i], fmt.Sprintf("%s[%d]", at, i)); m != "" {
 				return m
 			}
 		}
@@ -190,7 +197,7 @@ func missing(was, is any, at string) string {
 	return ""
 }
 
-// askAgain puts every question to a node; its answers must hold what they held.
+// askAgain sends every question to a node and checks that the responses still contain the recorded values.
 func (s *transcript) askAgain(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) {
 	t.Helper()
 	for _, q := range s.Questions {
@@ -202,16 +209,17 @@ func (s *transcript) askAgain(t *testing.T, c *testcluster.Cluster, n *testclust
 		if len(q.Answer) == 0 {
 			continue
 		}
-		if m := missing(decoded(t, q.Answer), answer, "answer"); m != "" {
+		if m := findMissing(decodeJSON(t, q.Answer), answer, "answer"); m != "" {
 			t.Errorf("%s asked %s as %s, %s: %s", n.Name, q.Call, q.As, q.Body, m)
 		}
 	}
 }
 
-// malformed is the answer to a question that is put wrongly.
+// malformed is the response to an invalid request.
 var malformed = map[string]any{"error": map[string]any{"code": string(kms.CodeInvalidRequest)}}
 
-// author makes things on a cluster through its REST door, each request on another node than the one before, and asks about them.
+// author creates objects through a cluster's REST door and records questions about them. Each request goes to a
+// different node than the previous request.
 type author struct {
 	transcript
 	t    *testing.T
@@ -219,13 +227,13 @@ type author struct {
 	next int
 }
 
-// value is a part of an answer.
+// value is a part of a response.
 type value struct {
 	t  *testing.T
 	in any
 }
 
-// at returns the text at a path of names, "key.key_id".
+// at returns the string at a dotted path such as "key.key_id".
 func (v value) at(path string) string {
 	v.t.Helper()
 	in := v.in
@@ -249,7 +257,7 @@ func body(format string, args ...any) json.RawMessage {
 	for i, arg := range args {
 		text, err := json.Marshal(arg)
 		if err != nil {
-			panic(err) // texts, numbers and bytes
+			panic(err) // Strings, numbers and bytes always marshal.
 		}
 		args[i] = text
 	}
@@ -259,14 +267,14 @@ func body(format string, args ...any) json.RawMessage {
 	return json.RawMessage(fmt.Sprintf(format, args...))
 }
 
-// do makes a request that must succeed. In format %s stands for an argument in JSON.
+// do makes a request that must succeed. In format, %s stands for a JSON-encoded argument.
 func (a *author) do(as, call, format string, args ...any) value {
 	a.t.Helper()
-	return a.abroad("", as, call, format, args...)
+	return a.doInRegion("", as, call, format, args...)
 }
 
-// abroad is do in another region.
-func (a *author) abroad(region, as, call, format string, args ...any) value {
+// doInRegion is like do in another region.
+func (a *author) doInRegion(region, as, call, format string, args ...any) value {
 	a.t.Helper()
 	q := question{As: as, Region: region, Call: call, Body: body(format, args...)}
 	status, answer := a.send(a.t, a.c, a.node(), &q)
@@ -276,23 +284,24 @@ func (a *author) abroad(region, as, call, format string, args ...any) value {
 	return value{a.t, answer}
 }
 
-// ask notes a question and what is answered to it, whatever that is.
+// ask records a question and its response, even if that is an error.
 func (a *author) ask(as, call, format string, args ...any) {
 	a.t.Helper()
-	a.askAbroad("", as, call, format, args...)
+	a.askInRegion("", as, call, format, args...)
 }
 
-// askAbroad is ask in another region.
-func (a *author) askAbroad(region, as, call, format string, args ...any) {
+// askInRegion is like ask in another region.
+func (a *author) askInRegion(region, as, call, format string, args ...any) {
 	a.t.Helper()
 	q := question{As: as, Region: region, Call: call, Body: body(format, args...)}
 	first, one := a.send(a.t, a.c, a.node(), &q)
 	second, other := a.send(a.t, a.c, a.node(), &q)
-	if first != second || first >= http.StatusInternalServerError || first == http.StatusBadRequest && missing(malformed, one, "") == "" {
+	if first != second || first >= http.StatusInternalServerError || first == http.StatusBadRequest &&
+		findMissing(malformed, one, "") == "" {
 		a.t.Fatalf("%s as %s, %s: %d %v, then %d %v", call, as, q.Body, first, one, second, other)
 	}
 	q.Status = first
-	if both, ok := common(one, other); ok && both != nil {
+	if both, ok := commonParts(one, other); ok && both != nil {
 		raw, err := json.Marshal(both)
 		if err != nil {
 			a.t.Fatal(err)
@@ -302,12 +311,12 @@ func (a *author) askAbroad(region, as, call, format string, args ...any) {
 	a.Questions = append(a.Questions, q)
 }
 
-// basic is the caller with an access key.
+// basic returns a caller that uses an access key.
 func basic(id, secret string) caller {
 	h := http.Request{Header: http.Header{}}
 	h.SetBasicAuth(id, secret)
 	return caller{Authorization: h.Header.Get("Authorization")}
 }
 
-// bearer is the caller with a session.
+// bearer returns a caller that uses a session token.
 func bearer(token string) caller { return caller{Authorization: "Bearer " + token} }

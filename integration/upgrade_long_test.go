@@ -20,10 +20,10 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// TestRollingUpgrade exchanges the program of a cluster of each release, one node after the other, goes back with one
-// node, and forward again, all under load: no crypto call on the nodes that are up fails, no acknowledged key is lost,
-// and the nodes' states are equal all the while. Then the level is taken, and that release has no way in or back. The
-// commands are those of docs/deploy/upgrades.md.
+// TestRollingUpgrade upgrades a cluster of each release node by node, rolls one node back and upgrades it again, all
+// under load. No crypto call to a running node fails, no acknowledged key is lost, and the nodes' states stay equal.
+// Then the format level is raised, after which the old release can neither join nor return. The commands come from
+// docs/deploy/upgrades.md.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	for release := range testcluster.Commits {
@@ -34,26 +34,29 @@ func TestRollingUpgrade(t *testing.T) {
 func rollingUpgrade(t *testing.T, release int) {
 	t.Parallel()
 	before, now := testcluster.Release(t, testcluster.Commits[release]), testcluster.Binary(t)
-	c := testcluster.Start(t, testcluster.Options{Processes: true, Binary: before, Config: func(_ int, cfg *server.Config) {
-		cfg.Raft.CheckpointInterval = 200 * time.Millisecond                             // the nodes compare digests at each
-		cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval = 50, 100*time.Millisecond // each start begins with a snapshot
-	}})
+	c := testcluster.Start(t, testcluster.Options{Processes: true, Binary: before,
+		Config: func(_ int, cfg *server.Config) {
+			// The nodes compare digests at each checkpoint.
+			cfg.Raft.CheckpointInterval = 200 * time.Millisecond
+			// Each node then starts from a snapshot.
+			cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval = 50, 100*time.Millisecond
+		}})
 	u := &upgrade{t: t, c: c, key: createKey(t, c.Client(), "under load"), loads: map[*testcluster.Node]*load{}}
 	order := append(c.Followers(), c.Leader()) // the leader last, as operators do it
 	for _, n := range order {
 		u.begin(n)
 	}
-	u.creations(c.Client())
+	u.startCreatingKeys(c.Client())
 	u.role()
 	for i, n := range order {
-		u.exchange(n, now)
+		u.swapBinary(n, now)
 		if i == 0 && release < level.Newest {
-			u.between(n, release)
+			u.checkMixed(n, release)
 		}
 	}
-	u.exchange(order[0], before)
-	u.exchange(order[0], now)
-	if release == level.Newest { // There is no level to take.
+	u.swapBinary(order[0], before)
+	u.swapBinary(order[0], now)
+	if release == level.Newest { // There is no higher level to raise to.
 		u.end()
 		return
 	}
@@ -76,7 +79,7 @@ func rollingUpgrade(t *testing.T, release int) {
 	}
 	u.progress("at the new level")
 	for _, n := range c.Nodes {
-		s, err := u.tagged(n)
+		s, err := u.taggedSession(n)
 		if err != nil {
 			t.Fatalf("%s: a session with a field that release 1 does not know: %v", n.Name, err)
 		}
@@ -91,26 +94,26 @@ func rollingUpgrade(t *testing.T, release int) {
 	u.end()
 }
 
-// role makes a role, and a user who may ask for it.
+// role creates a role and a user who may assume it.
 func (u *upgrade) role() {
 	u.t.Helper()
 	root := u.c.Client()
-	u.user = (&realm{c: u.c}).newUser(u.t, root, "ann", "")
+	u.user = (&identityFixture{c: u.c}).newUser(u.t, root, "ann", "")
 	role, err := root.CreateRole(background(u.t), &kms.CreateRoleRequest{Name: "clerk",
 		AssumeRolePolicyDocument: trusting("sts:*", `{"AWS":"arn:aws:iam::`+u.c.Nodes[0].Config.OperatorAccountID+`:user/ann"}`)})
 	check(u.t, err)
 	u.clerk = role.Role.ARN
 }
 
-// tagged asks a node for a session whose token has a field of level 2.
-func (u *upgrade) tagged(n *testcluster.Node) (*kms.SessionAnswer, error) {
+// taggedSession asks a node for a session whose token has a field of level 2.
+func (u *upgrade) taggedSession(n *testcluster.Node) (*kms.SessionAnswer, error) {
 	return u.c.NewClient(u.user.AccessKey.AccessKeyID, string(u.user.SecretAccessKey), n).AssumeRole(background(u.t),
 		&kms.AssumeRoleRequest{RoleARN: u.clerk, RoleSessionName: "tagged", Tags: map[string]string{"team": "blue"}, TransitiveTagKeys: []string{"team"}})
 }
 
-// between asks a node of this release, beside nodes and a leader of an earlier one, for what needs all of them, and
-// for what does not.
-func (u *upgrade) between(n *testcluster.Node, release int) {
+// checkMixed tests a node of this release while the leader and other nodes run an earlier release. It tries both
+// features that need all nodes to be upgraded and features that do not.
+func (u *upgrade) checkMixed(n *testcluster.Node, release int) {
 	u.t.Helper()
 	ctx := background(u.t)
 	runs := fmt.Sprintf("runs release %d (%s)", release, testcluster.Commits[release][:12])
@@ -124,7 +127,7 @@ func (u *upgrade) between(n *testcluster.Node, release int) {
 	if release > 1 {
 		return
 	}
-	if _, err := u.tagged(n); kms.CodeOf(err) != kms.CodeLevelNotTaken || !strings.Contains(err.Error(), runs) {
+	if _, err := u.taggedSession(n); kms.CodeOf(err) != kms.CodeLevelNotTaken || !strings.Contains(err.Error(), runs) {
 		u.t.Errorf("a session with a field that release 1 does not know: %v", err)
 	}
 	if s, err := n.Client().DestructionStatus(ctx, &ceremony.DestructionStatusRequest{}); err != nil || strings.Count(fmt.Sprint(s.Nodes), "its release cannot tell") != 2 {
@@ -132,14 +135,14 @@ func (u *upgrade) between(n *testcluster.Node, release int) {
 	}
 }
 
-// follow does what a section of docs/deploy/upgrades.md says, in its block of that number, and returns what the commands say.
+// follow runs the numbered code block of a section of docs/deploy/upgrades.md and returns the commands' output.
 func (u *upgrade) follow(section string, block int) string {
 	u.t.Helper()
 	return follow(u.t, u.c, "deploy/upgrades.md", section, block)
 }
 
-// leftBehind starts a node with a release that the cluster has left behind, with its data or as a new one: it has no part in anything,
-// the others do not mind, and with the newer release it goes on.
+// leftBehind starts a node, with its data or empty, on a release that is too old for the cluster. The node takes no
+// part, the others are unaffected, and the node continues once it runs the newer release.
 func (u *upgrade) leftBehind(n *testcluster.Node, before, now string, anew bool) {
 	u.t.Helper()
 	u.loads[n].end(u.t)
@@ -175,32 +178,34 @@ func (u *upgrade) leftBehind(n *testcluster.Node, before, now string, anew bool)
 	u.begin(n)
 }
 
-// upgrade is a cluster under load while its program is exchanged.
+// upgrade is a cluster under load whose binary is being replaced.
 type upgrade struct {
 	t     *testing.T
 	c     *testcluster.Cluster
 	key   string
-	loads map[*testcluster.Node]*load // crypto load, of the nodes that are up
-	user  *kms.AccessKeyAnswer        // who may ask for a session of clerk
+	loads map[*testcluster.Node]*load // crypto load on each running node
+	user  *kms.AccessKeyAnswer        // the user who may assume the role clerk
 	clerk string
 
 	stop func() // ends the creation of keys
 
 	mu   sync.Mutex
-	made map[string][]byte // guarded by mu; acknowledged keys, with a ciphertext each
+	made map[string][]byte // guarded by mu; acknowledged keys, each with a ciphertext
 }
 
-// begin puts load on a node that serves.
+// begin puts load on a serving node.
 func (u *upgrade) begin(n *testcluster.Node) {
 	u.t.Helper()
-	if err := roundTrip(background(u.t), u.key, n.Client(), n.Client()); err != nil { // by now it must know the key
+	// By now the node must know the key.
+	if err := roundTrip(background(u.t), u.key, n.Client(), n.Client()); err != nil {
 		u.t.Fatalf("%s: %v", n.Name, err)
 	}
 	u.loads[n] = cryptoLoad(u.key, n)
 }
 
-// exchange stops a node, which callers have left, and starts it with another program. Meanwhile and afterwards keys are made.
-func (u *upgrade) exchange(n *testcluster.Node, binary string) {
+// swapBinary takes the load off a node, stops it and starts it with another binary. Keys are created during and after
+// the swap.
+func (u *upgrade) swapBinary(n *testcluster.Node, binary string) {
 	u.t.Helper()
 	u.loads[n].end(u.t)
 	delete(u.loads, n)
@@ -222,8 +227,9 @@ func (u *upgrade) exchange(n *testcluster.Node, binary string) {
 	}
 }
 
-// creations makes keys one after the other until stop is called. What is refused while there is no leader was not acknowledged.
-func (u *upgrade) creations(c *client.Client) {
+// startCreatingKeys creates keys one after another until stop is called. A request that is refused for lack of a leader
+// does not count as acknowledged.
+func (u *upgrade) startCreatingKeys(c *client.Client) {
 	u.made = map[string][]byte{}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -246,7 +252,7 @@ func (u *upgrade) creations(c *client.Client) {
 	u.t.Cleanup(u.stop)
 }
 
-// progress waits until more keys were made.
+// progress waits until more keys have been created.
 func (u *upgrade) progress(when string) {
 	u.t.Helper()
 	count := func() int {
@@ -263,7 +269,7 @@ func (u *upgrade) progress(when string) {
 	})
 }
 
-// end ends the load, and looks for every acknowledged key on every node.
+// end stops the load and checks that every node has every acknowledged key.
 func (u *upgrade) end() {
 	u.t.Helper()
 	u.stop()
@@ -274,7 +280,7 @@ func (u *upgrade) end() {
 	for _, n := range u.c.Nodes {
 		c := n.Client()
 		for key, ciphertext := range u.made {
-			if ciphertext == nil { // it could not encrypt when it was made, which is also how a lost key looks
+			if ciphertext == nil { // Encryption failed when the key was created. A lost key would look the same.
 				if err := roundTrip(ctx, key, c, c); err != nil {
 					u.t.Fatalf("%s: the key %s, which was acknowledged: %v", n.Name, key, err)
 				}

@@ -22,14 +22,14 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// uses are those of a key of a spec, by algorithm.
-func uses(key string, spec kms.KeySpec, usage kms.KeyUsage) map[string]func(context.Context, turns) error {
-	all := map[string]func(context.Context, turns) error{}
+// keyUses returns a test for each algorithm that a key of the given spec and usage supports.
+func keyUses(key string, spec kms.KeySpec, usage kms.KeyUsage) map[string]func(context.Context, nextClient) error {
+	all := map[string]func(context.Context, nextClient) error{}
 	s, _ := spec.Spec()
 	switch usage {
 	case kms.EncryptDecrypt:
 		for _, a := range s.Encryption {
-			all[string(a)] = func(ctx context.Context, nodes turns) error {
+			all[string(a)] = func(ctx context.Context, nodes nextClient) error {
 				if a == kms.AlgorithmSymmetricDefault {
 					return roundTrip(ctx, key, nodes(), nodes())
 				}
@@ -38,24 +38,24 @@ func uses(key string, spec kms.KeySpec, usage kms.KeyUsage) map[string]func(cont
 		}
 	case kms.SignVerify:
 		for _, a := range s.Signing {
-			all[string(a)] = func(ctx context.Context, nodes turns) error { return signed(ctx, nodes, key, a) }
+			all[string(a)] = func(ctx context.Context, nodes nextClient) error { return checkSign(ctx, nodes, key, a) }
 		}
 	case kms.GenerateVerifyMac:
 		for _, a := range s.Mac {
-			all[string(a)] = func(ctx context.Context, nodes turns) error { return maced(ctx, nodes, key, a) }
+			all[string(a)] = func(ctx context.Context, nodes nextClient) error { return checkMAC(ctx, nodes, key, a) }
 		}
 	case kms.KeyAgreement:
-		all["ECDH"] = func(ctx context.Context, nodes turns) error { return derived(ctx, nodes, key) }
+		all["ECDH"] = func(ctx context.Context, nodes nextClient) error { return checkDerive(ctx, nodes, key) }
 	case kms.EncapsulateDecapsulate:
-		all["ML_KEM"] = func(ctx context.Context, nodes turns) error { return encapsulated(ctx, nodes, key) }
+		all["ML_KEM"] = func(ctx context.Context, nodes nextClient) error { return checkEncapsulate(ctx, nodes, key) }
 	}
 	return all
 }
 
 var errDiffer = errors.New("the two sides differ")
 
-// public gets a public key. Those that crypto/x509 does not know come as the bit string in them.
-func public(ctx context.Context, cl *client.Client, key string) (parsed any, spec kms.KeySpec, err error) {
+// fetchPublicKey fetches a public key. A key that crypto/x509 cannot parse is returned as its raw bit string.
+func fetchPublicKey(ctx context.Context, cl *client.Client, key string) (parsed any, spec kms.KeySpec, err error) {
 	a, err := cl.GetPublicKey(ctx, &kms.GetPublicKeyRequest{KeyID: key})
 	if err != nil {
 		return nil, "", err
@@ -73,14 +73,14 @@ func public(ctx context.Context, cl *client.Client, key string) (parsed any, spe
 	return info.PublicKey.Bytes, a.KeySpec, nil
 }
 
-// oaep encrypts on a node and outside of the cluster, and decrypts on others.
-func oaep(ctx context.Context, nodes turns, key string, a kms.EncryptionAlgorithm) error {
+// oaep encrypts both on a node and outside the cluster, and decrypts on other nodes.
+func oaep(ctx context.Context, nodes nextClient, key string, a kms.EncryptionAlgorithm) error {
 	text := []byte(rand.Text())
 	e, err := nodes().Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: text, EncryptionAlgorithm: a})
 	if err != nil {
 		return err
 	}
-	of, _, err := public(ctx, nodes(), key)
+	of, _, err := fetchPublicKey(ctx, nodes(), key)
 	if err != nil {
 		return err
 	}
@@ -101,8 +101,9 @@ func oaep(ctx context.Context, nodes turns, key string, a kms.EncryptionAlgorith
 	return nil
 }
 
-// signed signs on a node, verifies on another and outside of the cluster, and sees another message refused.
-func signed(ctx context.Context, nodes turns, key string, a kms.SigningAlgorithm) error {
+// checkSign signs on one node, verifies on another node and outside the cluster, and checks that a different message is
+// rejected.
+func checkSign(ctx context.Context, nodes nextClient, key string, a kms.SigningAlgorithm) error {
 	message, form := []byte(rand.Text()), kms.MessageRaw
 	if a == kms.Ed25519PHSHA512 {
 		digest := sha512.Sum512(message)
@@ -116,7 +117,7 @@ func signed(ctx context.Context, nodes turns, key string, a kms.SigningAlgorithm
 	if err != nil || !v.SignatureValid {
 		return fmt.Errorf("verifying: %+v, %w", v, err)
 	}
-	of, _, err := public(ctx, nodes(), key)
+	of, _, err := fetchPublicKey(ctx, nodes(), key)
 	if err != nil {
 		return err
 	}
@@ -160,8 +161,8 @@ func verifiedOutside(of any, a kms.SigningAlgorithm, message, signature []byte) 
 	return len(of.([]byte)) > 0
 }
 
-// maced makes an HMAC on a node and checks it on others.
-func maced(ctx context.Context, nodes turns, key string, a kms.MacAlgorithm) error {
+// checkMAC generates an HMAC on one node and verifies it on others.
+func checkMAC(ctx context.Context, nodes nextClient, key string, a kms.MacAlgorithm) error {
 	m, err := nodes().GenerateMac(ctx, &kms.GenerateMacRequest{KeyID: key, Message: []byte("m"), MacAlgorithm: a})
 	if err != nil {
 		return err
@@ -177,9 +178,9 @@ func maced(ctx context.Context, nodes turns, key string, a kms.MacAlgorithm) err
 	return nil
 }
 
-// derived derives the secret shared with a key outside of the cluster, on two nodes.
-func derived(ctx context.Context, nodes turns, key string) error {
-	of, _, err := public(ctx, nodes(), key)
+// checkDerive derives, on two nodes, the secret shared with a key outside the cluster.
+func checkDerive(ctx context.Context, nodes nextClient, key string) error {
+	of, _, err := fetchPublicKey(ctx, nodes(), key)
 	if err != nil {
 		return err
 	}
@@ -211,13 +212,14 @@ func derived(ctx context.Context, nodes turns, key string) error {
 	return nil
 }
 
-// encapsulated encapsulates on a node and, where the standard library can, outside, and decapsulates on others.
-func encapsulated(ctx context.Context, nodes turns, key string) error {
+// checkEncapsulate encapsulates on one node and, if the standard library can, outside the cluster, and decapsulates on
+// other nodes.
+func checkEncapsulate(ctx context.Context, nodes nextClient, key string) error {
 	e, err := nodes().Encapsulate(ctx, &kms.EncapsulateRequest{KeyID: key, EncapsulationAlgorithm: kms.MLKEM})
 	if err != nil {
 		return err
 	}
-	of, spec, err := public(ctx, nodes(), key)
+	of, spec, err := fetchPublicKey(ctx, nodes(), key)
 	if err != nil {
 		return err
 	}

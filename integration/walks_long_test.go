@@ -19,8 +19,9 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// TestRestoreKilled kills every node at each step of a restore: with one part staged, with all staged, and around the switch and the release.
-// All nodes then have the old state or all have the restored one, and the ceremony can be finished.
+// TestRestoreKilled kills every node at each step of a restore: with one part staged, with all parts staged, and around
+// the switch and the release. Afterwards either all nodes have the old state or all have the restored state, and the
+// ceremony can be finished.
 func TestRestoreKilled(t *testing.T) {
 	t.Parallel()
 	t.Run("same cluster", func(t *testing.T) {
@@ -67,7 +68,8 @@ func initializedAfterReplay(ctx context.Context, n *testcluster.Node) (bool, err
 	return false, written
 }
 
-// walkRestore saves a backup of several parts and walks its restore. diverge takes the cluster away from the state of the backup.
+// walkRestore saves a backup of several parts and steps through its restore. diverge changes the cluster so that it
+// differs from the backup.
 func (p *powerCuts) walkRestore(diverge func(), restored func() bool) {
 	for range 100 {
 		createKey(p.t, p.c.Client(), strings.Repeat("x", 8000))
@@ -87,8 +89,9 @@ func (p *powerCuts) walkRestore(diverge func(), restored func() bool) {
 			p.t.Fatal("part of a backup replaced the state")
 		}
 	}
-	p.walk(persisting{name: "the switch, with all parts staged", command: fixed(restore, "/restore"), applied: restored, reset: diverge})
-	p.walk(persisting{name: "the release", command: fixed("lockstep operator snapshot release", "/release"),
+	p.walk(persistentStep{name: "the switch, with all parts staged", command: fixed(restore, "/restore"),
+		applied: restored, reset: diverge})
+	p.walk(persistentStep{name: "the release", command: fixed("lockstep operator snapshot release", "/release"),
 		applied: func() bool {
 			if !restored() {
 				p.t.Fatal("the restore was undone")
@@ -105,13 +108,13 @@ func (p *powerCuts) walkRestore(diverge func(), restored func() bool) {
 	oneCluster(p.t, p.c)
 }
 
-// TestRootAccessKeyKilled kills every node around the making of a root access key. Either the old key works or the new one does; if the answer
-// with the new one was lost, the shares make another.
+// TestRootAccessKeyKilled kills every node around the creation of a root access key. Either the old key or the new key
+// works. If the response with the new key was lost, the shares can create another.
 func TestRootAccessKeyKilled(t *testing.T) {
 	t.Parallel()
 	p := newPowerCuts(t, newRekeying(t))
 	const line = "lockstep operator root-access-key -o json"
-	p.walk(persisting{name: "the new access key", command: fixed(line, "/root-access-key"), applied: func() bool {
+	p.walk(persistentStep{name: "the new access key", command: fixed(line, "/root-access-key"), applied: func() bool {
 		p.c.Unseal()
 		replaced := p.agreed("the old key is refused", func(ctx context.Context, n *testcluster.Node) (bool, error) {
 			_, err := n.Client().GetCallerIdentity(ctx)
@@ -137,7 +140,9 @@ func TestAutoUnsealKilled(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "unseal.key")
 	check(t, provider.WriteFile(file))
-	p := newPowerCuts(t, rekeyingOf(t, testcluster.Options{Processes: true, Config: func(_ int, c *server.Config) { c.AutoUnseal = "file:" + file }}))
+	p := newPowerCuts(t, rekeyingOf(t, testcluster.Options{Processes: true, Config: func(_ int, c *server.Config) {
+		c.AutoUnseal = "file:" + file
+	}}))
 	var name string
 	added := func() bool {
 		unsealed := p.agreed("they unseal themselves", func(ctx context.Context, n *testcluster.Node) (bool, error) {
@@ -159,15 +164,19 @@ func TestAutoUnsealKilled(t *testing.T) {
 		return unsealed
 	}
 	const add, remove = "lockstep operator auto-unseal add", "lockstep operator auto-unseal remove "
-	p.walk(persisting{name: "add", command: fixed(add, ""), applied: added, reset: func() { p.retry(remove + name) }})
-	p.walk(persisting{name: "remove", command: fixed(remove+name, ""), applied: func() bool { return !added() }, reset: func() { p.retry(add) }})
+	p.walk(persistentStep{name: "add", command: fixed(add, ""), applied: added, reset: func() {
+		p.retry(remove + name)
+	}})
+	p.walk(persistentStep{name: "remove", command: fixed(remove+name, ""), applied: func() bool { return !added() },
+		reset: func() { p.retry(add) }})
 }
 
 // TestAllowKilled kills every node around allowing a new name. The new node joins: at once if the command was acknowledged, and otherwise
 // after it was repeated.
 func TestAllowKilled(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Nodes: 4, Processes: true, Stopped: true, Config: func(i int, c *server.Config) { c.Peers = c.Peers[:i+1] }})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 4, Processes: true, Stopped: true,
+		Config: func(i int, c *server.Config) { c.Peers = c.Peers[:i+1] }})
 	all := c.Nodes
 	c.Nodes = all[:1]
 	all[0].Start()
@@ -187,18 +196,19 @@ func TestAllowKilled(t *testing.T) {
 		all[i+1].Start()
 		p.reopen()
 	}
-	voters(t, c, all...)
+	waitForVoters(t, c, all...)
 }
 
-// TestRemoveKilled kills every node around removing one. It then is a working voter or no member at all.
+// TestRemoveKilled kills every node around the removal of a node. Afterwards that node is either a working voter or not
+// a member.
 func TestRemoveKilled(t *testing.T) {
 	t.Parallel()
 	p := newPowerCuts(t, rekeyingOf(t, testcluster.Options{Nodes: 4, Processes: true}))
 	var leaving *testcluster.Node
-	p.walk(persisting{name: "remove",
+	p.walk(persistentStep{name: "remove",
 		command: func() (string, string) {
 			n := p.c.Followers()[0]
-			t.Cleanup(func() { _ = n.Stop() }) // it may not be among the cluster's nodes by then
+			t.Cleanup(func() { _ = n.Stop() }) // The node may have left the cluster's list by then.
 			leaving = n
 			return "lockstep operator remove " + n.Name, "/" + n.Name
 		},
@@ -206,24 +216,27 @@ func TestRemoveKilled(t *testing.T) {
 			all := p.c.Nodes
 			p.c.Nodes = slices.DeleteFunc(slices.Clone(all), func(n *testcluster.Node) bool { return n == leaving })
 			p.reopen()
-			removed := p.agreed(leaving.Name+" is removed", func(ctx context.Context, n *testcluster.Node) (bool, error) {
+			removed := p.agreed(leaving.Name+" is removed", func(ctx context.Context, n *testcluster.Node) (
+				bool, error) {
 				m, err := memberSeenBy(ctx, n, leaving.Name)
 				if err != nil || m == nil {
 					return true, err
 				}
-				// A removed node stays listed until the leader has changed Raft's configuration. Promoting tells the two apart, and changes nothing.
+				// A removed node stays listed until the leader has changed Raft's configuration. A promote request
+				// distinguishes it from a member and changes nothing.
 				return false, n.Client().PromoteMember(ctx, &kms.MemberRequest{Name: leaving.Name})
 			})
 			if !removed {
 				p.c.Nodes = all
 				p.reopen()
 			}
-			voters(t, p.c, p.c.Nodes...)
+			waitForVoters(t, p.c, p.c.Nodes...)
 			return removed
 		}})
 }
 
-// TestVoteChangesKilled kills every node around demoting and promoting one. It then has a vote exactly when it is not marked as demoted.
+// TestVoteChangesKilled kills every node around demoting and promoting a node. Afterwards that node has a vote exactly
+// when it is not marked as demoted.
 func TestVoteChangesKilled(t *testing.T) {
 	t.Parallel()
 	p := newPowerCuts(t, newRekeying(t))
@@ -239,19 +252,21 @@ func TestVoteChangesKilled(t *testing.T) {
 		})
 	}
 	const demote, promote = "lockstep operator demote ", "lockstep operator promote "
-	p.walk(persisting{name: "demote", applied: demoted,
+	p.walk(persistentStep{name: "demote", applied: demoted,
 		command: func() (string, string) {
 			name = p.c.Followers()[0].Name
 			return demote + name, "/demote"
 		},
 		reset: func() {
 			p.retry(promote + name)
-			voters(t, p.c, p.c.Nodes...)
+			waitForVoters(t, p.c, p.c.Nodes...)
 		}})
-	p.walk(persisting{name: "promote", command: fixed(promote+name, "/promote"), applied: func() bool { return !demoted() }, reset: func() { p.retry(demote + name) }})
+	p.walk(persistentStep{name: "promote", command: fixed(promote+name, "/promote"), applied: func() bool {
+		return !demoted()
+	}, reset: func() { p.retry(demote + name) }})
 }
 
-// memberSeenBy returns what a node lists for a member, or nil.
+// memberSeenBy returns a node's entry for a member, or nil.
 func memberSeenBy(ctx context.Context, n *testcluster.Node, name string) (*kms.Member, error) {
 	answer, err := n.Client().Members(ctx)
 	if err != nil {

@@ -23,7 +23,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// world is an account that holds one of everything that is stored, and the questions about it. Two regions are served.
+// world is an account that holds one of every kind of stored object, along with the questions about them. Two regions
+// are served.
 type world struct {
 	*author
 	account string
@@ -32,12 +33,13 @@ type world struct {
 
 const abroadRegion = "eu-west-1"
 
-// worldly configures a node for worlds.
-func worldly(_ int, cfg *server.Config) {
+// configureForWorld configures a node to host a world.
+func configureForWorld(_ int, cfg *server.Config) {
 	cfg.Regions, cfg.ClientCertificates = []string{"us-east-1", abroadRegion}, true
 }
 
-// newWorld makes an account and everything in it. Each kind of record is written, most are changed, some are deleted.
+// newWorld creates an account and everything in it. Every kind of record is written, most are changed, and some are
+// deleted.
 func newWorld(t *testing.T, c *testcluster.Cluster, issuer *oidctest.Issuer) *world {
 	t.Helper()
 	w := &world{author: &author{t: t, c: c}, issuer: issuer}
@@ -58,7 +60,7 @@ func newWorld(t *testing.T, c *testcluster.Cluster, issuer *oidctest.Issuer) *wo
 	return w
 }
 
-// operator does and asks what is the operator's: settings, accounts and the names of nodes.
+// operator makes and records the operator's requests: settings, accounts and node names.
 func (w *world) operator() {
 	w.do("operator", "PUT /v1/sys/settings/revocation_bound", `{"value":"45s"}`)
 	closed := w.do("operator", "POST /v1/accounts", `{"name":"closed"}`)
@@ -66,12 +68,13 @@ func (w *world) operator() {
 	w.do("operator", "POST /v1/accounts/"+closed.at("account.account_id")+"/disable?wait=all", "")
 	w.do("operator", "POST /v1/sys/members/node-"+w.account+"/allow", "")
 	for _, who := range []string{"a disabled account", "an inactive key of dora", "gone", "a revoked session of clerk", "nobody"} {
-		w.ask(who, "GET /v1/caller-identity", "") // once: more wrong proofs are answered later and later
+		// Ask only once, because repeated authentication failures are delayed more and more.
+		w.ask(who, "GET /v1/caller-identity", "")
 	}
 	w.ask("operator", "GET /v1/sys/settings/revocation_bound", "")
 }
 
-// level2 adds what only a cluster of level 2 stores: secrets, an alias of the account, and a second set of key shares.
+// level2 adds the data that only a cluster of level 2 stores: secrets, an account alias and a second set of key shares.
 func (w *world) level2() {
 	w.do("root", "POST /v1/account-aliases", `{"account_alias":"the-world"}`)
 	for _, value := range []string{"destroyed", "hidden", "current"} {
@@ -87,7 +90,7 @@ func (w *world) level2() {
 	}
 	w.do("operator", "POST /v1/sys/rekey/finish", `{"key_shares":%s}`, w.c.Shares)
 
-	// The secret has made a managed key, so the earlier lists of keys and aliases are asked for again.
+	// The secret has created a managed key, so the earlier lists of keys and aliases are recorded again.
 	w.Questions = slices.DeleteFunc(w.Questions, func(q question) bool {
 		return q.Region == "" && (q.Call == "GET /v1/keys" || q.Call == "GET /v1/aliases")
 	})
@@ -97,16 +100,16 @@ func (w *world) level2() {
 	}
 }
 
-// arn is that of something of the account, "user/ann".
+// arn returns the ARN of a resource in the account, such as "user/ann".
 func (w *world) arn(of string) string { return "arn:aws:iam::" + w.account + ":" + of }
 
-// key makes a key and returns its id.
+// key creates a key and returns its id.
 func (w *world) key(format string, args ...any) string {
 	w.t.Helper()
 	return w.do("root", "POST /v1/keys", format, args...).at("key.key_id")
 }
 
-// encrypted asks for what is encrypted now, and returns the ciphertext.
+// encrypted encrypts text, records a question that decrypts it, and returns the ciphertext.
 func (w *world) encrypted(key, text string) string {
 	w.t.Helper()
 	e := w.do("root", "POST /v1/keys/"+url.PathEscape(key)+"/encrypt", `{"plaintext":%s,"encryption_context":{"of":%s}}`, []byte(text), text).at("ciphertext")
@@ -114,12 +117,13 @@ func (w *world) encrypted(key, text string) string {
 	return e
 }
 
-// specs makes a key of every spec and usage, and asks for what was made with each of its algorithms.
+// specs creates a key of every spec and usage, and records questions about the output of each of its algorithms.
 func (w *world) specs() {
 	message := []byte("signed by the first release")
 	for _, spec := range kms.KeySpecs {
 		s, served := spec.Spec()
-		if !served || spec == kms.RSA3072 || spec == kms.RSA4096 { // larger ones of RSA 2048, which take long to make
+		// These are only larger variants of RSA 2048 and are slow to generate.
+		if !served || spec == kms.RSA3072 || spec == kms.RSA4096 {
 			continue
 		}
 		for _, usage := range s.Usages {
@@ -128,7 +132,7 @@ func (w *world) specs() {
 			case kms.SignVerify:
 				for _, algorithm := range s.Signing {
 					kind, signed := kms.MessageRaw, message
-					if algorithm == kms.Ed25519PHSHA512 { // takes a digest only
+					if algorithm == kms.Ed25519PHSHA512 { // This algorithm takes only a digest.
 						digest := sha512.Sum512(message)
 						kind, signed = kms.MessageDigest, digest[:]
 					}
@@ -146,7 +150,8 @@ func (w *world) specs() {
 					w.ask("root", "POST "+path+"/decrypt", `{"ciphertext":%s,"encryption_algorithm":%s}`, made.at("ciphertext"), algorithm)
 				}
 			case kms.KeyAgreement:
-				w.ask("root", "POST "+path+"/derive-shared-secret", `{"public_key":%s,"key_agreement_algorithm":"ECDH"}`, w.stranger(spec))
+				w.ask("root", "POST "+path+"/derive-shared-secret",
+					`{"public_key":%s,"key_agreement_algorithm":"ECDH"}`, w.peerPublicKey(spec))
 			case kms.EncapsulateDecapsulate:
 				made := w.do("root", "POST "+path+"/encapsulate", `{"encapsulation_algorithm":"ML_KEM"}`)
 				w.ask("root", "POST "+path+"/decapsulate", `{"encapsulation_algorithm":"ML_KEM","shared_secret_ciphertext":%s}`, made.at("shared_secret_ciphertext"))
@@ -158,8 +163,8 @@ func (w *world) specs() {
 	}
 }
 
-// stranger returns somebody's public key for a key agreement.
-func (w *world) stranger(spec kms.KeySpec) []byte {
+// peerPublicKey returns another party's public key for a key agreement.
+func (w *world) peerPublicKey(spec kms.KeySpec) []byte {
 	curve := map[kms.KeySpec]ecdh.Curve{kms.ECCNISTP256: ecdh.P256(), kms.ECCNISTP384: ecdh.P384(), kms.ECCNISTP521: ecdh.P521()}[spec]
 	private, err := curve.GenerateKey(rand.Reader)
 	if err != nil {
@@ -172,7 +177,7 @@ func (w *world) stranger(spec kms.KeySpec) []byte {
 	return public
 }
 
-// user makes a user with an access key and an inline policy.
+// user creates a user with an access key and an inline policy.
 func (w *world) user(name, policy string) (accessKey string) {
 	w.t.Helper()
 	w.do("root", "POST /v1/users", `{"name":%s,"tags":{"team":"blue"}}`, name)
@@ -184,7 +189,7 @@ func (w *world) user(name, policy string) (accessKey string) {
 	return made.at("access_key.access_key_id")
 }
 
-// people makes users, groups, roles, managed policies and sessions.
+// people creates users, groups, roles, managed policies and sessions.
 func (w *world) people() {
 	use := w.do("root", "POST /v1/policies", `{"name":"use","description":"first","policy_document":%s,"tags":{"a":"b"}}`, allowing("*", "kms:DescribeKey")).at("policy.arn")
 	w.do("root", "POST /v1/policies/"+url.PathEscape(use)+"/create-policy-version", `{"policy_document":%s,"set_as_default":true}`, allowing("*", "kms:DescribeKey", "kms:Encrypt", "kms:Decrypt", "kms:ListAliases"))
@@ -228,7 +233,7 @@ func (w *world) accessKeyOf(user string) string {
 	return id
 }
 
-// symmetric makes keys that were rotated, with ciphertexts of each material, and aliases.
+// symmetric creates rotated keys, a ciphertext for each version of their material, and aliases.
 func (w *world) symmetric() {
 	app := w.key(`{"description":"of the app","tags":{"team":"blue","stage":"test"}}`)
 	path := "/v1/keys/" + app
@@ -259,7 +264,7 @@ func (w *world) symmetric() {
 	}
 }
 
-// imported makes keys of imported material.
+// imported creates keys with imported material.
 func (w *world) imported() {
 	bring := func(rest string) string {
 		key := w.key(`{"origin":"EXTERNAL"}`)
@@ -282,28 +287,29 @@ func (w *world) imported() {
 	w.encrypted(bring(`"expiration_model":"KEY_MATERIAL_DOES_NOT_EXPIRE"`), "of imported material")
 	deleted := bring(`"expiration_model":"KEY_MATERIAL_DOES_NOT_EXPIRE"`)
 	w.do("root", "POST /v1/keys/"+deleted+"/delete-imported-key-material?wait=all", `{}`)
-	w.encryptsNot(deleted)
+	w.askRefusedEncrypt(deleted)
 }
 
-// encryptsNot asks for what is refused.
-func (w *world) encryptsNot(key string) {
+// askRefusedEncrypt records an encryption that is refused.
+func (w *world) askRefusedEncrypt(key string) {
 	w.t.Helper()
 	w.ask("root", "POST /v1/keys/"+key+"/encrypt", `{"plaintext":"eA=="}`)
 }
 
-// regions makes a multi-Region key with a replica, which is the primary key in the end.
+// regions creates a multi-Region key with a replica key, which ends up as the primary key.
 func (w *world) regions() {
 	key := w.key(`{"multi_region":true}`)
 	w.do("root", "POST /v1/keys/"+key+"/replicate-key", `{"replica_region":%s,"description":"abroad"}`, abroadRegion)
 	e := w.encrypted(key, "travels")
-	w.askAbroad(abroadRegion, "root", "POST /v1/keys/"+key+"/decrypt", `{"ciphertext":%s,"encryption_context":{"of":"travels"}}`, e)
+	w.askInRegion(abroadRegion, "root", "POST /v1/keys/"+key+"/decrypt",
+		`{"ciphertext":%s,"encryption_context":{"of":"travels"}}`, e)
 	w.do("root", "POST /v1/keys/"+key+"/update-primary-region", `{"primary_region":%s}`, abroadRegion)
 	w.ask("root", "GET /v1/keys/"+key, "")
-	w.askAbroad(abroadRegion, "root", "GET /v1/keys/"+key, "")
-	w.askAbroad(abroadRegion, "root", "GET /v1/keys", "")
+	w.askInRegion(abroadRegion, "root", "GET /v1/keys/"+key, "")
+	w.askInRegion(abroadRegion, "root", "GET /v1/keys", "")
 }
 
-// grants gives a user rights by a grant with a constraint, and takes others back.
+// grants gives a user permissions through a grant with a constraint, and withdraws other grants.
 func (w *world) grants() {
 	path := "/v1/keys/" + w.key(`{"description":"has grants"}`)
 	grant := func(rest string) string {
@@ -319,7 +325,7 @@ func (w *world) grants() {
 	w.ask("root", "GET /v1/list-retirable-grants?retiring_principal="+url.QueryEscape(w.arn("root")), "")
 }
 
-// providers lets tokens of an issuer and certificates of an authority assume roles.
+// providers allows an issuer's tokens and a CA's certificates to assume roles.
 func (w *world) providers() {
 	name := strings.TrimPrefix(w.issuer.URL(), "https://")
 	w.do("root", "POST /v1/oidc-providers", `{"url":%s,"client_id_list":["lockstep"],"jwks":%s,"tags":{"a":"b"}}`, w.issuer.URL(), w.issuer.Keys())
@@ -335,7 +341,8 @@ func (w *world) providers() {
 	w.ask("root", "GET /v1/trust-anchors/devices", "")
 }
 
-// device returns a certificate authority and a client certificate of it with its key, all PEM. They are for later releases too.
+// device returns a CA and a client certificate that it issued, with its key, all in PEM. They stay valid for later
+// releases.
 func (w *world) device(name string) (anchor, device string) {
 	from, to := time.Now().Add(-time.Hour), time.Now().AddDate(100, 0, 0)
 	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "devices"}, NotBefore: from, NotAfter: to,
@@ -353,18 +360,18 @@ func (w *world) device(name string) (anchor, device string) {
 	return block("CERTIFICATE", ca.Raw), block("CERTIFICATE", cert.Raw) + block("PRIVATE KEY", der)
 }
 
-// states makes a key in each state that a key can be in.
+// states creates a key in each possible key state.
 func (w *world) states() {
 	disabled, pending := w.key(`{"description":"disabled"}`), w.key(`{"description":"to be deleted"}`)
 	e := w.do("root", "POST /v1/keys/"+disabled+"/encrypt", `{"plaintext":"eA=="}`).at("ciphertext")
 	w.do("root", "POST /v1/keys/"+disabled+"/disable?wait=all", "")
 	w.do("root", "POST /v1/keys/"+pending+"/schedule-deletion?wait=all", `{"pending_window_in_days":7}`)
-	w.encryptsNot(disabled)
-	w.encryptsNot(pending)
+	w.askRefusedEncrypt(disabled)
+	w.askRefusedEncrypt(pending)
 	w.ask("root", "POST /v1/decrypt", `{"ciphertext":%s}`, e)
 }
 
-// lists asks for whatever can be listed and described.
+// lists records questions about everything that can be listed and described.
 func (w *world) lists() {
 	keys, _ := w.do("root", "GET /v1/keys?limit=1000", "").in.(map[string]any)["keys"].([]any)
 	for _, k := range keys {

@@ -28,17 +28,17 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// keyStore is an external key store of AWS KMS: it signs as AWS KMS does, no more than host, time and body.
+// keyStore acts as an external key store of AWS KMS. Like AWS KMS, it signs only the host, the time and the body.
 type keyStore struct {
 	c          *testcluster.Cluster
 	id, secret string
-	region     string // that AWS KMS calls from
+	region     string // the region that AWS KMS calls from
 	service    string
 	path       string // XksProxyUriPath
 	skew       time.Duration
 }
 
-// reply is an answer or a refusal.
+// reply is a successful response or an error response.
 type reply struct {
 	status int
 	header http.Header
@@ -55,14 +55,14 @@ type reply struct {
 	EkmFleetDetails                          []struct{ ID, Model, HealthStatus string }
 }
 
-// post asks until the answer comes in time.
+// post sends a request and retries it while it times out.
 func (s keyStore) post(t testing.TB, node int, path, body string) reply {
 	t.Helper()
-	return s.inTime(func() reply { return s.ask(t, node, path, body) })
+	return s.retryOnTimeout(func() reply { return s.ask(t, node, path, body) })
 }
 
-// inTime asks until a machine that is busy with other things has the time to answer.
-func (s keyStore) inTime(ask func() reply) (r reply) {
+// retryOnTimeout calls ask until the response is not a timeout, which can happen on a busy machine.
+func (s keyStore) retryOnTimeout(ask func() reply) (r reply) {
 	s.c.Eventually(30*time.Second, "an answer in time", func(context.Context) error {
 		if r = ask(); r.ErrorName == "DependencyTimeoutException" {
 			return notYet("%s", r.ErrorMessage)
@@ -72,7 +72,7 @@ func (s keyStore) inTime(ask func() reply) (r reply) {
 	return r
 }
 
-// ask asks once.
+// ask sends a request once.
 func (s keyStore) ask(t testing.TB, node int, path, body string) reply {
 	t.Helper()
 	q, err := http.NewRequestWithContext(background(t), "POST", s.c.Nodes[node].APIAddr+s.path+path, strings.NewReader(body))
@@ -83,7 +83,7 @@ func (s keyStore) ask(t testing.TB, node int, path, body string) reply {
 		sum := sha256.Sum256([]byte(body))
 		by := aws.Credentials{AccessKeyID: s.id, SecretAccessKey: s.secret}
 		length := q.ContentLength
-		q.ContentLength = 0 // which the signer would sign
+		q.ContentLength = 0 // Otherwise the signer would sign the length.
 		if err := v4.NewSigner().SignHTTP(q.Context(), by, q, hex.EncodeToString(sum[:]), s.service, s.region, time.Now().Add(s.skew)); err != nil {
 			t.Fatal(err)
 		}
@@ -122,8 +122,8 @@ const (
 	xksKeyARN    = "arn:aws:kms:us-east-2:123456789012:/key/1234abcd-12ab-34cd-56ef-1234567890ab"
 )
 
-// said is requestMetadata, with a request id that the audit record is found by.
-func said(operation, requestID string) string {
+// requestMetadata returns the requestMetadata field, with a request id that identifies the audit record.
+func requestMetadata(operation, requestID string) string {
 	return fmt.Sprintf(`"requestMetadata":{"awsPrincipalArn":%q,"kmsKeyArn":%q,"kmsOperation":%q,"kmsRequestId":%q,"kmsViaService":"ebs"}`,
 		xksPrincipal, xksKeyARN, operation, requestID)
 }
@@ -131,16 +131,18 @@ func said(operation, requestID string) string {
 func b64(b []byte) string { return base64.StdEncoding.EncodeToString(b) }
 
 func encryptBody(plaintext, aad []byte, more string) string {
-	body := "{" + said("GenerateDataKey", rand.Text()) + `,"encryptionAlgorithm":"AES_GCM","plaintext":"` + b64(plaintext) + `"` + more
+	body := "{" + requestMetadata("GenerateDataKey", rand.Text()) + `,"encryptionAlgorithm":"AES_GCM","plaintext":"` +
+		b64(plaintext) + `"` + more
 	if aad != nil {
 		body += `,"additionalAuthenticatedData":"` + b64(aad) + `"`
 	}
 	return body + "}"
 }
 
-// decryptBody asks for the plaintext of what was encrypted.
+// decryptBody returns the body of a request that decrypts the ciphertext in e.
 func decryptBody(e reply, aad []byte) string {
-	body := "{" + said("Decrypt", rand.Text()) + `,"encryptionAlgorithm":"AES_GCM","ciphertext":"` + b64(e.Ciphertext) + `","initializationVector":"` +
+	body := "{" + requestMetadata("Decrypt", rand.Text()) + `,"encryptionAlgorithm":"AES_GCM","ciphertext":"` +
+		b64(e.Ciphertext) + `","initializationVector":"` +
 		b64(e.InitializationVector) + `","authenticationTag":"` + b64(e.AuthenticationTag) + `"`
 	if e.CiphertextMetadata != nil {
 		body += `,"ciphertextMetadata":"` + b64(e.CiphertextMetadata) + `"`
@@ -157,12 +159,12 @@ type xks struct {
 	key, disabled, mac string // key ids
 }
 
-// TestXKS is AWS KMS with an external key store on the cluster: the cases of AWS's test client for XKS proxies, and others.
-// Calls go from node to node.
+// TestXKS plays AWS KMS with an external key store on the cluster. It runs the cases of AWS's test client for XKS
+// proxies, and others. The calls are spread over the nodes.
 func TestXKS(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, testcluster.Options{})
-	bound(t, c, "3s")
+	setRevocationBound(t, c, "3s")
 	root := c.Client()
 	x := &xks{key: createKey(t, root, "behind AWS"), disabled: createKey(t, root, "off")}
 	ctx := background(t)
@@ -180,7 +182,8 @@ func TestXKS(t *testing.T) {
 		do   func(*testing.T)
 	}{
 		{"health", x.health}, {"metadata", x.metadata}, {"round trips", x.roundTrips}, {"refusals", x.refusals}, {"wrong ciphertexts", x.wrongCiphertexts},
-		{"who", x.who}, {"paths", x.paths}, {"rights", x.rights}, {"rotation", x.rotation}, {"records", x.records}, {"curl", x.curl}, {"cut off", x.cutOff},
+		{"who", x.badCallers}, {"paths", x.paths}, {"rights", x.rights}, {"rotation", x.rotation},
+		{"records", x.records}, {"curl", x.curl}, {"cut off", x.cutOff},
 	} {
 		if !t.Run(step.name, step.do) {
 			return
@@ -188,7 +191,7 @@ func TestXKS(t *testing.T) {
 	}
 }
 
-// storeOf returns a key store with the access key of a new user who has a policy.
+// storeOf returns a key store with the access key of a new user who has the given policy.
 func storeOf(t testing.TB, c *testcluster.Cluster, user string, policy kms.PolicyDocument) keyStore {
 	t.Helper()
 	ctx, root := background(t), c.Client()
@@ -208,7 +211,7 @@ func storeOf(t testing.TB, c *testcluster.Cluster, user string, policy kms.Polic
 	return keyStore{c: c, id: a.AccessKey.AccessKeyID, secret: string(a.SecretAccessKey), region: "eu-west-3", service: "kms-xks-proxy", path: "/xks/us-east-1/kms/xks/v1"}
 }
 
-// expect checks a refusal, or an answer when name is "".
+// expect checks an error response, or a successful response if name is "".
 func expect(t testing.TB, what string, r reply, status int, name string) reply {
 	t.Helper()
 	if r.status != status || r.ErrorName != name {
@@ -238,12 +241,13 @@ func (x *xks) health(t *testing.T) {
 
 func (x *xks) metadata(t *testing.T) {
 	for _, operation := range []string{"DescribeKey", "CreateKey", "BulkDescribeKey"} {
-		r := expect(t, operation, x.post(t, 1, "/keys/"+x.key+"/metadata", "{"+said(operation, "m")+"}"), 200, "")
+		r := expect(t, operation, x.post(t, 1, "/keys/"+x.key+"/metadata", "{"+requestMetadata(operation, "m")+"}"),
+			200, "")
 		if r.KeySpec != "AES_256" || fmt.Sprint(r.KeyUsage) != "[ENCRYPT DECRYPT]" || r.KeyStatus != "ENABLED" {
 			t.Errorf("%+v", r)
 		}
 	}
-	body := "{" + said("DescribeKey", "m") + "}"
+	body := "{" + requestMetadata("DescribeKey", "m") + "}"
 	if r := expect(t, "disabled", x.post(t, 2, "/keys/"+x.disabled+"/metadata", body), 200, ""); r.KeyStatus != "DISABLED" || r.KeySpec != "AES_256" {
 		t.Errorf("%+v", r)
 	}
@@ -308,9 +312,11 @@ func (x *xks) refusals(t *testing.T) {
 		{"disabled", x.disabled + "/encrypt", ok, 400, "InvalidStateException"},
 		{"HMAC", x.mac + "/encrypt", ok, 400, "InvalidKeyUsageException"},
 		{"HMAC with integrity", x.mac + "/encrypt", encryptBody(plain, nil, `,"ciphertextDataIntegrityValueAlgorithm":"SHA_256"`), 400, "InvalidKeyUsageException"},
-		{"no plaintext", x.key + "/encrypt", "{" + said("Encrypt", "r") + `,"encryptionAlgorithm":"AES_GCM"}`, 400, "ValidationException"},
+		{"no plaintext", x.key + "/encrypt", "{" + requestMetadata("Encrypt", "r") +
+			`,"encryptionAlgorithm":"AES_GCM"}`, 400, "ValidationException"},
 		{"empty plaintext", x.key + "/encrypt", encryptBody(nil, nil, ""), 400, "ValidationException"},
-		{"no algorithm", x.key + "/encrypt", "{" + said("Encrypt", "r") + `,"plaintext":"cA=="}`, 400, "ValidationException"},
+		{"no algorithm", x.key + "/encrypt", "{" + requestMetadata("Encrypt", "r") + `,"plaintext":"cA=="}`, 400,
+			"ValidationException"},
 		{"another algorithm", x.key + "/encrypt", strings.Replace(ok, "AES_GCM", "AES_CBC", 1), 400, "ValidationException"},
 		{"another hash", x.key + "/encrypt", encryptBody(plain, nil, `,"ciphertextDataIntegrityValueAlgorithm":"MD5"`), 400, "ValidationException"},
 		{"no key ARN", x.key + "/encrypt", strings.Replace(ok, "kmsKeyArn", "kmskeyarn", 1), 400, "ValidationException"},
@@ -373,15 +379,16 @@ func (x *xks) wrongCiphertexts(t *testing.T) {
 		body := strings.Replace(decryptBody(e, aad), `"`+name+`"`, `"other"`, 1)
 		expect(t, "no "+name, x.post(t, 1, "/keys/"+x.key+"/decrypt", body), 400, "ValidationException")
 	}
-	// What this door makes opens nowhere else.
+	// A ciphertext from this door cannot be decrypted at any other door.
 	blob := bytes.Join([][]byte{e.CiphertextMetadata, e.InitializationVector, e.Ciphertext, e.AuthenticationTag}, nil)
 	if _, err := x.c.Client().Decrypt(background(t), &kms.DecryptRequest{KeyID: x.key, CiphertextBlob: blob}); kms.CodeOf(err) != kms.CodeInvalidCiphertext {
 		t.Errorf("at the REST door: %v", err)
 	}
 }
 
-// who may not call at all. Each from another address as far as the nodes know, since failures are slowed down.
-func (x *xks) who(t *testing.T) {
+// badCallers tests callers that must be rejected. Each appears to come from a different address, because repeated
+// failures are delayed.
+func (x *xks) badCallers(t *testing.T) {
 	body := encryptBody([]byte("p"), nil, "")
 	for what, change := range map[string]func(*keyStore){
 		"invalid id":      func(s *keyStore) { s.id = "Invalid" + s.id },
@@ -399,8 +406,8 @@ func (x *xks) who(t *testing.T) {
 			expect(t, what+" "+path, s.post(t, node, path, body), 401, "AuthenticationFailedException")
 		}
 	}
-	// Other proofs than a signature are none here.
-	expect(t, "basic", x.inTime(func() reply {
+	// This door accepts no credentials other than a signature.
+	expect(t, "basic", x.retryOnTimeout(func() reply {
 		q, err := http.NewRequestWithContext(background(t), "POST", x.c.Nodes[0].APIAddr+x.path+"/health", strings.NewReader(healthBody))
 		if err != nil {
 			t.Fatal(err)
@@ -438,7 +445,8 @@ func (x *xks) paths(t *testing.T) {
 	}
 }
 
-// rights are those of policies, which can ask who is behind a request of AWS KMS. Health asks for none.
+// rights tests policies, which can have conditions on the principal behind a request of AWS KMS. The health check needs
+// no permission.
 func (x *xks) rights(t *testing.T) {
 	only := storeOf(t, x.c, "only-encrypts", kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"kms:Encrypt","Resource":"*",
 		"Condition":{"ArnLike":{"xks:AwsPrincipalArn":"arn:aws:iam::123456789012:user/*"},"StringEquals":{"xks:KmsViaService":"ebs"}}}]}`))
@@ -451,7 +459,7 @@ func (x *xks) rights(t *testing.T) {
 	expect(t, "another service", only.post(t, 2, "/keys/"+x.key+"/encrypt", strings.Replace(body, `"ebs"`, `"rds"`, 1)), 403, "AccessDeniedException")
 }
 
-// rotation leaves what was encrypted before, on every node.
+// rotation checks that earlier ciphertexts still decrypt on every node after a rotation.
 func (x *xks) rotation(t *testing.T) {
 	aad := []byte("rotated")
 	var made []reply
@@ -474,10 +482,11 @@ func (x *xks) rotation(t *testing.T) {
 	}
 }
 
-// records tell whose request of AWS KMS it was, and nothing of a text.
+// records checks that audit records identify the AWS KMS request and its principal, and contain none of its data.
 func (x *xks) records(t *testing.T) {
 	id, secret := rand.Text(), rand.Text()
-	body := "{" + said("GenerateDataKey", id) + `,"encryptionAlgorithm":"AES_GCM","plaintext":"` + b64([]byte(secret)) + `","additionalAuthenticatedData":"` + b64([]byte(secret)) + `"}`
+	body := "{" + requestMetadata("GenerateDataKey", id) + `,"encryptionAlgorithm":"AES_GCM","plaintext":"` +
+		b64([]byte(secret)) + `","additionalAuthenticatedData":"` + b64([]byte(secret)) + `"}`
 	expect(t, "encrypt", x.post(t, 1, "/keys/"+x.key+"/encrypt", body), 200, "")
 	raw, err := os.ReadFile(filepath.Join(x.c.Nodes[1].Dir, "audit.jsonl"))
 	if err != nil {
@@ -510,7 +519,7 @@ func (x *xks) records(t *testing.T) {
 	t.Error("there is no record")
 }
 
-// curl signs as AWS's test client and the specification's appendix D have it.
+// curl signs requests as AWS's test client and appendix D of the specification do.
 func (x *xks) curl(t *testing.T) {
 	path, err := exec.LookPath("curl")
 	if err != nil {
@@ -521,7 +530,7 @@ func (x *xks) curl(t *testing.T) {
 	}
 	for _, row := range []struct{ path, body, want string }{
 		{"/health", healthBody, `"healthStatus":"ACTIVE"`},
-		{"/keys/" + x.key + "/metadata", "{" + said("DescribeKey", "c") + "}", `"keyStatus":"ENABLED"`},
+		{"/keys/" + x.key + "/metadata", "{" + requestMetadata("DescribeKey", "c") + "}", `"keyStatus":"ENABLED"`},
 		{"/keys/" + x.key + "/encrypt", encryptBody([]byte("p"), nil, ""), `"ciphertext":`},
 		{"/keys/non_existing_key/encrypt", encryptBody([]byte("p"), nil, ""), `"errorName":"KeyNotFoundException"`},
 	} {
@@ -539,14 +548,14 @@ func (x *xks) curl(t *testing.T) {
 	}
 }
 
-// cutOff is a node that cannot ask the others: what needs to be asked is a time-out, in the words of the specification and
-// not the whole second that other doors wait. A lease serves until it ends.
+// cutOff tests a node that cannot reach the others. A request that needs them gets the specification's timeout error,
+// without the full second that other doors wait. A lease keeps serving until it expires.
 func (x *xks) cutOff(t *testing.T) {
 	node := slices.Index(x.c.Nodes, x.c.Followers()[0])
 	x.c.Net.Isolate(x.c.Nodes[node])
 	for what, r := range map[string]reply{
 		"health":      x.ask(t, node, "/health", healthBody),
-		"metadata":    x.ask(t, node, "/keys/"+x.key+"/metadata", "{"+said("DescribeKey", "c")+"}"),
+		"metadata":    x.ask(t, node, "/keys/"+x.key+"/metadata", "{"+requestMetadata("DescribeKey", "c")+"}"),
 		"no such key": x.ask(t, node, "/keys/00000000-0000-4000-8000-000000000001/encrypt", encryptBody([]byte("p"), nil, "")),
 	} {
 		if r := expect(t, what, r, 503, "DependencyTimeoutException"); r.header.Get("Retry-After") == "" {

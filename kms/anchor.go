@@ -2,16 +2,17 @@ package kms
 
 import "crypto/ed25519"
 
-// AuditAnchor is what the cluster keeps of a node's audit trail: the key that signs its heads, and the latest head. Files can also be
-// checked against an older anchor that somebody has kept.
+// AuditAnchor is the cluster's record of a node's audit trail: the key that signs the head (the newest record) of the
+// trail, and the latest signed head. Audit files can also be verified against a saved copy of an older anchor.
 type AuditAnchor struct {
-	Schema uint8     `cbor:"0,keyasint"` // 1
+	Schema uint8     `cbor:"0,keyasint"` // schema version, always 1
 	Node   string    `cbor:"1,keyasint"`
-	Seed   Sensitive `cbor:"2,keyasint"`           // of the Ed25519 key (RFC 8032), 32 bytes
-	Seq    uint64    `cbor:"3,keyasint,omitempty"` // position of the head's record in the node's chain; 0: nothing is anchored yet
-	Hash   []byte    `cbor:"4,keyasint,omitempty"` // SHA-256 of that record's line
-	Signed int64     `cbor:"5,keyasint,omitempty"` // Unix milliseconds, by the node's clock
+	Seed   Sensitive `cbor:"2,keyasint"` // 32-byte seed of the Ed25519 key (RFC 8032)
+	// position of the head record in the node's hash chain; 0 if nothing is anchored yet
+	Seq    uint64 `cbor:"3,keyasint,omitempty"`
+	Hash   []byte `cbor:"4,keyasint,omitempty"` // SHA-256 of the head record's line
+	Signed int64  `cbor:"5,keyasint,omitempty"` // time of signing in Unix milliseconds, by the node's clock
 }
 
-// Key returns the key that signs the node's heads.
+// Key returns the key that signs the head of the node's audit trail.
 func (a *AuditAnchor) Key() ed25519.PrivateKey { return ed25519.NewKeyFromSeed(a.Seed) }

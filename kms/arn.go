@@ -10,17 +10,17 @@ func ARN(partition string, scope Scope, resource string) string {
 	return "arn:" + partition + ":kms:" + scope.Region + ":" + scope.Account + ":" + resource
 }
 
-// KeyRef is a parsed key identifier as requests carry it: exactly one of ID and Alias is set.
-// Scope fields are empty unless the identifier was an ARN.
+// KeyRef is a parsed key identifier from a request. Exactly one of ID and Alias is set. The fields of Scope are empty
+// unless the identifier was an ARN.
 type KeyRef struct {
-	ID    string // lower-case UUID, or mrk- and 32 hex digits
-	Alias string // with the prefix "alias/"
+	ID    string // a lower-case UUID, or "mrk-" followed by 32 hex digits
+	Alias string // alias name, including the prefix "alias/"
 	Scope Scope
 }
 
-// ParseKeyRef parses a key id, key ARN, alias name ("alias/NAME") or alias ARN. It refuses
-// everything else with CodeValidation, or CodeInvalidARN for what begins as an ARN; whether the object
-// exists is not its concern.
+// ParseKeyRef parses a key id, key ARN, alias name ("alias/NAME") or alias ARN. It returns CodeValidation for a wrong
+// length, CodeInvalidARN for a malformed ARN, and CodeInvalidKeyID for a malformed id or alias name. It does not check
+// that the key or alias exists.
 func ParseKeyRef(s string) (KeyRef, error) {
 	if s == "" || len(s) > 2048 {
 		return KeyRef{}, Errorf(CodeValidation, "A key identifier has 1 to 2048 characters.")
@@ -59,9 +59,9 @@ func validKeyID(s string) bool {
 	return err == nil
 }
 
-// KeyIDBytes returns the 16 bytes of a key id, as ciphertext headers carry them: of a lower-case canonical
-// UUID, or of the 32 lower-case hex digits of a multi-Region key's id. Two ids may have the same bytes, one
-// of each form; keys are random, so they never meet.
+// KeyIDBytes returns the 16-byte form of a key id, which ciphertext headers carry. The id is either a lower-case
+// canonical UUID or a multi-Region id with 32 lower-case hex digits. A UUID and a multi-Region id could have the same
+// bytes, but ids are random, so they do not collide in practice.
 func KeyIDBytes(id string) (raw [16]byte, err error) {
 	digits, multiRegion := strings.CutPrefix(id, multiRegionPrefix)
 	ok := len(id) == uuidLength
@@ -83,13 +83,14 @@ func KeyIDBytes(id string) (raw [16]byte, err error) {
 
 const (
 	multiRegionPrefix = "mrk-"
-	uuidLength        = 36 // of a multi-Region key's id too
+	uuidLength        = 36 // also the length of a multi-Region key id
 )
 
-// IsMultiRegionID reports whether a key id is that of a multi-Region key.
+// IsMultiRegionID reports whether id names a multi-Region key.
 func IsMultiRegionID(id string) bool { return strings.HasPrefix(id, multiRegionPrefix) }
 
-// lowerHex has the values of lower-case hex digits, and 255 for other bytes. A processor cannot predict comparisons on random ids.
+// lowerHex maps each lower-case hex digit to its value, and every other byte to 255. A lookup table avoids branches,
+// which the CPU would mispredict on random ids.
 var lowerHex = func() (values [256]byte) {
 	for c := range values {
 		values[c] = byte(strings.IndexByte("0123456789abcdef", byte(c)))
@@ -97,10 +98,10 @@ var lowerHex = func() (values [256]byte) {
 	return values
 }()
 
-// KeyIDFromBytes formats 16 bytes as the id of a key that is in one region.
+// KeyIDFromBytes formats 16 bytes as the id of a single-Region key.
 func KeyIDFromBytes(b [16]byte) string { return UUID(b) }
 
-// UUID formats 16 bytes as RFC 9562 has it.
+// UUID formats 16 bytes in the text form of RFC 9562.
 func UUID(b [16]byte) string {
 	var s [uuidLength]byte
 	hex.Encode(s[0:8], b[0:4])
@@ -115,7 +116,8 @@ func UUID(b [16]byte) string {
 // MultiRegionIDFromBytes formats 16 bytes as the id of a multi-Region key.
 func MultiRegionIDFromBytes(b [16]byte) string { return multiRegionPrefix + hex.EncodeToString(b[:]) }
 
-// AliasPrefix begins every alias name, ManagedAliasPrefix those of managed keys, which users cannot make.
+// AliasPrefix begins every alias name. ManagedAliasPrefix begins the aliases of managed keys, which users cannot
+// create.
 const (
 	AliasPrefix        = "alias/"
 	ManagedAliasPrefix = "alias/aws/"
@@ -149,14 +151,14 @@ func validAliasName(name string) bool {
 	return true
 }
 
-// Printable returns s cut to 256 bytes with everything but printable ASCII replaced, so that a
-// caller's bytes can stand in a message or a log line.
+// Printable truncates s to 256 bytes and replaces everything but printable ASCII, so that a caller's input is safe to
+// include in a message or a log line.
 func Printable(s string) string { return PrintableTo(s, 256) }
 
-// PrintableTo is Printable of another length.
-func PrintableTo(s string, most int) string {
-	if len(s) > most {
-		s = s[:most] + "..."
+// PrintableTo is like Printable, but truncates s to maxLen bytes.
+func PrintableTo(s string, maxLen int) string {
+	if len(s) > maxLen {
+		s = s[:maxLen] + "..."
 	}
 	return strings.Map(func(r rune) rune {
 		if r < 0x20 || r > 0x7e {

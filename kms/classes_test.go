@@ -2,7 +2,8 @@ package kms
 
 import "testing"
 
-// Only what time alone mends is told to come back later: a limit of size or number refuses the same request again.
+// Only errors that go away with time may ask the caller to retry. A size or count limit would reject the same request
+// again.
 func TestLimitsAreNotRates(t *testing.T) {
 	for code, want := range map[Code]Class{CodeLimitExceeded: ClassInvalid, CodeThrottled: ClassThrottled} {
 		if got := code.Class(); got != want {

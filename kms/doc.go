@@ -1,10 +1,8 @@
-// Package kms is Lockstep's domain vocabulary: keys, aliases, accounts, their states, the one error
-// type and the one operation table. Names and spellings are those of AWS KMS
-// (https://docs.aws.amazon.com/kms/latest/APIReference/).
+// Package kms defines Lockstep's domain types: keys, aliases, accounts, their states, the error type and the operation
+// table. Names and spellings follow AWS KMS (https://docs.aws.amazon.com/kms/latest/APIReference/).
 //
-// The package decides nothing about storage, network or identity and imports nothing else of this
-// module. Every function in it is pure.
+// The package knows nothing about storage, networking or authentication. All of its functions are pure.
 //
-// The invariant that matters most: an Operation that is not in Operations does not exist. Doors, command line, audit and the OpenAPI
-// document are all checked against that table.
+// Operations lists every Operation that exists. The doors (API front ends), the command line, the audit trail and the
+// OpenAPI document are all checked against that table.
 package kms

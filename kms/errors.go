@@ -6,85 +6,112 @@ import (
 	"time"
 )
 
-// Code is the stable name of a refusal or failure. Codes are part of the outside contract: they
-// are spelled the same in every answer, audit record and client, and are never renamed.
+// Code is the stable name of a refusal or failure. Codes are part of the public API: they are spelled the same in every
+// response, audit record and client, and are never renamed.
 type Code string
 
-// The codes. Class says what a door does with each.
+// These are the error codes. The Class of a code determines how a door reports it.
 const (
-	CodeInvalidRequest       Code = "invalid_request"        // malformed: JSON, base64, path, header
-	CodeValidation           Code = "validation"             // well-formed, but outside a documented limit
-	CodeUnsupported          Code = "unsupported_operation"  // AWS knows it; this release does not do it
-	CodeInvalidCiphertext    Code = "invalid_ciphertext"     // one error for every way a ciphertext can be wrong
-	CodeIncorrectKey         Code = "incorrect_key"          // the ciphertext names another key than the request
-	CodeInvalidSignature     Code = "invalid_signature"      // the signature is not one of the key, algorithm and message
-	CodeInvalidMac           Code = "invalid_mac"            // likewise a message authentication code
-	CodeInvalidKeyID         Code = "invalid_key_id"         // no key can have such an identifier, or the operation does not accept this form
-	CodeInvalidARN           Code = "invalid_arn"            // not an ARN, or one of another service
-	CodeInvalidAliasName     Code = "invalid_alias_name"     // no alias can have the name
-	CodeInvalidMarker        Code = "invalid_marker"         // not the next_marker of this listing
-	CodeInvalidTag           Code = "invalid_tag"            // a tag that is reserved, too long or one too many
-	CodeMalformedPolicy      Code = "malformed_policy"       // the policy does not parse; the message has line and column
-	CodeInvalidGrantID       Code = "invalid_grant_id"       // no grant can have the id, or the key has no grant with it
-	CodeInvalidGrantToken    Code = "invalid_grant_token"    // not a grant token of this cluster
-	CodeInvalidImportToken   Code = "invalid_import_token"   // not an import token of the key
-	CodeExpiredImportToken   Code = "expired_import_token"   // ask for new parameters for the import
-	CodeIncorrectKeyMaterial Code = "incorrect_key_material" // not the material that this key needs
-	CodeInvalidIdentityToken Code = "invalid_identity_token" // not a token of an issuer that the account trusts, or it lacks a claim
-	CodeIssuerUnreachable    Code = "issuer_unreachable"     // the issuer of an identity token could not be asked for its keys: the same request may succeed later
-	CodeDeleteConflict       Code = "delete_conflict"        // something still belongs to what should be deleted
-	CodeInvalidShare         Code = "share_malformed"        // not a share: typo, truncation, checksum
-	CodeShareOtherCluster    Code = "share_other_cluster"    // a share of another cluster
-	CodeShareSuperseded      Code = "share_superseded"       // a share of an older set of this cluster
-	CodeShareDuplicate       Code = "share_duplicate"        // already submitted in this attempt
-	CodeShareWrong           Code = "share_wrong"            // well-formed, but not the value that was issued
-	CodeUnauthenticated      Code = "unauthenticated"        // no or wrong identity
-	CodeAccessDenied         Code = "access_denied"          // no policy or grant allows it, or one denies it
-	CodeNotFound             Code = "not_found"              // nothing has the name, or there is nothing at the path
-	CodeMethodNotAllowed     Code = "method_not_allowed"     // the path has other methods
-	CodeKeyDisabled          Code = "key_disabled"           // the key does no cryptography until it is enabled
-	CodeInvalidState         Code = "invalid_state"          // the key's state or kind does not allow the operation
-	CodeInvalidKeyUsage      Code = "invalid_key_usage"      // the key's usage or spec does not allow the operation or algorithm
-	CodeAlreadyExists        Code = "already_exists"         // something has the name already
-	CodeConflict             Code = "conflict"               // concurrent changes came first each time; nothing was changed
-	CodeIdempotencyMismatch  Code = "idempotency_mismatch"   // the Idempotency-Key was used for another request
-	CodeAlreadyInitialized   Code = "already_initialized"    // the cluster has its keys
-	CodeIndexNotReached      Code = "index_not_reached"      // the node has not reached the requested Lockstep-Min-Index yet
-	CodeDryRun               Code = "dry_run"                // the request would have succeeded; a dry run changes nothing
-	CodeTooLarge             Code = "too_large"              // the body is larger than the node accepts
-	CodeUnsupportedEncoding  Code = "unsupported_encoding"   // the body is compressed
-	CodeLimitExceeded        Code = "limit_exceeded"         // a limit of size or number: the same request is refused again until something else changes
-	CodeThrottled            Code = "throttled"              // too many requests, or the retry memory is full
-	CodeNotInitialized       Code = "not_initialized"        // the cluster has no keys yet
-	CodeSealed               Code = "sealed"                 // the node needs its key shares
-	CodeNoLease              Code = "no_lease"               // the node has not heard from a majority for too long to serve cryptography
-	CodeNoQuorum             Code = "no_quorum"              // no majority of the nodes can be reached; nothing was changed
-	CodeCannotConfirm        Code = "cannot_confirm"         // whether the node knows the newest state could not be confirmed
-	CodeAuditBlocked         Code = "audit_blocked"          // the audit record could not be written, so nothing was done
-	CodeUnavailable          Code = "unavailable"            // starting, stopping, quarantined, one record unreadable; the reason says which
-	CodeOutcomeUnknown       Code = "outcome_unknown"        // the change may or may not have been made: repeat it with the same Idempotency-Key
-	CodeInternal             Code = "internal"               // the node is at fault; the request id finds it in its log
+	// the request has malformed JSON or base64, or a malformed path or header
+	CodeInvalidRequest Code = "invalid_request"
+	CodeValidation     Code = "validation" // a value is well-formed, but outside a documented limit
+	// AWS offers this feature, but this release does not support it
+	CodeUnsupported Code = "unsupported_operation"
+	// the ciphertext cannot be decrypted; all causes give this same error
+	CodeInvalidCiphertext Code = "invalid_ciphertext"
+	// the ciphertext belongs to a different key than the request names
+	CodeIncorrectKey Code = "incorrect_key"
+	// the signature does not match the key, algorithm and message
+	CodeInvalidSignature Code = "invalid_signature"
+	CodeInvalidMac       Code = "invalid_mac" // the MAC does not match the key, algorithm and message
+	// the key identifier is malformed, or the operation does not accept its form
+	CodeInvalidKeyID     Code = "invalid_key_id"
+	CodeInvalidARN       Code = "invalid_arn"        // the ARN is malformed or belongs to another service
+	CodeInvalidAliasName Code = "invalid_alias_name" // the name is not a valid alias name
+	CodeInvalidMarker    Code = "invalid_marker"     // the marker is not a next_marker returned by this listing
+	// a tag is reserved or too long, or there are too many tags
+	CodeInvalidTag Code = "invalid_tag"
+	// the policy cannot be parsed; the message gives the line and column
+	CodeMalformedPolicy    Code = "malformed_policy"
+	CodeInvalidGrantID     Code = "invalid_grant_id"     // the grant id is malformed, or the key has no such grant
+	CodeInvalidGrantToken  Code = "invalid_grant_token"  // the grant token was not issued by this cluster
+	CodeInvalidImportToken Code = "invalid_import_token" // the import token was not issued for this key
+	// the import token has expired; request new import parameters
+	CodeExpiredImportToken Code = "expired_import_token"
+	// the key material is not the material that this key requires
+	CodeIncorrectKeyMaterial Code = "incorrect_key_material"
+	// the token is not from an issuer that the account trusts, or lacks a claim
+	CodeInvalidIdentityToken Code = "invalid_identity_token"
+	// the token issuer's keys could not be fetched; a retry may succeed
+	CodeIssuerUnreachable Code = "issuer_unreachable"
+	// the resource cannot be deleted while other resources belong to it
+	CodeDeleteConflict Code = "delete_conflict"
+	// the key share is mistyped or truncated, or has a wrong checksum
+	CodeInvalidShare      Code = "share_malformed"
+	CodeShareOtherCluster Code = "share_other_cluster" // the key share belongs to another cluster
+	// the key share belongs to an older share set of this cluster
+	CodeShareSuperseded Code = "share_superseded"
+	CodeShareDuplicate  Code = "share_duplicate" // the key share was already submitted in this attempt
+	// the key share is well-formed, but is not the value that was issued
+	CodeShareWrong      Code = "share_wrong"
+	CodeUnauthenticated Code = "unauthenticated" // the credentials are missing or wrong
+	// no policy or grant allows the request, or a policy denies it
+	CodeAccessDenied     Code = "access_denied"
+	CodeNotFound         Code = "not_found"          // the named resource or the path does not exist
+	CodeMethodNotAllowed Code = "method_not_allowed" // the path does not accept this HTTP method
+	// the key is disabled and cannot be used until it is enabled
+	CodeKeyDisabled     Code = "key_disabled"
+	CodeInvalidState    Code = "invalid_state"     // the key's state or kind does not allow the operation
+	CodeInvalidKeyUsage Code = "invalid_key_usage" // the key's usage or spec does not allow the operation or algorithm
+	CodeAlreadyExists   Code = "already_exists"    // a resource with this name already exists
+	// every attempt conflicted with a concurrent change; nothing was changed
+	CodeConflict Code = "conflict"
+	// the Idempotency-Key was already used for a different request
+	CodeIdempotencyMismatch Code = "idempotency_mismatch"
+	CodeAlreadyInitialized  Code = "already_initialized"  // the cluster is already initialized
+	CodeIndexNotReached     Code = "index_not_reached"    // the node has not reached the requested Lockstep-Min-Index yet
+	CodeDryRun              Code = "dry_run"              // the request would have succeeded; a dry run changes nothing
+	CodeTooLarge            Code = "too_large"            // the body is larger than the node accepts
+	CodeUnsupportedEncoding Code = "unsupported_encoding" // the body is compressed, which is not supported
+	// a size or count limit is exceeded; a retry fails until something else changes
+	CodeLimitExceeded Code = "limit_exceeded"
+	// there are too many requests, or the store of results for retries is full
+	CodeThrottled      Code = "throttled"
+	CodeNotInitialized Code = "not_initialized" // the cluster is not initialized yet
+	CodeSealed         Code = "sealed"          // the node is sealed and needs key shares to be unsealed
+	// the node has been out of contact with a majority for too long to use keys
+	CodeNoLease Code = "no_lease"
+	// a majority of the nodes cannot be reached; nothing was changed
+	CodeNoQuorum      Code = "no_quorum"
+	CodeCannotConfirm Code = "cannot_confirm" // the node could not confirm that its state is up to date
+	CodeAuditBlocked  Code = "audit_blocked"  // the audit record could not be written, so nothing was done
+	// the node is starting, stopping or quarantined, or a record is unreadable; the reason says which
+	CodeUnavailable Code = "unavailable"
+	// the change may or may not have been made; retry with the same Idempotency-Key
+	CodeOutcomeUnknown Code = "outcome_unknown"
+	// the node had an internal error; search its log for the request id
+	CodeInternal Code = "internal"
 
-	CodeCustomKeyStoreNotFound Code = "custom_key_store_not_found" // there are no key stores outside the cluster
+	CodeCustomKeyStoreNotFound Code = "custom_key_store_not_found" // key stores outside the cluster are not supported
 )
 
 // Class groups codes by what a caller can do about them.
 type Class int
 
-// Classes, in the order of HTTP statuses that the REST door gives them.
+// These are the classes, ordered by the HTTP status that the REST door returns for them.
 const (
-	ClassInvalid         Class = iota + 1 // 400: change the request
+	ClassInvalid         Class = iota + 1 // 400: the request must be changed
 	ClassUnauthenticated                  // 401
 	ClassDenied                           // 403
 	ClassNotFound                         // 404
 	ClassMethod                           // 405
 	ClassState                            // 409: wrong state or conflict
-	ClassPrecondition                     // 412: a condition of the request, such as a dry run, holds the operation back
+	ClassPrecondition                     // 412: a condition in the request, such as a dry run, prevented the operation
 	ClassTooLarge                         // 413
-	ClassThrottled                        // 429: later
+	ClassThrottled                        // 429: retry later
 	ClassInternal                         // 500
-	ClassUnavailable                      // 503: later or elsewhere
-	ClassUnknown                          // 504: may or may not have happened
+	ClassUnavailable                      // 503: retry later or on another node
+	ClassUnknown                          // 504: the operation may or may not have taken effect
 )
 
 var classes = map[Code]Class{
@@ -107,7 +134,7 @@ var classes = map[Code]Class{
 	CodeUnavailable: ClassUnavailable, CodeOutcomeUnknown: ClassUnknown, CodeInternal: ClassInternal,
 }
 
-// Codes returns every code there is, in no particular order; tests walk it.
+// Codes returns all error codes, in no particular order. Tests iterate over them.
 func Codes() []Code {
 	all := make([]Code, 0, len(classes))
 	for c := range classes {
@@ -124,24 +151,23 @@ func (c Code) Class() Class {
 	return ClassInternal
 }
 
-// Error is the one error type that crosses every layer. Message is a whole sentence for the
-// caller; it never holds a Go error chain, a secret, or what the caller may not see. The wrapped
-// cause is for the log only.
+// Error is the error type used by every layer. Message is a whole sentence for the caller. It never contains a Go error
+// chain, a secret, or information that the caller may not see. The wrapped cause is for the log only.
 type Error struct {
 	Code        Code
 	Message     string
 	Reason      string        // for ClassUnavailable: a short machine-readable word, by default the code
-	RetryAfter  time.Duration // for ClassUnavailable and ClassThrottled: when a retry makes sense
-	Unexplained bool          // AWS sends this error without a text, and so do the doors for its clients
+	RetryAfter  time.Duration // how long to wait before a retry, for ClassUnavailable and ClassThrottled
+	Unexplained bool          // AWS sends this error without a message, so the AWS doors omit the message too.
 	cause       error
 }
 
-// Errorf makes an Error with a formatted message.
+// Errorf returns an Error with a formatted message.
 func Errorf(code Code, format string, args ...any) *Error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
-// WithoutText returns a copy of e that has no text for AWS's clients.
+// WithoutText returns a copy of e whose message is not sent to AWS clients.
 func (e *Error) WithoutText() *Error {
 	c := *e
 	c.Unexplained = true
@@ -161,22 +187,22 @@ func (e *Error) WithCause(err error) *Error {
 	return &c
 }
 
-// RetryIn returns a copy of e that says when a retry makes sense.
+// RetryIn returns a copy of e that tells the caller to retry after d.
 func (e *Error) RetryIn(d time.Duration) *Error {
 	c := *e
 	c.RetryAfter = d
 	return &c
 }
 
-// Is reports whether target is an *Error with the same code, so that
-// errors.Is(err, kms.Errorf(kms.CodeSealed, "")) asks about the code.
+// Is reports whether target is an *Error with the same code, so that errors.Is(err, kms.Errorf(kms.CodeSealed, ""))
+// tests for the code.
 func (e *Error) Is(target error) bool {
 	t, ok := target.(*Error)
 	return ok && t.Code == e.Code
 }
 
-// AsError returns err as an *Error. What is not one becomes CodeInternal with a message that tells
-// the caller nothing of the inside; the cause stays available to the log.
+// AsError returns err as an *Error. An error of any other type becomes CodeInternal, with a message that reveals no
+// internal details. The cause stays available for the log.
 func AsError(err error) *Error {
 	if err == nil {
 		return nil
@@ -185,7 +211,8 @@ func AsError(err error) *Error {
 	if errors.As(err, &e) {
 		return e
 	}
-	return Errorf(CodeInternal, "The node could not complete the request because of an internal error; the request id finds it in the node's log.").WithCause(err)
+	return Errorf(CodeInternal, "The node could not complete the request because of an internal error; search the "+
+		"node's log for the request id.").WithCause(err)
 }
 
 // CodeOf returns the code of err, or "" for nil.
@@ -196,9 +223,10 @@ func CodeOf(err error) Code {
 	return AsError(err).Code
 }
 
-// IsRefusal reports whether err can depend on the caller's rights or on an object's state. A stale view can get that wrong, so such
-// an error is sent only after it was confirmed on a fresh view. Some of these codes are also used for requests that are wrong in
-// themselves; whoever finds that knows that no view changes it.
+// IsRefusal reports whether err can depend on the caller's permissions or on an object's state. A stale view can
+// produce such an error wrongly, so the error is sent only after it is confirmed on a fresh view. Some of these codes
+// are also used for requests that are invalid in any state. The code that rejects such a request knows that no
+// confirmation is needed.
 func IsRefusal(err error) bool {
 	if err == nil {
 		return false

@@ -2,7 +2,8 @@ package kms
 
 import "strings"
 
-// The types of identities, as CloudTrail's userIdentity.type has them where it has them. A group signs no request.
+// These are the identity types, spelled as in CloudTrail's userIdentity.type where CloudTrail has them. A group cannot
+// sign requests.
 const (
 	TypeRoot  = "Root"
 	TypeUser  = "IAMUser"
@@ -10,39 +11,44 @@ const (
 	TypeRole  = "Role"
 )
 
-// RootName names the account's root where a request names a user. No user can be called so.
+// RootName stands for the account's root where a request takes a user name. It is not a valid name for a user.
 const RootName = "<root_account>"
 
-// Identity is someone of an account: its root, a user, a group of users, or a role that others assume. Names
-// are unique among identities of one type in an account, without regard to case.
+// Identity is an account's root, a user, a group of users, or a role that others assume. Names are case-insensitive,
+// and are unique among an account's identities of the same type.
 type Identity struct {
-	Schema   uint8  `cbor:"0,keyasint"` // 1
-	Account  string `cbor:"1,keyasint"` // 12 digits
-	ID       string `cbor:"2,keyasint"` // of the root the account; else a prefix for the type and 16 letters, never used again
+	Schema  uint8  `cbor:"0,keyasint"` // schema version, always 1
+	Account string `cbor:"1,keyasint"` // 12 digits
+	// the account id for the root; otherwise a type prefix and 16 letters, never reused
+	ID       string `cbor:"2,keyasint"`
 	Type     string `cbor:"3,keyasint"`
 	Disabled bool   `cbor:"4,keyasint,omitempty"`
 	Created  int64  `cbor:"5,keyasint"` // Unix milliseconds
 
 	Name        string            `cbor:"6,keyasint,omitempty"`
 	Path        string            `cbor:"7,keyasint,omitempty"` // begins and ends with '/'
-	Description string            `cbor:"8,keyasint,omitempty"` // of a role
+	Description string            `cbor:"8,keyasint,omitempty"` // roles only
 	Tags        map[string]string `cbor:"9,keyasint,omitempty"`
 	Inline      map[string]string `cbor:"10,keyasint,omitempty"` // policy documents by name
 	Attached    []string          `cbor:"11,keyasint,omitempty"` // ARNs of managed policies, sorted
-	Boundary    string            `cbor:"12,keyasint,omitempty"` // ARN of the managed policy that bounds it; "": nothing does
-	Groups      []string          `cbor:"13,keyasint,omitempty"` // of a user: names, sorted
+	// ARN of the managed policy that is the permissions boundary; "" if there is none
+	Boundary string   `cbor:"12,keyasint,omitempty"`
+	Groups   []string `cbor:"13,keyasint,omitempty"` // sorted names of a user's groups
 
-	Trust      string `cbor:"14,keyasint,omitempty"` // of a role: who may assume it
-	MaxSession int32  `cbor:"15,keyasint,omitempty"` // of a role: seconds that a session lasts at most
-	Generation uint32 `cbor:"16,keyasint,omitempty"` // of a role: sessions of another generation are revoked
-	ValidFrom  int64  `cbor:"17,keyasint,omitempty"` // of a role: sessions issued before are revoked, Unix milliseconds
+	Trust      string `cbor:"14,keyasint,omitempty"` // a role's trust policy, which says who may assume the role
+	MaxSession int32  `cbor:"15,keyasint,omitempty"` // maximum duration of a role's sessions, in seconds
+	// A role's sessions are revoked if they carry a different generation.
+	Generation uint32 `cbor:"16,keyasint,omitempty"`
+	// A role's sessions are revoked if they were issued before this time (Unix milliseconds).
+	ValidFrom int64 `cbor:"17,keyasint,omitempty"`
 }
 
-// Key returns what names the identity in its account, for the id of its record: names are equal
-// without regard to case.
+// Key returns a string that identifies i within its account, for use in its record id. Names that differ only in case
+// have the same key.
 func (i *Identity) Key() string { return IdentityKey(i.Type, i.Name) }
 
-// IdentityKey is Identity.Key of a type and name; "" for the root, of which an account has one.
+// IdentityKey returns the Identity.Key for a type and name. It returns "" for the root, because an account has only one
+// root.
 func IdentityKey(kind, name string) string {
 	if kind == TypeRoot {
 		return ""
@@ -50,7 +56,7 @@ func IdentityKey(kind, name string) string {
 	return kind + "/" + strings.ToLower(name)
 }
 
-// IdentityARN returns the ARN of an identity.
+// ARN returns the identity's ARN.
 func (i *Identity) ARN(partition string) string {
 	head := "arn:" + partition + ":iam::" + i.Account + ":"
 	switch i.Type {
@@ -65,39 +71,41 @@ func (i *Identity) ARN(partition string) string {
 	}
 }
 
-// Credential is an access key. Its secret is recoverable, because signature schemes need it.
+// Credential is an access key. Its secret is stored in recoverable form, because verifying a request signature requires
+// the secret itself.
 type Credential struct {
-	Schema      uint8     `cbor:"0,keyasint"` // 1
-	AccessKeyID string    `cbor:"1,keyasint"`
-	Account     string    `cbor:"2,keyasint"`
-	Identity    string    `cbor:"3,keyasint"` // Identity.ID: an access key never comes to another identity of the same name
-	Secret      Sensitive `cbor:"4,keyasint"`
-	Disabled    bool      `cbor:"5,keyasint,omitempty"`
-	Created     int64     `cbor:"6,keyasint"`
-	Holder      string    `cbor:"7,keyasint,omitempty"` // Identity.Key, "" for the root
+	Schema      uint8  `cbor:"0,keyasint"` // schema version, always 1
+	AccessKeyID string `cbor:"1,keyasint"`
+	Account     string `cbor:"2,keyasint"`
+	// the holder's Identity.ID, so that a new identity of the same name does not inherit the access key
+	Identity string    `cbor:"3,keyasint"`
+	Secret   Sensitive `cbor:"4,keyasint"`
+	Disabled bool      `cbor:"5,keyasint,omitempty"`
+	Created  int64     `cbor:"6,keyasint"`
+	Holder   string    `cbor:"7,keyasint,omitempty"` // the holder's Identity.Key; "" for the root
 }
 
 // PolicyVersion is one version of a managed policy.
 type PolicyVersion struct {
-	Number   uint32 `cbor:"1,keyasint"` // from 1 on; as AWS writes it, "v1"
+	Number   uint32 `cbor:"1,keyasint"` // starts at 1, which AWS writes as "v1"
 	Document string `cbor:"2,keyasint"`
 	Created  int64  `cbor:"3,keyasint"` // Unix milliseconds
 }
 
-// ManagedPolicy is a policy that identities of an account can have attached.
+// ManagedPolicy is a policy that can be attached to the identities of an account.
 type ManagedPolicy struct {
-	Schema      uint8             `cbor:"0,keyasint"` // 1
+	Schema      uint8             `cbor:"0,keyasint"` // schema version, always 1
 	Account     string            `cbor:"1,keyasint"`
 	ID          string            `cbor:"2,keyasint"`
 	Name        string            `cbor:"3,keyasint"`
 	Path        string            `cbor:"4,keyasint"`
 	Description string            `cbor:"5,keyasint,omitempty"`
 	Tags        map[string]string `cbor:"6,keyasint,omitempty"`
-	Versions    []PolicyVersion   `cbor:"7,keyasint"` // ascending, at most 5
-	Default     uint32            `cbor:"8,keyasint"` // the one that counts
+	Versions    []PolicyVersion   `cbor:"7,keyasint"` // at most 5 versions, in ascending order
+	Default     uint32            `cbor:"8,keyasint"` // number of the version that is in effect
 	Created     int64             `cbor:"9,keyasint"`
 	Updated     int64             `cbor:"10,keyasint"`
-	Last        uint32            `cbor:"11,keyasint"` // highest number that a version has had: none comes again
+	Last        uint32            `cbor:"11,keyasint"` // highest version number issued so far; numbers are never reused
 }
 
 // ARN returns the policy's ARN.
@@ -105,7 +113,7 @@ func (p *ManagedPolicy) ARN(partition string) string {
 	return "arn:" + partition + ":iam::" + p.Account + ":policy" + p.Path + p.Name
 }
 
-// Document returns the text of the default version, "" when there is none.
+// Document returns the text of the default version, or "" if there is no such version.
 func (p *ManagedPolicy) Document() string {
 	for i := range p.Versions {
 		if p.Versions[i].Number == p.Default {
@@ -115,30 +123,33 @@ func (p *ManagedPolicy) Document() string {
 	return ""
 }
 
-// The types of identity providers.
+// These are the types of identity providers.
 const (
 	ProviderOIDC        = "oidc-provider"
 	ProviderTrustAnchor = "trust-anchor"
 )
 
-// Provider is whose word about identities an account takes: an OpenID Connect issuer or a certificate
-// authority.
+// Provider is an identity provider that an account trusts: an OpenID Connect issuer, or a certificate authority (a
+// trust anchor).
 type Provider struct {
-	Schema  uint8  `cbor:"0,keyasint"` // 1
+	Schema  uint8  `cbor:"0,keyasint"` // schema version, always 1
 	Account string `cbor:"1,keyasint"`
 	Type    string `cbor:"2,keyasint"`
-	Name    string `cbor:"3,keyasint"` // of an issuer its URL without "https://", of a trust anchor its name
+	Name    string `cbor:"3,keyasint"` // an issuer's URL without "https://", or a trust anchor's name
 	Created int64  `cbor:"4,keyasint"`
 
-	URL       string   `cbor:"5,keyasint,omitempty"` // of an issuer
-	Audiences []string `cbor:"6,keyasint,omitempty"` // of an issuer: client ids
-	CA        string   `cbor:"7,keyasint,omitempty"` // PEM: of an issuer who signed its TLS certificate; of a trust anchor who signs clients' certificates
-	Keys      string   `cbor:"8,keyasint,omitempty"` // of an issuer: a JWK Set, instead of the one it serves
+	URL       string   `cbor:"5,keyasint,omitempty"` // the issuer's URL
+	Audiences []string `cbor:"6,keyasint,omitempty"` // client ids accepted in the issuer's tokens
+	// the CA, in PEM, that signed an issuer's TLS certificate or that signs a trust anchor's client certificates
+	CA   string `cbor:"7,keyasint,omitempty"`
+	Keys string `cbor:"8,keyasint,omitempty"` // a JWK Set to use instead of the keys that the issuer serves
 
-	Mappings []CertificateMapping `cbor:"9,keyasint,omitempty"` // of a trust anchor, the first that matches counts
+	// a trust anchor's mappings from certificates to roles; the first match wins
+	Mappings []CertificateMapping `cbor:"9,keyasint,omitempty"`
 
-	Tags        map[string]string `cbor:"10,keyasint,omitempty"` // of an issuer
-	Thumbprints []string          `cbor:"11,keyasint,omitempty"` // of an issuer: kept for clients, no trust is in them
+	Tags map[string]string `cbor:"10,keyasint,omitempty"` // issuers only
+	// An issuer's thumbprints are stored for clients to read, but are not used for verification.
+	Thumbprints []string `cbor:"11,keyasint,omitempty"`
 }
 
 // ARN returns the provider's ARN.
@@ -150,13 +161,19 @@ func (p *Provider) ARN(partition string) string {
 	return "arn:" + partition + ":" + service + "::" + p.Account + ":" + p.Type + "/" + p.Name
 }
 
-// CertificateMapping says which role a client certificate of a trust anchor assumes. The fields that are not empty
-// must all match; '*' in them stands for any characters. At least one is set beside Role.
+// CertificateMapping selects the role that a trust anchor's client certificate assumes. All non-empty fields must match
+// the certificate, and '*' in a field matches any characters. At least one field besides Role must be set.
 type CertificateMapping struct {
-	Role       string `json:"role" cbor:"1,keyasint"`                                    // name
-	CommonName string `json:"common_name,omitempty" cbor:"2,keyasint,omitempty"`         // of the subject
-	Unit       string `json:"organizational_unit,omitempty" cbor:"3,keyasint,omitempty"` // of the subject, one of them
-	DNSName    string `json:"dns_name,omitempty" cbor:"4,keyasint,omitempty"`            // one of the subject alternative names
-	URI        string `json:"uri,omitempty" cbor:"5,keyasint,omitempty"`                 // likewise, such as a SPIFFE ID
-	Email      string `json:"email,omitempty" cbor:"6,keyasint,omitempty"`               // likewise
+	// the name of the role to assume
+	Role string `json:"role" cbor:"1,keyasint"`
+	// a pattern for the common name of the certificate's subject
+	CommonName string `json:"common_name,omitempty" cbor:"2,keyasint,omitempty"`
+	// a pattern for any organizational unit of the certificate's subject
+	Unit string `json:"organizational_unit,omitempty" cbor:"3,keyasint,omitempty"`
+	// a pattern for any DNS name among the subject alternative names
+	DNSName string `json:"dns_name,omitempty" cbor:"4,keyasint,omitempty"`
+	// a pattern for any URI among the subject alternative names, such as a SPIFFE ID
+	URI string `json:"uri,omitempty" cbor:"5,keyasint,omitempty"`
+	// a pattern for any email address among the subject alternative names
+	Email string `json:"email,omitempty" cbor:"6,keyasint,omitempty"`
 }

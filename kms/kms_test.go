@@ -20,7 +20,8 @@ func TestParseKeyRef(t *testing.T) {
 		id:                                     {ID: id},
 		"mrk-1234abcd12ab34cd56ef1234567890ab": {ID: "mrk-1234abcd12ab34cd56ef1234567890ab"},
 		"alias/a/b":                            {Alias: "alias/a/b"},
-		"alias/aws/":                           {Alias: "alias/aws/"}, // reserved for creation, not for naming
+		// The prefix is reserved only when creating an alias.
+		"alias/aws/": {Alias: "alias/aws/"},
 		"arn:aws:kms:us-west-2:111122223333:key/" + id:           {ID: id, Scope: here},
 		"arn:aws:kms:us-west-2:111122223333:alias/ExampleAlias_": {Alias: "alias/ExampleAlias_", Scope: here},
 	}
@@ -84,11 +85,11 @@ func TestAliasNames(t *testing.T) {
 	}
 }
 
-// TestOperationsAreDeclaredOnce holds the table to what everything that walks it relies on.
+// TestOperationsAreDeclaredOnce checks the invariants that the users of the operation table rely on.
 func TestOperationsAreDeclaredOnce(t *testing.T) {
 	names, actions := map[string]bool{}, map[string]bool{}
 	for _, o := range Operations {
-		// SearchKeys is ListKeys with filters, and Release is ReleaseRestored that asks, each under the same right.
+		// SearchKeys shares its action with ListKeys, and Release shares its action with ReleaseRestored.
 		if names[o.Name] || actions[o.Action] && o != OpSearchKeys && o != OpRelease {
 			t.Errorf("%s or %s is declared twice", o.Name, o.Action)
 		}
@@ -147,7 +148,8 @@ func TestErrors(t *testing.T) {
 	if AsError(nil) != nil || CodeOf(nil) != "" || IsRefusal(nil) {
 		t.Error("nil is an error")
 	}
-	// What depends on the view may not leave unconfirmed; what does not must not cost a poll.
+	// An error that depends on the view must be confirmed before it is returned. Other errors must not cost a
+	// confirmation.
 	for code, want := range map[Code]bool{CodeNotFound: true, CodeAccessDenied: true, CodeUnauthenticated: true, CodeKeyDisabled: true,
 		CodeValidation: true, CodeMalformedPolicy: true, CodeInvalidRequest: false, CodeInvalidARN: false, CodeSealed: false, CodeThrottled: false, CodeOutcomeUnknown: false} {
 		if IsRefusal(Errorf(code, "")) != want {
@@ -156,7 +158,7 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-// TestSensitiveIsRedacted prints a secret in every way that a log or a message could.
+// TestSensitiveIsRedacted formats a secret in every way that a log line or an error message could.
 func TestSensitiveIsRedacted(t *testing.T) {
 	const canary = "canary-of-the-test"
 	r := struct {
@@ -223,7 +225,7 @@ func TestRevocationBound(t *testing.T) {
 	}
 }
 
-// A key is due for what comes first.
+// A key's due event is the earliest of its scheduled events.
 func TestDueEvent(t *testing.T) {
 	rotated := &Rotation{Next: 20}
 	material := func(at int64, missing bool) []Material { return []Material{{Expires: at, Missing: missing}} }

@@ -2,24 +2,31 @@ package kms
 
 import "time"
 
-// CodeLevelNotTaken refuses what would store or send something that an older release in the cluster does not know, or that the
-// way back to it needs absent.
-const CodeLevelNotTaken Code = "level_not_taken" // this needs a newer release on every node
+// CodeLevelNotTaken refuses a request that would store or send data unknown to an older release in the cluster, or data
+// that would prevent a rollback to that release.
+const CodeLevelNotTaken Code = "level_not_taken" // the feature needs a newer release on every node
 
 func init() { classes[CodeLevelNotTaken] = ClassState }
 
-// LevelAnswer says how the cluster stands between two releases. Releases are counted as levels are.
+// LevelAnswer describes the cluster's progress in an upgrade from one format level to the next. Releases and format
+// levels use the same numbers.
 type LevelAnswer struct {
-	Taken      uint32     `json:"taken"`                 // the level that the cluster has taken: everything up to it may be used
-	Next       uint32     `json:"next"`                  // the level that is taken next; 0: this release knows no higher one
-	Held       bool       `json:"held"`                  // the next level is not taken until somebody asks for it
-	Due        *time.Time `json:"due,omitempty"`         // when the next level is taken, if nothing is in the way until then
-	WaitingFor []string   `json:"waiting_for,omitempty"` // nodes that do not know the next level, or are not heard of
-	Reason     string     `json:"reason,omitempty"`      // what holds the next level back
-	GoingBack  string     `json:"going_back"`            // which release nodes can return to, or why they cannot
+	// the cluster's current format level; all features up to this level may be used
+	Taken uint32 `json:"taken"`
+	// the next format level, or 0 if this release knows no higher level
+	Next uint32 `json:"next"`
+	// whether the cluster waits for an operator's request before it moves to the next level
+	Held bool `json:"held"`
+	// the time at which the cluster moves to the next level, unless something blocks it first
+	Due *time.Time `json:"due,omitempty"`
+	// the nodes that do not support the next level or have not been heard from
+	WaitingFor []string `json:"waiting_for,omitempty"`
+	Reason     string   `json:"reason,omitempty"` // the reason why the cluster has not moved to the next level
+	// the release to which nodes can be rolled back, or the reason why they cannot
+	GoingBack string `json:"going_back"`
 }
 
-// HoldLevelRequest keeps the cluster from taking the next level by itself, or with Off lets it again.
+// HoldLevelRequest stops the cluster from moving to the next format level automatically. Setting Off lifts the hold.
 type HoldLevelRequest struct {
 	Off bool `json:"off,omitempty"`
 }

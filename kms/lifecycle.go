@@ -1,36 +1,35 @@
 package kms
 
-// StateRule says in which states of its key an operation is done. Every operation that acts on a key
-// has one; CheckState is the table of
-// https://docs.aws.amazon.com/kms/latest/developerguide/key-state.html.
+// StateRule names the set of key states in which an operation is allowed. Every operation that acts on a key has a
+// StateRule. CheckState implements the table at https://docs.aws.amazon.com/kms/latest/developerguide/key-state.html.
 //
-// Creating and Updating, which AWS KMS passes through while regions follow each other, are never
-// entered: all regions of a cluster change in one transaction. Unavailable is for keys of key stores
-// outside the cluster. The table has them all the same, in case an importing tool or a
-// later release leaves a key in one of them. Such a key behaves as at AWS KMS, except that an unavailable key can be neither enabled
-// nor disabled.
+// Keys never enter Creating or Updating. AWS KMS uses those states while a change spreads between regions, but all
+// regions of a cluster change in one transaction. Unavailable is for keys in key stores outside the cluster. The table
+// still covers these three states, in case an import tool or a later release leaves a key in one of them. Such a key
+// behaves as in AWS KMS, except that an unavailable key can be neither enabled nor disabled.
 type StateRule uint8
 
-// The rules.
+// These are the state rules, each with the operations that use it.
 const (
 	AnyState             StateRule = iota // reads, policies, removing aliases and grants
 	StatesUse                             // cryptography, public keys, new grants
-	StatesRotate                          // automatic rotation on and off
+	StatesRotate                          // enabling and disabling automatic rotation
 	StatesRotateOnDemand                  // RotateKeyOnDemand
 	StatesToggle                          // EnableKey, DisableKey
-	StatesManage                          // new aliases, descriptions, tags: in every state but a pending deletion
-	StatesDelete                          // ScheduleKeyDeletion
-	StatesCancel                          // CancelKeyDeletion
-	StatesImport                          // GetParametersForImport, ImportKeyMaterial
-	StatesUnimport                        // DeleteImportedKeyMaterial
-	StatesReplicate                       // ReplicateKey
-	StatesPromote                         // UpdatePrimaryRegion
+	// new aliases, descriptions and tags; allowed in every state except pending deletion
+	StatesManage
+	StatesDelete    // ScheduleKeyDeletion
+	StatesCancel    // CancelKeyDeletion
+	StatesImport    // GetParametersForImport, ImportKeyMaterial
+	StatesUnimport  // DeleteImportedKeyMaterial
+	StatesReplicate // ReplicateKey
+	StatesPromote   // UpdatePrimaryRegion
 )
 
-// refusal is a column of the table: the answer when a state does not allow an operation.
+// refusal is the error to return when a key's state does not allow an operation.
 type refusal struct {
 	code Code
-	text string // after the ARN
+	text string // the part of the message that follows the key's ARN
 }
 
 var refusals = map[KeyState]refusal{
@@ -44,7 +43,7 @@ var refusals = map[KeyState]refusal{
 	StateUpdating:               {CodeInvalidState, "is updating."},
 }
 
-// allowed lists for each rule the states that it allows; AnyState allows all.
+// allowed lists the states that each rule allows. AnyState has no entry, because it allows all states.
 var allowed = map[StateRule]map[KeyState]bool{
 	StatesUse:       {StateEnabled: true, StateUpdating: true},
 	StatesRotate:    {StateEnabled: true, StateUpdating: true},
@@ -58,21 +57,22 @@ var allowed = map[StateRule]map[KeyState]bool{
 	StatesPromote:   {StateEnabled: true, StateUpdating: true},
 }
 
-// What happens to keys when it is due, without a call: the names that CloudTrail gives these events.
+// These are the CloudTrail names of the events that happen to keys on a schedule, without an API call.
 const (
 	EventRotateKey                = "RotateKey"
 	EventDeleteKey                = "DeleteKey"
 	EventDeleteExpiredKeyMaterial = "DeleteExpiredKeyMaterial"
 )
 
-// DetailKeyringTerm is the member of an EventDeleteKey's details that has the keyring term up to which the key's records were sealed.
+// DetailKeyringTerm names a field in the details of an EventDeleteKey. The field holds the newest keyring term under
+// which the key's records were encrypted.
 const DetailKeyringTerm = "keyringTerm"
 
-// ScheduledEvents lists them.
+// ScheduledEvents lists the events that happen to keys on a schedule.
 var ScheduledEvents = []string{EventRotateKey, EventDeleteKey, EventDeleteExpiredKeyMaterial}
 
-// CheckState returns nil when rule allows the state, and otherwise the refusal that AWS KMS would give.
-// arn is how the key is named in the message. A state that this release does not know allows reads only.
+// CheckState returns nil if rule allows the state, and otherwise the error that AWS KMS would return. arn names the key
+// in the error message. A state that this release does not know allows only reads.
 func CheckState(rule StateRule, state KeyState, arn string) error {
 	if rule == AnyState || state == StateEnabled && rule != StatesCancel || allowed[rule][state] {
 		return nil
@@ -89,17 +89,17 @@ func CheckState(rule StateRule, state KeyState, arn string) error {
 	return Errorf(r.code, "%s %s", arn, r.text)
 }
 
-// stateWithMaterial returns whole, or PendingImport when imported material
-// is missing.
-func (k *Key) stateWithMaterial(whole KeyState) KeyState {
+// stateWithMaterial returns ifComplete, or StatePendingImport if imported material is missing.
+func (k *Key) stateWithMaterial(ifComplete KeyState) KeyState {
 	if k.Origin == OriginExternal && k.lacksMaterial() {
 		return StatePendingImport
 	}
-	return whole
+	return ifComplete
 }
 
-// lacksMaterial reports whether some material that encrypted is not there. A key that has only a part
-// of its materials is not usable at all, so that nothing depends on which version made a ciphertext.
+// lacksMaterial reports whether the key has no material, or any of its versions is missing. A key with only some of its
+// materials is not usable at all, so that the outcome of a request never depends on which version produced a
+// ciphertext.
 func (k *Key) lacksMaterial() bool {
 	for i := range k.Materials {
 		if k.Materials[i].Missing {
@@ -109,8 +109,8 @@ func (k *Key) lacksMaterial() bool {
 	return len(k.Materials) == 0
 }
 
-// lacksMaterialAt reports whether some imported material that encrypted has reached its expiry at now (Unix
-// milliseconds), whether or not it is deleted yet: such a key counts as pending import.
+// lacksMaterialAt reports whether any imported version of the key's material has expired at now (Unix milliseconds),
+// even if the material is not deleted yet. Such a key counts as pending import.
 func (k *Key) lacksMaterialAt(now int64) bool {
 	if k.Origin != OriginExternal {
 		return false
@@ -123,8 +123,8 @@ func (k *Key) lacksMaterialAt(now int64) bool {
 	return false
 }
 
-// StateAt returns the state of the key at now (Unix milliseconds): with material that has expired it is pending import,
-// though the scheduler may not have deleted that yet.
+// StateAt returns the key's state at now (Unix milliseconds). A key with expired material is pending import, even if
+// the scheduler has not deleted the material yet.
 func (k *Key) StateAt(now int64) KeyState {
 	if (k.State == StateEnabled || k.State == StateDisabled) && k.lacksMaterialAt(now) {
 		return StatePendingImport
@@ -135,8 +135,9 @@ func (k *Key) StateAt(now int64) KeyState {
 // AfterCancel returns the state of a key whose deletion is cancelled.
 func (k *Key) AfterCancel() KeyState { return k.stateWithMaterial(StateDisabled) }
 
-// AfterImport returns the state of a key after material came or went: Enabled if it is whole again, its
-// state of before where that has nothing to do with material.
+// AfterImport returns the key's state after material was imported or deleted. A key that is pending import becomes
+// enabled once all its material is present, and an enabled or disabled key becomes pending import if material is
+// missing. Other states do not change.
 func (k *Key) AfterImport() KeyState {
 	switch k.State {
 	case StateEnabled, StateDisabled:

@@ -2,8 +2,8 @@ package kms
 
 import "slices"
 
-// AllMaterials returns a new list of every material that the key names: its versions, the announced one, and those
-// that were merged from another history.
+// AllMaterials returns a new slice of all the key's materials: its versions, the announced material, and the materials
+// merged from another history of the cluster.
 func (k *Key) AllMaterials() []Material {
 	all := slices.Concat(k.Materials, k.Merged)
 	if k.Announced != nil {
@@ -12,13 +12,13 @@ func (k *Key) AllMaterials() []Material {
 	return all
 }
 
-// Holds reports whether the key needs the record of the material with that id.
+// Holds reports whether the key needs the record of the material with the given id.
 func (k *Key) Holds(id string) bool {
 	return slices.ContainsFunc(k.AllMaterials(), func(m Material) bool { return m.ID == id && !m.Missing })
 }
 
-// DecryptingMaterial returns a material that ciphertexts of a version may have been made with: the key's own if it has
-// that version, or else a merged one.
+// DecryptingMaterial returns a material that may have produced ciphertexts of the given version. It prefers the key's
+// own material and falls back to a merged material.
 func (k *Key) DecryptingMaterial(version uint32) (Material, bool) {
 	if m, ok := k.MaterialVersion(version); ok {
 		return m, true

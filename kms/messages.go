@@ -7,38 +7,44 @@ import (
 )
 
 type (
-	// Sensitive is plaintext or a secret inside a request or answer. It is base64 in JSON and redacted everywhere else.
+	// Sensitive is plaintext or a secret in a request or response. It is base64 in JSON and redacted everywhere else.
 	Sensitive = redact.Sensitive
 
-	// SensitiveString is a secret that is text, such as a secret access key. It is redacted as Sensitive is.
+	// SensitiveString is a secret in text form, such as a secret access key. It is redacted everywhere except in JSON.
 	SensitiveString = redact.SensitiveString
 )
 
-// Requests and answers of the operations. The json names are those of the REST door; a field
-// tagged `path` is filled from the path, one tagged `query` from the query string, and neither is
-// accepted in a body. Doors with other spellings derive them from the Go names, which are AWS's. The tag `is` says what a
-// member may hold, see package service/validate; refusals come in the order of the fields. Those of changes do not move, and later ones come
-// last with the tag `since`, their release: a change that is sent again to a node of another release is known by them. Here are
-// those of aliases, accounts, settings and the cluster; messages_keys.go, messages_crypto.go, messages_stores.go, messages_audit.go and messages_iam.go have the others.
+// These are the requests and responses for aliases, accounts, settings and the cluster. The other messages are in
+// messages_keys.go, messages_crypto.go, messages_stores.go, messages_audit.go and messages_iam.go.
+//
+// The json tags give the field names of the REST door. Doors with other spellings derive them from the Go names, which
+// match AWS's. A field tagged `path` is filled from the URL path, and a field tagged `query` from the query string.
+// Neither is accepted in a body.
+//
+// The tag `is` names the validation rules of a field (see package service/validate). Validation errors are reported in
+// field order.
+//
+// The fields of a write request must keep their order, because a node of another release uses them to recognize a
+// retried write. New fields go last, with the tag `since` giving their release.
 type (
-	// CreateAliasRequest names a key. AliasName has the prefix "alias/".
+	// CreateAliasRequest creates an alias for a key. AliasName includes the prefix "alias/".
 	CreateAliasRequest struct {
 		AliasName   string `json:"name" is:"required,AliasName"`
 		TargetKeyID string `json:"target_key_id" is:"required,TargetKey"`
 	}
 
-	// UpdateAliasRequest moves an alias; the path carries its name without "alias/".
+	// UpdateAliasRequest points an alias at another key. The path carries the alias name without "alias/".
 	UpdateAliasRequest struct {
 		AliasName   string `json:"-" path:"name" is:"required,AliasName"`
 		TargetKeyID string `json:"target_key_id" is:"required,TargetKey"`
 	}
 
-	// DeleteAliasRequest deletes an alias; the path carries its name without "alias/".
+	// DeleteAliasRequest deletes an alias. The path carries the alias name without "alias/".
 	DeleteAliasRequest struct {
 		AliasName string `json:"-" path:"name" is:"required,AliasName"`
 	}
 
-	// ListAliasesRequest pages through aliases, of one key when KeyID is set.
+	// ListAliasesRequest asks for a page of aliases. If KeyID is set, only that key's aliases are listed.
 	ListAliasesRequest struct {
 		KeyID  string `json:"-" query:"key_id" is:"KeyID"`
 		Limit  int    `json:"-" query:"limit" is:"noted,Page100"`
@@ -54,7 +60,7 @@ type (
 		LastUpdatedDate time.Time `json:"updated_at"`
 	}
 
-	// AliasAnswer is the answer of what creates or moves one alias.
+	// AliasAnswer carries the alias that was created or updated.
 	AliasAnswer struct {
 		Alias AliasEntry `json:"alias"`
 	}
@@ -65,10 +71,10 @@ type (
 		NextMarker string       `json:"next_marker,omitempty"`
 	}
 
-	// Empty is the request or answer that carries nothing.
+	// Empty is a request or response without fields.
 	Empty struct{}
 
-	// CallerIdentityAnswer says who the caller is.
+	// CallerIdentityAnswer identifies the caller.
 	CallerIdentityAnswer struct {
 		Account string `json:"account"`
 		ARN     string `json:"arn"`
@@ -92,9 +98,10 @@ type (
 		Value string `json:"value"`
 	}
 
-	// CreateAccountRequest makes a tenant.
+	// CreateAccountRequest creates an account (a tenant).
 	CreateAccountRequest struct {
-		AccountID string `json:"account_id,omitempty" is:"noted,Account"` // 12 digits; empty: chosen at random
+		// the 12-digit id of the new account; chosen at random if empty
+		AccountID string `json:"account_id,omitempty" is:"noted,Account"`
 		Name      string `json:"name,omitempty" is:"noted,AccountName"`
 	}
 
@@ -103,17 +110,17 @@ type (
 		AccountID string `json:"-" path:"account" is:"required,noted,Account"`
 	}
 
-	// AccountAliasRequest names the alias of the caller's account.
+	// AccountAliasRequest gives an alias for the caller's account.
 	AccountAliasRequest struct {
 		AccountAlias string `json:"account_alias" is:"required,noted,AccountAlias"`
 	}
 
-	// DeleteAccountAliasRequest names the alias that the caller's account has.
+	// DeleteAccountAliasRequest names the alias to remove from the caller's account.
 	DeleteAccountAliasRequest struct {
 		AccountAlias string `json:"-" path:"name" is:"required,noted,AccountAlias"`
 	}
 
-	// ListAccountAliasesAnswer carries the alias of the caller's account: one at most.
+	// ListAccountAliasesAnswer lists the aliases of the caller's account. An account has at most one alias.
 	ListAccountAliasesAnswer struct {
 		AccountAliases []string `json:"account_aliases"`
 	}
@@ -127,7 +134,7 @@ type (
 		CreatedAt time.Time `json:"created_at"`
 	}
 
-	// CreateAccountAnswer carries the account and, this once, its root access key.
+	// CreateAccountAnswer carries the new account and its root access key. The secret is returned only this once.
 	CreateAccountAnswer struct {
 		Account         AccountEntry    `json:"account"`
 		AccessKeyID     string          `json:"access_key_id"`
@@ -156,19 +163,22 @@ type (
 		Healthy      bool   `json:"healthy"`
 		AppliedIndex uint64 `json:"applied_index"`
 		Version      string `json:"version"`
-		Reason       string `json:"reason,omitempty"`  // why it is not healthy
-		Demoted      bool   `json:"demoted,omitempty"` // has no vote until an operator gives it one
-		Replica      bool   `json:"replica,omitzero"`  // has no vote, by its own configuration
+		Reason       string `json:"reason,omitempty"` // the reason why the node is not healthy
+		// whether the node was demoted; it has no vote until an operator promotes it
+		Demoted bool `json:"demoted,omitempty"`
+		Replica bool `json:"replica,omitzero"` // whether the node is configured as a replica, which has no vote
 	}
 
-	// MembersAnswer lists the members.
+	// MembersAnswer lists the nodes of the cluster.
 	MembersAnswer struct {
 		Members []Member `json:"members"`
 	}
 
-	// AllowMemberRequest lets a removed or unexpected node name join.
+	// AllowMemberRequest allows a node to join whose name was removed or is not expected.
 	AllowMemberRequest struct {
-		Key  string `json:"key,omitempty" is:"noted,KeyFingerprint"` // fingerprint of a removed node's certificate key, which is refused otherwise: SHA256: and 64 hexadecimal digits
+		// the fingerprint ("SHA256:" and 64 hexadecimal digits) of a removed node's certificate key, which is otherwise
+		// refused
+		Key  string `json:"key,omitempty" is:"noted,KeyFingerprint"`
 		Name string `json:"-" path:"name" is:"required,noted,NodeName"`
 	}
 
@@ -182,12 +192,13 @@ type (
 		Name string `json:"-" path:"name" is:"required,noted,NodeName"`
 	}
 
-	// TransferLeadershipRequest names who is to lead; empty: the fittest other node.
+	// TransferLeadershipRequest names the node that should become the leader. If the name is empty, the most suitable
+	// other node is chosen.
 	TransferLeadershipRequest struct {
 		Name string `json:"name,omitempty" is:"noted,NodeName"`
 	}
 
-	// TransferLeadershipAnswer says who leads.
+	// TransferLeadershipAnswer names the leader after the transfer.
 	TransferLeadershipAnswer struct {
 		LeaderName string `json:"leader_name"`
 	}

@@ -5,51 +5,59 @@ import (
 	"time"
 )
 
-// ActionReadAudit lets a principal of the operator account see the audit records of all accounts, and those that belong to no
-// account. All other principals see the records of their own account.
+// ActionReadAudit lets a principal of the operator account see the audit records of all accounts, and the records that
+// belong to no account. All other principals see only the records of their own account.
 const ActionReadAudit = "lockstep:ReadAudit"
 
-// Requests and answers of the operations on the audit trail.
+// These are the requests and responses of the operations on the audit trail.
 type (
-	// LookupEventsRequest pages through the records of the audit trail of all nodes, newest first. Each
-	// member that is set is a filter, and records match all of them.
+	// LookupEventsRequest asks for a page of audit records from all nodes, newest first. Each field that is set is a
+	// filter, and a record must match all filters.
 	LookupEventsRequest struct {
-		StartTime       string `json:"-" query:"start_time" is:"Filter"` // RFC 3339; eventTime is not before
-		EndTime         string `json:"-" query:"end_time" is:"Filter"`   // RFC 3339; eventTime is not after
-		Principal       string `json:"-" query:"principal" is:"Filter"`  // the caller's ARN, principal id or access key id, or the ARN of its session's role
-		KeyID           string `json:"-" query:"key" is:"Filter"`        // key id, key ARN, alias name or alias ARN
+		// the earliest searchTimeout to include, in RFC 3339 format
+		StartTime string `json:"-" query:"start_time" is:"Filter"`
+		// the latest searchTimeout to include, in RFC 3339 format
+		EndTime         string `json:"-" query:"end_time" is:"Filter"`
+		Principal       string `json:"-" query:"principal" is:"Filter"` // the caller's ARN, principal id or access key id, or the ARN of its session's role
+		KeyID           string `json:"-" query:"key" is:"Filter"`       // a key id, key ARN, alias name or alias ARN
 		EventName       string `json:"-" query:"event" is:"Filter"`
 		SourceIPAddress string `json:"-" query:"source" is:"Filter"`
 		ErrorCode       string `json:"-" query:"error" is:"Filter"`
 		RequestID       string `json:"-" query:"request_id" is:"Filter"`
 		EventID         string `json:"-" query:"event_id" is:"Filter"`
-		AccountID       string `json:"-" query:"account" is:"Filter"`       // the caller's account, or that of a resource
-		ReadOnly        string `json:"-" query:"read_only" is:"Filter"`     // "true" or "false"
-		Limit           int    `json:"-" query:"limit" is:"noted,Page1000"` // 1 to 1000, default 50; a page may be shorter although another one follows
-		Marker          string `json:"-" query:"marker" is:"noted"`
+		// the account of the caller or of a resource in the record
+		AccountID string `json:"-" query:"account" is:"Filter"`
+		// "true" for read-only events, or "false" for all other events
+		ReadOnly string `json:"-" query:"read_only" is:"Filter"`
+		// the maximum number of records, 1 to 1000 (default 50); a page may be shorter even if more pages follow
+		Limit  int    `json:"-" query:"limit" is:"noted,Page1000"`
+		Marker string `json:"-" query:"marker" is:"noted"`
 	}
 
-	// LookupEventsAnswer is one page of records. Each stands as it does in the file of the node that wrote it: a CloudTrail
-	// event, in camelCase.
+	// LookupEventsAnswer is one page of audit records. Each record appears exactly as its node wrote it to the audit
+	// file: as a CloudTrail event, in camelCase.
 	LookupEventsAnswer struct {
-		Events      []json.RawMessage `json:"events"`
-		NextMarker  string            `json:"next_marker,omitempty"`
-		SilentNodes int               `json:"silent_nodes,omitempty"` // members whose records may be missing: they did not answer, or could not read all of them
+		Events     []json.RawMessage `json:"events"`
+		NextMarker string            `json:"next_marker,omitempty"`
+		// the number of nodes whose records may be missing, because they did not respond or could not read all their
+		// records
+		SilentNodes int `json:"silent_nodes,omitempty"`
 	}
 
-	// AuditCheckpointAnswer holds the latest head of each node's audit trail that the cluster has in its state. The trail's files are
-	// verified against them.
+	// AuditCheckpointAnswer holds the latest head of each node's audit trail, as recorded in the cluster's state. Audit
+	// files are verified against these heads.
 	AuditCheckpointAnswer struct {
-		ClusterID string             `json:"cluster_id"` // hexadecimal
-		Anchors   []AuditAnchorEntry `json:"anchors"`    // by node
+		ClusterID string             `json:"cluster_id"` // the id of the cluster, in hexadecimal
+		Anchors   []AuditAnchorEntry `json:"anchors"`    // the latest head of each node, ordered by node
 	}
 
 	// AuditAnchorEntry is the latest signed head of one node's audit trail.
 	AuditAnchorEntry struct {
-		Node      string    `json:"node"`
-		PublicKey []byte    `json:"public_key"` // Ed25519 (RFC 8032), 32 bytes
-		Seq       uint64    `json:"seq"`        // position of the record in the node's trail
-		Hash      string    `json:"hash"`       // SHA-256 of its line, base64url without padding
-		Time      time.Time `json:"time"`       // when the node signed it, by its clock
+		Node string `json:"node"`
+		// the 32-byte Ed25519 key (RFC 8032) that verifies the node's signatures
+		PublicKey []byte    `json:"public_key"`
+		Seq       uint64    `json:"seq"`  // the position of the head record in the node's audit trail
+		Hash      string    `json:"hash"` // the SHA-256 of the head record's line, in base64url without padding
+		Time      time.Time `json:"time"` // the time at which the node signed the head, by its own clock
 	}
 )

@@ -1,6 +1,7 @@
 package kms
 
-// A batch is another message of Encrypt, Decrypt or GenerateDataKey: it needs the same rights, and its audit records have the same name.
+// A batch is an alternative request form of Encrypt, Decrypt or GenerateDataKey. It needs the same permissions as that
+// operation, and its audit records have the same event name.
 type (
 	// EncryptBatchRequest asks for 1 to 500 encryptions under one symmetric key.
 	EncryptBatchRequest struct {
@@ -14,7 +15,8 @@ type (
 		EncryptionContext map[string]string `json:"encryption_context,omitempty"`
 	}
 
-	// DecryptBatchRequest asks for the plaintexts of 1 to 500 ciphertexts, of any symmetric keys.
+	// DecryptBatchRequest asks for the decryption of 1 to 500 ciphertexts, which may belong to different symmetric
+	// keys.
 	DecryptBatchRequest struct {
 		Items []DecryptItem `json:"items" is:"required,Items"`
 	}
@@ -32,19 +34,20 @@ type (
 		WithoutPlaintext bool          `json:"without_plaintext,omitzero"`
 	}
 
-	// DataKeyItem is one data key of a batch, by spec or by length. With neither it has 32 bytes.
+	// DataKeyItem describes one data key of a batch, by spec or by length. If neither is given, the data key has 32
+	// bytes.
 	DataKeyItem struct {
 		KeySpec           DataKeySpec       `json:"key_spec,omitempty"`
 		NumberOfBytes     *int              `json:"number_of_bytes,omitempty"`
 		EncryptionContext map[string]string `json:"encryption_context,omitempty"`
 	}
 
-	// BatchAnswer has the outcome of each item.
+	// BatchAnswer carries the result of each item of a batch.
 	BatchAnswer struct {
-		Results []BatchResult `json:"results"` // in the order of the items
+		Results []BatchResult `json:"results"` // the results, in the same order as the items of the request
 	}
 
-	// BatchResult is what became of one item: either an error, or what was asked for.
+	// BatchResult is the result of one item of a batch: either an error or the requested output.
 	BatchResult struct {
 		Plaintext      Sensitive  `json:"plaintext,omitzero"`
 		CiphertextBlob []byte     `json:"ciphertext,omitzero"`
@@ -52,11 +55,11 @@ type (
 		Error          *ItemError `json:"error,omitzero"`
 	}
 
-	// ItemError is the error that a single call would have had.
+	// ItemError is the error of one item of a batch. A separate call for the item would have returned the same error.
 	ItemError struct {
 		Code    Code   `json:"code"`
 		Message string `json:"message"`
 	}
 )
 
-func (q *GenerateDataKeyBatchRequest) bare() bool { return q != nil && q.WithoutPlaintext }
+func (q *GenerateDataKeyBatchRequest) withoutPlaintext() bool { return q != nil && q.WithoutPlaintext }

@@ -2,27 +2,28 @@ package kms
 
 import "time"
 
-// CountedDays is for how many days the uses of a key are kept.
+// CountedDays is the number of days for which a key's use counts are kept.
 const CountedDays = 30
 
 const dayMillis = 24 * 60 * 60 * 1000
 
-// UseCount is how often one node used a key on one day, while it stayed unsealed. It only grows, so of two reports of one counter
-// the higher is the later, and no use counts twice however often it is reported.
+// UseCount counts the uses of a key by one node on one day, during one period in which the node stayed unsealed. The
+// count only grows, so the higher of two reports for a counter is the newer one, and a repeated report never counts a
+// use twice.
 type UseCount struct {
-	Day     int32  `cbor:"1,keyasint"` // see DayOf
-	Counter uint32 `cbor:"2,keyasint"` // random
+	Day     int32  `cbor:"1,keyasint"` // day number, as returned by DayOf
+	Counter uint32 `cbor:"2,keyasint"` // random id of the counter
 	Uses    int64  `cbor:"3,keyasint"`
 }
 
-// DayOf numbers the UTC day of a time in Unix milliseconds.
+// DayOf returns the number of the UTC day that contains ms, a time in Unix milliseconds.
 func DayOf(ms int64) int32 { return int32(ms / dayMillis) }
 
-// Date returns the day as 2006-01-02.
+// Date returns the day in the format 2006-01-02.
 func (c UseCount) Date() string { return Time(int64(c.Day) * dayMillis).Format(time.DateOnly) }
 
-// DayUses is how often a key was used on a day.
+// DayUses is the number of times that a key was used on one day.
 type DayUses struct {
-	Day  string `json:"day"`  // UTC, as 2006-01-02
-	Uses int64  `json:"uses"` // successful cryptographic operations
+	Day  string `json:"day"`  // the date in UTC, as YYYY-MM-DD
+	Uses int64  `json:"uses"` // the number of successful cryptographic operations
 }

@@ -1,10 +1,10 @@
 package kms
 
-// Recipient asks that a plaintext be encrypted to an enclave (CMS EnvelopedData). No field of it is read:
-// it is known so that it can be refused.
+// Recipient asks for the plaintext to be encrypted to an enclave (CMS EnvelopedData). This is not supported: a request
+// with a recipient is refused, whatever its fields are.
 type Recipient map[string]any
 
-// Requests and answers of cryptography. KeyID in answers is the key's ARN.
+// These are the requests and responses of the cryptographic operations. In responses, KeyID is the key's ARN.
 type (
 	// EncryptRequest asks for the encryption of up to 4096 bytes.
 	EncryptRequest struct {
@@ -31,12 +31,13 @@ type (
 		GrantTokens         []string            `json:"grant_tokens,omitempty" is:"GrantTokens"`
 		EncryptionAlgorithm EncryptionAlgorithm `json:"encryption_algorithm,omitempty" is:"required,Encryption"`
 		EncryptionContext   map[string]string   `json:"encryption_context,omitempty" is:"Context"`
-		DryRunModifiers     []string            `json:"dry_run_modifiers,omitempty" is:"noted,DryRunModifiers"` // of a dry run: IGNORE_CIPHERTEXT
-		DryRun              bool                `json:"dry_run,omitempty" is:"DryRun"`
-		CiphertextBlob      []byte              `json:"ciphertext"`
+		// options for a dry run; the only option is IGNORE_CIPHERTEXT
+		DryRunModifiers []string `json:"dry_run_modifiers,omitempty" is:"noted,DryRunModifiers"`
+		DryRun          bool     `json:"dry_run,omitempty" is:"DryRun"`
+		CiphertextBlob  []byte   `json:"ciphertext"`
 	}
 
-	// DecryptAnswer carries the plaintext. KeyID is the ARN of the key that decrypted.
+	// DecryptAnswer carries the plaintext. KeyID is the ARN of the key that decrypted the ciphertext.
 	DecryptAnswer struct {
 		Plaintext           Sensitive           `json:"plaintext"`
 		KeyID               string              `json:"key_id"`
@@ -70,8 +71,8 @@ type (
 		DestinationKeyMaterialID       string              `json:"destination_key_material_id,omitempty"`
 	}
 
-	// GenerateDataKeyRequest asks for a random data key, by spec or by length (1-1024 bytes), never
-	// both. On the REST door WithoutPlaintext turns it into GenerateDataKeyWithoutPlaintext.
+	// GenerateDataKeyRequest asks for a random data key, either by spec or by length (1-1024 bytes). In the REST API,
+	// setting WithoutPlaintext makes the operation GenerateDataKeyWithoutPlaintext.
 	GenerateDataKeyRequest struct {
 		Recipient         Recipient         `json:"recipient,omitempty" is:"Recipient"`
 		KeyID             string            `json:"-" path:"key" is:"required,Key"`
@@ -91,8 +92,8 @@ type (
 		KeyMaterialID  string    `json:"key_material_id,omitempty"`
 	}
 
-	// GenerateDataKeyPairRequest asks for a random key pair whose private key is encrypted under a symmetric
-	// key. On the REST door WithoutPlaintext turns it into GenerateDataKeyPairWithoutPlaintext.
+	// GenerateDataKeyPairRequest asks for a random key pair whose private key is encrypted under a symmetric key. In
+	// the REST API, setting WithoutPlaintext makes the operation GenerateDataKeyPairWithoutPlaintext.
 	GenerateDataKeyPairRequest struct {
 		Recipient         Recipient         `json:"recipient,omitempty" is:"Recipient"`
 		KeyID             string            `json:"-" path:"key" is:"required,Key"`
@@ -103,7 +104,7 @@ type (
 		WithoutPlaintext  bool              `json:"without_plaintext,omitempty"`
 	}
 
-	// GenerateDataKeyPairAnswer carries a key pair: the private key as PKCS#8, the public one as SPKI, both DER.
+	// GenerateDataKeyPairAnswer carries a DER-encoded key pair: the private key as PKCS#8 and the public key as SPKI.
 	GenerateDataKeyPairAnswer struct {
 		PrivateKeyPlaintext      Sensitive `json:"private_key_plaintext,omitempty"`
 		PrivateKeyCiphertextBlob []byte    `json:"private_key_ciphertext"`
@@ -115,9 +116,10 @@ type (
 
 	// GenerateRandomRequest asks for 1-1024 random bytes.
 	GenerateRandomRequest struct {
-		Recipient        Recipient `json:"recipient,omitempty" is:"Recipient"`
-		NumberOfBytes    *int      `json:"number_of_bytes"`
-		CustomKeyStoreID string    `json:"custom_key_store_id,omitempty"` // refused: no key store outside the cluster is served
+		Recipient     Recipient `json:"recipient,omitempty" is:"Recipient"`
+		NumberOfBytes *int      `json:"number_of_bytes"`
+		// not supported; a request that names a key store outside the cluster is refused
+		CustomKeyStoreID string `json:"custom_key_store_id,omitempty"`
 	}
 
 	// GenerateRandomAnswer carries random bytes.
@@ -131,20 +133,22 @@ type (
 		KeyID            string           `json:"-" path:"key" is:"required,Key"`
 		GrantTokens      []string         `json:"grant_tokens,omitempty" is:"GrantTokens"`
 		SigningAlgorithm SigningAlgorithm `json:"signing_algorithm" is:"required,noted"`
-		MessageType      MessageType      `json:"message_type,omitempty" is:"required,MessageType"` // default RAW
-		SignatureFormat  SignatureFormat  `json:"signature_format,omitempty" is:"noted"`            // default der
-		DryRun           bool             `json:"dry_run,omitempty" is:"DryRun"`
+		// the form in which the message is given; RAW by default
+		MessageType MessageType `json:"message_type,omitempty" is:"required,MessageType"`
+		// the encoding of an ECDSA signature; der by default
+		SignatureFormat SignatureFormat `json:"signature_format,omitempty" is:"noted"`
+		DryRun          bool            `json:"dry_run,omitempty" is:"DryRun"`
 	}
 
-	// SignAnswer carries the signature: PKCS #1 (RFC 8017), for ECDSA as SignatureFormat says, as FIPS 204 and RFC 8032
-	// have it for ML-DSA and Ed25519.
+	// SignAnswer carries the signature. RSA signatures follow PKCS #1 (RFC 8017), ML-DSA signatures FIPS 204, and
+	// Ed25519 signatures RFC 8032. ECDSA signatures have the requested signature format.
 	SignAnswer struct {
 		KeyID            string           `json:"key_id"`
 		Signature        []byte           `json:"signature"`
 		SigningAlgorithm SigningAlgorithm `json:"signing_algorithm"`
 	}
 
-	// VerifyRequest asks whether a signature is right. One that is not is CodeInvalidSignature.
+	// VerifyRequest asks whether a signature is valid. An invalid signature gives the error CodeInvalidSignature.
 	VerifyRequest struct {
 		Signature        []byte           `json:"signature" is:"required,Blob"`
 		Message          Sensitive        `json:"message" is:"required,Signed"`
@@ -156,7 +160,7 @@ type (
 		DryRun           bool             `json:"dry_run,omitempty" is:"DryRun"`
 	}
 
-	// VerifyAnswer says that a signature is right; there is no answer for one that is not.
+	// VerifyAnswer confirms that a signature is valid. An invalid signature gives an error instead.
 	VerifyAnswer struct {
 		KeyID            string           `json:"key_id"`
 		SignatureValid   bool             `json:"signature_valid"`
@@ -179,7 +183,7 @@ type (
 		MacAlgorithm MacAlgorithm `json:"mac_algorithm"`
 	}
 
-	// VerifyMacRequest asks whether an HMAC is right. One that is not is CodeInvalidMac.
+	// VerifyMacRequest asks whether an HMAC is valid. An invalid HMAC gives the error CodeInvalidMac.
 	VerifyMacRequest struct {
 		Mac          []byte       `json:"mac" is:"required,Blob"`
 		Message      Sensitive    `json:"message" is:"required,Message"`
@@ -189,7 +193,7 @@ type (
 		DryRun       bool         `json:"dry_run,omitempty" is:"DryRun"`
 	}
 
-	// VerifyMacAnswer says that an HMAC is right; there is no answer for one that is not.
+	// VerifyMacAnswer confirms that an HMAC is valid. An invalid HMAC gives an error instead.
 	VerifyMacAnswer struct {
 		KeyID        string       `json:"key_id"`
 		MacValid     bool         `json:"mac_valid"`
@@ -199,10 +203,10 @@ type (
 	// GetPublicKeyRequest asks for the public key of an asymmetric key.
 	GetPublicKeyRequest struct {
 		KeyID       string   `json:"-" path:"key" is:"required,Key"`
-		GrantTokens []string `json:"-" query:"grant_tokens" is:"GrantTokens"` // comma-separated
+		GrantTokens []string `json:"-" query:"grant_tokens" is:"GrantTokens"` // grant tokens, separated by commas
 	}
 
-	// GetPublicKeyAnswer carries the public key, SubjectPublicKeyInfo in DER (RFC 5280).
+	// GetPublicKeyAnswer carries the public key as a DER-encoded SubjectPublicKeyInfo (RFC 5280).
 	GetPublicKeyAnswer struct {
 		KeyID                   string                   `json:"key_id"`
 		PublicKey               []byte                   `json:"public_key"`
@@ -214,7 +218,8 @@ type (
 		EncapsulationAlgorithms []EncapsulationAlgorithm `json:"encapsulation_algorithms,omitempty"`
 	}
 
-	// DeriveSharedSecretRequest asks for the ECDH secret with another's public key, SPKI in DER.
+	// DeriveSharedSecretRequest asks for the ECDH shared secret between a key and a peer's public key, given as
+	// DER-encoded SPKI.
 	DeriveSharedSecretRequest struct {
 		Recipient             Recipient             `json:"recipient,omitempty" is:"Recipient"`
 		PublicKey             []byte                `json:"public_key" is:"required,PublicKey"`
@@ -224,7 +229,8 @@ type (
 		DryRun                bool                  `json:"dry_run,omitempty" is:"DryRun"`
 	}
 
-	// DeriveSharedSecretAnswer carries the raw secret: the x-coordinate (SP 800-56A).
+	// DeriveSharedSecretAnswer carries the raw shared secret, which is the x-coordinate of the shared point (SP
+	// 800-56A).
 	DeriveSharedSecretAnswer struct {
 		KeyID                 string                `json:"key_id"`
 		SharedSecret          Sensitive             `json:"shared_secret"`
@@ -257,7 +263,7 @@ type (
 		DryRun                     bool                   `json:"dry_run,omitempty" is:"DryRun"`
 	}
 
-	// DecapsulateAnswer carries the shared secret, 32 bytes.
+	// DecapsulateAnswer carries the 32-byte shared secret.
 	DecapsulateAnswer struct {
 		KeyID                  string                 `json:"key_id"`
 		SharedSecret           Sensitive              `json:"shared_secret"`
@@ -265,5 +271,5 @@ type (
 	}
 )
 
-func (q *GenerateDataKeyRequest) bare() bool     { return q != nil && q.WithoutPlaintext }
-func (q *GenerateDataKeyPairRequest) bare() bool { return q != nil && q.WithoutPlaintext }
+func (q *GenerateDataKeyRequest) withoutPlaintext() bool     { return q != nil && q.WithoutPlaintext }
+func (q *GenerateDataKeyPairRequest) withoutPlaintext() bool { return q != nil && q.WithoutPlaintext }

@@ -1,66 +1,51 @@
 package kms
 
 import (
-	"encoding/json"
 	"time"
 )
 
-// PolicyDocument is the text of a policy document as its author wrote it. In JSON a request may carry it as a
-// string or, as it is, as an object.
-type PolicyDocument string
-
-// UnmarshalJSON takes a string or an object.
-func (d *PolicyDocument) UnmarshalJSON(raw []byte) error {
-	if len(raw) > 0 && raw[0] == '"' {
-		return json.Unmarshal(raw, (*string)(d))
-	}
-	if string(raw) != "null" {
-		*d = PolicyDocument(raw)
-	}
-	return nil
-}
-
-// Requests and answers about identities, their access keys, policies and providers, and about sessions. Names of
-// users, groups and roles are in the path as {name}.
+// Requests and responses for identities, access keys, policies, identity providers and sessions. The name of a user,
+// group or role appears in the URL path as {name}.
 type (
-	// CreateUserRequest asks for a user.
+	// CreateUserRequest creates a user.
 	CreateUserRequest struct {
 		Name                string            `json:"name" is:"required,UserName"`
-		Path                string            `json:"path,omitempty" is:"Path"` // "/" when empty
+		Path                string            `json:"path,omitempty" is:"Path"` // the path of the user; defaults to "/"
 		PermissionsBoundary string            `json:"permissions_boundary,omitempty" is:"noted"`
 		Tags                map[string]string `json:"tags,omitempty" is:"Tags"`
 	}
 
-	// CreateGroupRequest asks for a group.
+	// CreateGroupRequest creates a group.
 	CreateGroupRequest struct {
 		Name string `json:"name" is:"required,GroupName"`
 		Path string `json:"path,omitempty" is:"Path"`
 	}
 
-	// CreateRoleRequest asks for a role.
+	// CreateRoleRequest creates a role.
 	CreateRoleRequest struct {
-		Name                     string            `json:"name" is:"required,RoleName"`
-		Path                     string            `json:"path,omitempty" is:"Path"`
-		AssumeRolePolicyDocument PolicyDocument    `json:"assume_role_policy_document"`
-		Description              string            `json:"description,omitempty" is:"later,noted,Note"`
-		MaxSessionDuration       *int              `json:"max_session_duration,omitempty" is:"later,noted,RoleDuration"` // seconds, 3600 to 43200, 3600 when nil
-		PermissionsBoundary      string            `json:"permissions_boundary,omitempty" is:"noted"`
-		Tags                     map[string]string `json:"tags,omitempty" is:"Tags"`
+		Name                     string         `json:"name" is:"required,RoleName"`
+		Path                     string         `json:"path,omitempty" is:"Path"`
+		AssumeRolePolicyDocument PolicyDocument `json:"assume_role_policy_document"`
+		Description              string         `json:"description,omitempty" is:"later,noted,Note"`
+		// MaxSessionDuration is the maximum duration of a session, from 3600 to 43200 seconds. The default is 3600.
+		MaxSessionDuration  *int              `json:"max_session_duration,omitempty" is:"later,noted,RoleDuration"`
+		PermissionsBoundary string            `json:"permissions_boundary,omitempty" is:"noted"`
+		Tags                map[string]string `json:"tags,omitempty" is:"Tags"`
 	}
 
-	// IdentityRequest names a user, group or role. An AWS door may leave the name of a user to be the caller's.
+	// IdentityRequest names a user, group or role. In the AWS API, an omitted user name can stand for the caller.
 	IdentityRequest struct {
 		Name string `json:"-" path:"name" is:"required,IdentityName"`
 	}
 
-	// IdentityListRequest pages through what belongs to a user, group or role.
+	// IdentityListRequest requests one page of the items that belong to a user, group or role.
 	IdentityListRequest struct {
 		Name   string `json:"-" path:"name" is:"required,GroupName"`
 		Limit  int    `json:"-" query:"limit" is:"noted,Page1000"`
 		Marker string `json:"-" query:"marker" is:"noted"`
 	}
 
-	// IdentityEntry describes a user, group or role, without the members that its type does not have.
+	// IdentityEntry describes a user, group or role. Fields that do not apply to that kind of identity are omitted.
 	IdentityEntry struct {
 		Name                     string            `json:"name"`
 		ID                       string            `json:"id"`
@@ -71,8 +56,9 @@ type (
 		Tags                     map[string]string `json:"tags,omitempty"`
 		Description              string            `json:"description,omitempty"`
 		AssumeRolePolicyDocument string            `json:"assume_role_policy_document,omitempty"`
-		MaxSessionDuration       int               `json:"max_session_duration,omitzero"` // seconds
-		SessionsValidFrom        *time.Time        `json:"sessions_valid_from,omitempty"`
+		// the maximum duration of a session, in seconds
+		MaxSessionDuration int        `json:"max_session_duration,omitzero"`
+		SessionsValidFrom  *time.Time `json:"sessions_valid_from,omitempty"`
 	}
 
 	// UserAnswer carries a user.
@@ -121,32 +107,35 @@ type (
 		Tags map[string]string `json:"tags" is:"required,Tags"`
 	}
 
-	// UntagIdentityRequest takes tags off a user or role.
+	// UntagIdentityRequest removes tags from a user or role.
 	UntagIdentityRequest struct {
 		Name    string   `json:"-" path:"name" is:"required,IdentityName"`
 		TagKeys []string `json:"tag_keys" is:"required,TagKeys"`
 	}
 
-	// GroupMemberRequest puts a user into a group or takes it out.
+	// GroupMemberRequest adds a user to a group or removes a user from a group.
 	GroupMemberRequest struct {
-		Name     string `json:"-" path:"name" is:"required,GroupName"` // of the group
+		Name     string `json:"-" path:"name" is:"required,GroupName"` // the name of the group
 		UserName string `json:"user_name" is:"required,UserName"`
 	}
 
-	// UpdateRoleRequest changes a role. Members that are nil stay as they are.
+	// UpdateRoleRequest changes a role. Omitted fields keep their values.
 	UpdateRoleRequest struct {
-		Name               string  `json:"-" path:"name" is:"required,later,RoleName"`
-		Description        *string `json:"description,omitempty" is:"noted,Note"`
-		MaxSessionDuration *int    `json:"max_session_duration,omitempty" is:"later,noted,RoleDuration"` // seconds
+		Name        string  `json:"-" path:"name" is:"required,later,RoleName"`
+		Description *string `json:"description,omitempty" is:"noted,Note"`
+		// MaxSessionDuration is the maximum duration of a session of the role, in seconds.
+		MaxSessionDuration *int `json:"max_session_duration,omitempty" is:"later,noted,RoleDuration"`
 	}
 
-	// UpdateAssumeRolePolicyRequest replaces the trust policy of a role, which says who may assume it.
+	// UpdateAssumeRolePolicyRequest replaces the trust policy of a role. The trust policy lists the principals that may
+	// assume the role.
 	UpdateAssumeRolePolicyRequest struct {
 		Name           string         `json:"-" path:"name" is:"required,RoleName"`
 		PolicyDocument PolicyDocument `json:"policy_document"`
 	}
 
-	// RevokeSessionsRequest revokes the sessions of a role that were issued before a time, or all of them when nil.
+	// RevokeSessionsRequest revokes the sessions of a role that were issued before the given time. If the time is
+	// omitted, all sessions are revoked.
 	RevokeSessionsRequest struct {
 		Name   string     `json:"-" path:"name" is:"required,RoleName"`
 		Before *time.Time `json:"before,omitempty" is:"noted"`
@@ -157,14 +146,15 @@ type (
 
 	// UpdateAccessKeyRequest makes an access key Active or Inactive.
 	UpdateAccessKeyRequest struct {
-		Name        string          `json:"-" path:"name" is:"required,IdentityName"` // of the user, or <root_account>
+		// the name of the user, or <root_account>
+		Name        string          `json:"-" path:"name" is:"required,IdentityName"`
 		AccessKeyID string          `json:"access_key_id" is:"required,noted,AccessKey"`
 		Status      AccessKeyStatus `json:"status" is:"required,noted"`
 	}
 
 	// DeleteAccessKeyRequest deletes an access key.
 	DeleteAccessKeyRequest struct {
-		Name        string `json:"-" path:"name" is:"required,IdentityName"` // of the user, or <root_account>
+		Name        string `json:"-" path:"name" is:"required,IdentityName"` // the name of the user, or <root_account>
 		AccessKeyID string `json:"access_key_id" is:"required,noted,AccessKey"`
 	}
 
@@ -176,13 +166,13 @@ type (
 		CreatedAt   time.Time       `json:"created_at"`
 	}
 
-	// AccessKeyAnswer carries an access key; SecretAccessKey only when it was just made.
+	// AccessKeyAnswer carries an access key. SecretAccessKey is returned only when the key is created.
 	AccessKeyAnswer struct {
 		AccessKey       AccessKeyEntry  `json:"access_key"`
 		SecretAccessKey SensitiveString `json:"secret_access_key,omitempty"`
 	}
 
-	// ListAccessKeysAnswer lists the access keys of a user: two at most.
+	// ListAccessKeysAnswer lists the access keys of a user. A user has at most two.
 	ListAccessKeysAnswer struct {
 		AccessKeys []AccessKeyEntry `json:"access_keys"`
 	}
@@ -192,16 +182,17 @@ type (
 		AccessKeyID string `json:"-" path:"id" is:"required,noted,AccessKey"`
 	}
 
-	// AccessKeyLastUsedAnswer says when an access key was last used, as far as the records and the nodes that answered know.
+	// AccessKeyLastUsedAnswer reports when an access key was last used, based on the stored records and on the nodes
+	// that responded.
 	AccessKeyLastUsedAnswer struct {
 		UserName     string     `json:"user_name"`
-		LastUsedDate *time.Time `json:"last_used_at,omitempty"` // nil: never
+		LastUsedDate *time.Time `json:"last_used_at,omitempty"` // the time of the last use; absent if never used
 		ServiceName  string     `json:"service_name,omitempty"`
 		Region       string     `json:"region,omitempty"`
-		SilentNodes  int        `json:"silent_nodes,omitzero"` // nodes that were asked and did not answer
+		SilentNodes  int        `json:"silent_nodes,omitzero"` // the number of nodes that did not respond
 	}
 
-	// CreatePolicyRequest asks for a managed policy.
+	// CreatePolicyRequest creates a managed policy.
 	CreatePolicyRequest struct {
 		Name           string            `json:"name" is:"required,later,PolicyName"`
 		Path           string            `json:"path,omitempty" is:"later,Path"`
@@ -217,17 +208,18 @@ type (
 
 	// PolicyEntry describes a managed policy.
 	PolicyEntry struct {
-		Name             string            `json:"name"`
-		ID               string            `json:"id"`
-		ARN              string            `json:"arn"`
-		Path             string            `json:"path"`
-		Description      string            `json:"description,omitempty"`
-		DefaultVersionID string            `json:"default_version_id"` // "v1"
-		AttachmentCount  int               `json:"attachment_count"`
-		BoundaryCount    int               `json:"permissions_boundary_usage_count"` // how many it bounds
-		Tags             map[string]string `json:"tags,omitempty"`
-		CreatedAt        time.Time         `json:"created_at"`
-		UpdatedAt        time.Time         `json:"updated_at"`
+		Name             string `json:"name"`
+		ID               string `json:"id"`
+		ARN              string `json:"arn"`
+		Path             string `json:"path"`
+		Description      string `json:"description,omitempty"`
+		DefaultVersionID string `json:"default_version_id"` // the id of the default version, such as "v1"
+		AttachmentCount  int    `json:"attachment_count"`
+		// BoundaryCount is the number of users and roles that have the policy as their permissions boundary.
+		BoundaryCount int               `json:"permissions_boundary_usage_count"`
+		Tags          map[string]string `json:"tags,omitempty"`
+		CreatedAt     time.Time         `json:"created_at"`
+		UpdatedAt     time.Time         `json:"updated_at"`
 	}
 
 	// PolicyAnswer carries a managed policy.
@@ -241,22 +233,22 @@ type (
 		Tags      map[string]string `json:"tags" is:"required,Tags"`
 	}
 
-	// UntagPolicyRequest takes tags off a managed policy.
+	// UntagPolicyRequest removes tags from a managed policy.
 	UntagPolicyRequest struct {
 		PolicyARN string   `json:"-" path:"policy" is:"required,PolicyARN"`
 		TagKeys   []string `json:"tag_keys" is:"required,TagKeys"`
 	}
 
-	// PolicyEntity is a user, group or role that has a managed policy.
+	// PolicyEntity is a user, group or role that uses a managed policy.
 	PolicyEntity struct {
 		Name     string `json:"name"`
 		ID       string `json:"id"`
 		Path     string `json:"path"`
-		Attached bool   `json:"attached"` // as one of its policies
-		Bounds   bool   `json:"bounds"`   // as its permissions boundary
+		Attached bool   `json:"attached"` // whether the policy is attached to the identity
+		Bounds   bool   `json:"bounds"`   // whether the policy is the identity's permissions boundary
 	}
 
-	// ListEntitiesForPolicyAnswer lists who has a managed policy.
+	// ListEntitiesForPolicyAnswer lists the users, groups and roles that use a managed policy.
 	ListEntitiesForPolicyAnswer struct {
 		Users  []PolicyEntity `json:"users"`
 		Groups []PolicyEntity `json:"groups"`
@@ -269,26 +261,27 @@ type (
 		NextMarker string        `json:"next_marker,omitempty"`
 	}
 
-	// CreatePolicyVersionRequest gives a managed policy another document.
+	// CreatePolicyVersionRequest adds a version with a new document to a managed policy.
 	CreatePolicyVersionRequest struct {
 		PolicyARN      string         `json:"-" path:"policy" is:"required,PolicyARN"`
 		PolicyDocument PolicyDocument `json:"policy_document"`
 		SetAsDefault   bool           `json:"set_as_default,omitempty"`
 	}
 
-	// PolicyVersionRequest names a version of a managed policy that is to be changed.
+	// PolicyVersionRequest names the version of a managed policy that an operation changes.
 	PolicyVersionRequest struct {
 		PolicyARN string `json:"-" path:"policy" is:"required,PolicyARN"`
-		VersionID string `json:"version_id" is:"noted"` // "v1"
+		VersionID string `json:"version_id" is:"noted"` // the id of the version, such as "v1"
 	}
 
-	// GetPolicyVersionRequest names a version of a managed policy; the default one when VersionID is empty.
+	// GetPolicyVersionRequest names a version of a managed policy. If VersionID is empty, the default version is
+	// returned.
 	GetPolicyVersionRequest struct {
 		PolicyARN string `json:"-" path:"policy" is:"required,PolicyARN"`
 		VersionID string `json:"-" query:"version_id" is:"noted"`
 	}
 
-	// PolicyVersionEntry is one version of a managed policy; a listing has no Document.
+	// PolicyVersionEntry is one version of a managed policy. Listings omit Document.
 	PolicyVersionEntry struct {
 		VersionID        string    `json:"version_id"`
 		IsDefaultVersion bool      `json:"is_default_version"`
@@ -301,7 +294,7 @@ type (
 		PolicyVersion PolicyVersionEntry `json:"policy_version"`
 	}
 
-	// ListPolicyVersionsAnswer lists the versions of a managed policy: five at most.
+	// ListPolicyVersionsAnswer lists the versions of a managed policy. A policy has at most five.
 	ListPolicyVersionsAnswer struct {
 		Versions []PolicyVersionEntry `json:"versions"`
 	}
@@ -312,7 +305,7 @@ type (
 		PolicyARN string `json:"policy_arn" is:"required,PolicyARN"`
 	}
 
-	// AttachedPolicy is a managed policy that is attached.
+	// AttachedPolicy is a managed policy that is attached to a user, group or role.
 	AttachedPolicy struct {
 		PolicyName string `json:"policy_name"`
 		PolicyARN  string `json:"policy_arn"`
@@ -344,7 +337,7 @@ type (
 
 	// InlinePolicyAnswer carries an inline policy.
 	InlinePolicyAnswer struct {
-		Name           string `json:"name"` // of the user, group or role
+		Name           string `json:"name"` // the name of the user, group or role
 		PolicyName     string `json:"policy_name"`
 		PolicyDocument string `json:"policy_document"`
 	}
@@ -354,41 +347,48 @@ type (
 		PolicyNames []string `json:"policy_names"`
 	}
 
-	// PutBoundaryRequest bounds a user or role by a managed policy.
+	// PutBoundaryRequest sets a managed policy as the permissions boundary of a user or role.
 	PutBoundaryRequest struct {
 		Name                string `json:"-" path:"name" is:"required,IdentityName"`
-		PermissionsBoundary string `json:"permissions_boundary" is:"required,PolicyARN"` // ARN of the policy
+		PermissionsBoundary string `json:"permissions_boundary" is:"required,PolicyARN"` // the ARN of the policy
 	}
 
 	// CreateOIDCProviderRequest makes an account trust an OpenID Connect issuer.
 	CreateOIDCProviderRequest struct {
-		URL           string   `json:"url" is:"required,Issuer"`  // the issuer, https
-		ClientIDList  []string `json:"client_id_list" is:"noted"` // audiences
-		CACertificate string   `json:"ca_certificate,omitempty"`  // PEM; "": the system's roots
-		JWKS          string   `json:"jwks,omitempty"`            // for an issuer that the nodes cannot reach
-		// ThumbprintList is kept for programs that compare it. It does not decide whether the issuer's certificate is trusted, as at
-		// AWS. SHA-1 in 40 hexadecimal digits, five at most.
+		URL          string   `json:"url" is:"required,Issuer"`  // the https URL of the issuer
+		ClientIDList []string `json:"client_id_list" is:"noted"` // the accepted token audiences
+		// CACertificate is the PEM certificate of the CA that is trusted for the issuer. If it is empty, the system's
+		// root certificates are used.
+		CACertificate string `json:"ca_certificate,omitempty"`
+		// JWKS is the issuer's JSON Web Key Set. Set it for an issuer that the nodes cannot reach.
+		JWKS string `json:"jwks,omitempty"`
+		// ThumbprintList is a list of up to five SHA-1 thumbprints of 40 hexadecimal digits each. It is stored for
+		// programs that compare it. As at AWS, it does not decide whether the issuer's certificate is trusted.
 		ThumbprintList []string          `json:"thumbprint_list,omitempty" is:"noted,ThumbprintList"`
 		Tags           map[string]string `json:"tags,omitempty" is:"Tags"`
 	}
 
-	// ProviderRequest names an OpenID Connect provider by its ARN or its URL without "https://", or a trust anchor
-	// by its ARN or name.
+	// ProviderRequest names an OpenID Connect provider or a trust anchor. A provider is named by its ARN or by its URL
+	// without "https://". A trust anchor is named by its ARN or its name.
 	ProviderRequest struct {
 		Provider string `json:"-" path:"provider" is:"required,noted,Reference"`
 	}
 
-	// ClientIDRequest adds an audience to an OpenID Connect provider or takes it away.
+	// ClientIDRequest adds or removes an audience of an OpenID Connect provider.
 	ClientIDRequest struct {
 		Provider string `json:"-" path:"provider" is:"required,noted,Reference"`
 		ClientID string `json:"client_id" is:"required,noted,Audience"`
 	}
 
-	// UpdateOIDCProviderRequest changes where the keys of an OpenID Connect provider come from. Members that are nil stay as they are.
+	// UpdateOIDCProviderRequest changes how the signing keys of an OpenID Connect provider are obtained. Omitted fields
+	// keep their values.
 	UpdateOIDCProviderRequest struct {
-		Provider      string  `json:"-" path:"provider" is:"required,noted,Reference"`
-		CACertificate *string `json:"ca_certificate,omitempty"` // PEM; "": the system's roots
-		JWKS          *string `json:"jwks,omitempty"`           // "": the keys that the issuer serves
+		Provider string `json:"-" path:"provider" is:"required,noted,Reference"`
+		// CACertificate is the PEM certificate of the CA that is trusted for the issuer. An empty string selects the
+		// system's root certificates.
+		CACertificate *string `json:"ca_certificate,omitempty"`
+		// JWKS is the issuer's JSON Web Key Set. An empty string means that the keys are fetched from the issuer.
+		JWKS *string `json:"jwks,omitempty"`
 	}
 
 	// UpdateThumbprintRequest replaces the thumbprints of an OpenID Connect provider.
@@ -403,7 +403,7 @@ type (
 		Tags     map[string]string `json:"tags" is:"required,Tags"`
 	}
 
-	// UntagProviderRequest takes tags off an OpenID Connect provider.
+	// UntagProviderRequest removes tags from an OpenID Connect provider.
 	UntagProviderRequest struct {
 		Provider string   `json:"-" path:"provider" is:"required,noted,Reference"`
 		TagKeys  []string `json:"tag_keys" is:"required,TagKeys"`
@@ -434,15 +434,18 @@ type (
 
 	// CreateTrustAnchorRequest makes an account trust a certificate authority for client certificates.
 	CreateTrustAnchorRequest struct {
-		Name        string               `json:"name" is:"required,noted,AnchorName"`
-		Certificate string               `json:"certificate" is:"required,Authorities"` // PEM, one or more
+		Name string `json:"name" is:"required,noted,AnchorName"`
+		// one or more CA certificates in PEM format
+		Certificate string               `json:"certificate" is:"required,Authorities"`
 		Mappings    []CertificateMapping `json:"mappings" is:"required,Mappings"`
 	}
 
-	// UpdateTrustAnchorRequest replaces the authorities of a trust anchor, its mappings, or both. Empty members stay as they are.
+	// UpdateTrustAnchorRequest replaces the CA certificates of a trust anchor, its mappings, or both. Empty fields keep
+	// their values.
 	UpdateTrustAnchorRequest struct {
-		Provider    string               `json:"-" path:"provider" is:"required,noted,Reference"`
-		Certificate string               `json:"certificate,omitempty" is:"Authorities"` // PEM, one or more
+		Provider string `json:"-" path:"provider" is:"required,noted,Reference"`
+		// one or more CA certificates in PEM format
+		Certificate string               `json:"certificate,omitempty" is:"Authorities"`
 		Mappings    []CertificateMapping `json:"mappings,omitempty" is:"Mappings"`
 	}
 
@@ -458,7 +461,8 @@ type (
 	// TrustAnchorAnswer carries a trust anchor.
 	TrustAnchorAnswer struct {
 		TrustAnchor TrustAnchorEntry `json:"trust_anchor"`
-		Warnings    []string         `json:"warnings,omitempty"` // parts of it that have no effect at present
+		// the parts of the trust anchor that currently have no effect
+		Warnings []string `json:"warnings,omitempty"`
 	}
 
 	// ListTrustAnchorsAnswer lists trust anchors.
@@ -466,19 +470,28 @@ type (
 		TrustAnchors []TrustAnchorEntry `json:"trust_anchors"`
 	}
 
-	// AssumeRoleRequest asks for a session of a role.
+	// AssumeRoleRequest requests a session of a role.
 	AssumeRoleRequest struct {
-		ExternalID        string            `json:"external_id,omitempty" is:"noted,ExternalID"`
-		DurationSeconds   *int              `json:"duration_seconds,omitempty" is:"noted,SessionDuration"` // from 900 to the role's maximum, 3600 when nil
-		RoleARN           string            `json:"role_arn" is:"required,RoleARN"`
-		RoleSessionName   string            `json:"role_session_name" is:"required,noted,SessionName"` // "" if a client certificate asks for its own role: then its serial number is the name
-		Policy            PolicyDocument    `json:"policy,omitempty" is:"SessionPolicy"`               // session policy
-		PolicyARNs        []string          `json:"policy_arns,omitempty" is:"noted,SessionPolicies"`  // managed policies as session policies
-		Tags              map[string]string `json:"tags,omitempty" is:"Tags"`                          // session tags
-		TransitiveTagKeys []string          `json:"transitive_tag_keys,omitempty" is:"TransitiveTags"` // keys of Tags that go on to sessions that this one asks for
+		ExternalID string `json:"external_id,omitempty" is:"noted,ExternalID"`
+		// DurationSeconds is the duration of the session in seconds, from 900 to the role's maximum. The default is
+		// 3600.
+		DurationSeconds *int   `json:"duration_seconds,omitempty" is:"noted,SessionDuration"`
+		RoleARN         string `json:"role_arn" is:"required,RoleARN"`
+		// RoleSessionName is the name of the session. It is empty when a caller with a client certificate assumes the
+		// certificate's own role. The session is then named after the certificate's serial number.
+		RoleSessionName string `json:"role_session_name" is:"required,noted,SessionName"`
+		// an inline session policy
+		Policy PolicyDocument `json:"policy,omitempty" is:"SessionPolicy"`
+		// PolicyARNs is the list of ARNs of managed policies to use as session policies.
+		PolicyARNs []string `json:"policy_arns,omitempty" is:"noted,SessionPolicies"`
+		// the session tags
+		Tags map[string]string `json:"tags,omitempty" is:"Tags"`
+		// TransitiveTagKeys is the list of the keys in Tags that are inherited by sessions requested from this session.
+		TransitiveTagKeys []string `json:"transitive_tag_keys,omitempty" is:"TransitiveTags"`
 	}
 
-	// AssumeRoleWithWebIdentityRequest asks for a session of a role, by an OpenID Connect token instead of an identity.
+	// AssumeRoleWithWebIdentityRequest requests a session of a role. The caller authenticates with an OpenID Connect
+	// token instead of an identity.
 	AssumeRoleWithWebIdentityRequest struct {
 		WebIdentityToken SensitiveString `json:"web_identity_token" is:"required,Token"`
 		DurationSeconds  *int            `json:"duration_seconds,omitempty" is:"noted,SessionDuration"`
@@ -488,28 +501,34 @@ type (
 		PolicyARNs       []string        `json:"policy_arns,omitempty" is:"noted,SessionPolicies"`
 	}
 
-	// SessionAnswer carries the credentials of a session. As a bearer token, SessionToken is all it needs.
+	// SessionAnswer carries the credentials of a session. For bearer authentication, SessionToken alone is enough.
 	SessionAnswer struct {
-		AccessKeyID      string          `json:"access_key_id"`
-		SecretAccessKey  SensitiveString `json:"secret_access_key"`
-		SessionToken     SensitiveString `json:"session_token"`
-		Expiration       time.Time       `json:"expiration"`
-		AssumedRoleARN   string          `json:"assumed_role_arn"`
-		AssumedRoleID    string          `json:"assumed_role_id"`             // "AROA...:SESSION"
-		PackedPolicySize int             `json:"packed_policy_size,omitzero"` // how much of a token's room is used, in percent
+		AccessKeyID     string          `json:"access_key_id"`
+		SecretAccessKey SensitiveString `json:"secret_access_key"`
+		SessionToken    SensitiveString `json:"session_token"`
+		Expiration      time.Time       `json:"expiration"`
+		AssumedRoleARN  string          `json:"assumed_role_arn"`
+		// the session's id, in the form "AROA...:SESSION"
+		AssumedRoleID string `json:"assumed_role_id"`
+		// PackedPolicySize is the percentage of the session token's size limit that is used.
+		PackedPolicySize int `json:"packed_policy_size,omitzero"`
 
-		// Of a web identity.
+		// Subject is the subject of the web identity token. The subject, provider and audience are returned only for a
+		// web identity.
 		Subject  string `json:"subject_from_web_identity_token,omitempty"`
 		Provider string `json:"provider,omitempty"`
 		Audience string `json:"audience,omitempty"`
 	}
 
-	// GetSessionTokenRequest asks for a session of the caller itself, a user or root.
+	// GetSessionTokenRequest requests a session for the caller, who must be a user or an account's root.
 	GetSessionTokenRequest struct {
-		DurationSeconds *int `json:"duration_seconds,omitempty" is:"noted,OwnDuration"` // from 900 to 129600, 43200 when nil; of a root 3600 at most
+		// DurationSeconds is the duration of the session, from 900 to 129600 seconds. The default is 43200. A session
+		// of an account's root lasts at most 3600 seconds.
+		DurationSeconds *int `json:"duration_seconds,omitempty" is:"noted,OwnDuration"`
 	}
 
-	// SessionTokenAnswer carries the credentials of a session of a user or root. It ends with the access key that asked for it.
+	// SessionTokenAnswer carries the credentials of a session of a user or an account's root. The session is valid only
+	// as long as the access key that requested it.
 	SessionTokenAnswer struct {
 		AccessKeyID     string          `json:"access_key_id"`
 		SecretAccessKey SensitiveString `json:"secret_access_key"`
@@ -517,25 +536,26 @@ type (
 		Expiration      time.Time       `json:"expiration"`
 	}
 
-	// SimulateRequest asks what would be decided. Context holds condition keys. Others are absent, except those that come from the
-	// principal and the key.
+	// SimulateRequest asks whether a principal would be allowed to perform an action. Context holds the condition keys.
+	// All other condition keys are absent, except those derived from the principal and the key.
 	SimulateRequest struct {
 		Context      map[string][]string `json:"context,omitempty" is:"required,SimulatedContext"`
 		PrincipalARN string              `json:"principal_arn" is:"required,noted,Reference"`
 		Action       string              `json:"action" is:"required,noted,PolicyAction"`
-		Resource     string              `json:"resource,omitempty"` // a key id, key ARN, alias or other ARN; "" for *
+		// Resource is a key id, key ARN, alias or other ARN. An empty string means "*".
+		Resource string `json:"resource,omitempty"`
 	}
 
-	// Verdict is what a simulation decides and why.
+	// Verdict is the decision of a simulation and the reason for it.
 	Verdict struct {
 		Decision     string `json:"decision"`                // "allowed", "implicitDeny" or "explicitDeny"
-		Reason       string `json:"reason"`                  // one sentence
-		Source       string `json:"source,omitempty"`        // what kind of policy decided
-		PolicyID     string `json:"policy,omitempty"`        // ARN or name of that policy
-		StatementID  string `json:"statement_id,omitempty"`  // its Sid
-		Statement    *int   `json:"statement,omitempty"`     // its number in the policy, from 0 on
-		GrantID      string `json:"grant_id,omitempty"`      // of the grant that allows
-		PrincipalARN string `json:"principal_arn,omitempty"` // the principal that the question was about
+		Reason       string `json:"reason"`                  // the reason for the decision, in one sentence
+		Source       string `json:"source,omitempty"`        // the kind of policy that decided
+		PolicyID     string `json:"policy,omitempty"`        // the ARN or name of the deciding policy
+		StatementID  string `json:"statement_id,omitempty"`  // the Sid of the deciding statement
+		Statement    *int   `json:"statement,omitempty"`     // the zero-based index of the deciding statement
+		GrantID      string `json:"grant_id,omitempty"`      // the id of the grant that allows the action
+		PrincipalARN string `json:"principal_arn,omitempty"` // the principal whose access was simulated
 		Action       string `json:"action,omitempty"`
 		Resource     string `json:"resource,omitempty"`
 	}
@@ -545,7 +565,7 @@ type (
 		Verdict Verdict `json:"verdict"`
 	}
 
-	// WhoCanRequest asks who may do something with a key.
+	// WhoCanRequest asks which principals may perform an action on a key.
 	WhoCanRequest struct {
 		KeyID  string `json:"-" path:"key" is:"required,Key"`
 		Action string `json:"action" is:"required,noted,PolicyAction"`
@@ -553,8 +573,9 @@ type (
 		Marker string `json:"marker,omitempty" is:"noted"`
 	}
 
-	// WhoCanAnswer lists the principals that may, each with what allows it. Others are principals of other accounts that the key policy
-	// or a grant names: they also need the permission of their own account.
+	// WhoCanAnswer lists the allowed principals, each with the reason why it is allowed. Principals of other accounts
+	// that the key policy or a grant names are listed separately as "others", because they also need permission from
+	// their own account.
 	WhoCanAnswer struct {
 		Allowed    []Verdict `json:"allowed"`
 		Others     []string  `json:"others,omitempty"`
@@ -568,5 +589,5 @@ const (
 	AccessKeyInactive AccessKeyStatus = "Inactive"
 )
 
-// AccessKeyStatuses lists them.
+// AccessKeyStatuses lists every AccessKeyStatus.
 var AccessKeyStatuses = []AccessKeyStatus{AccessKeyActive, AccessKeyInactive}

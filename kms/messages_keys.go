@@ -2,9 +2,9 @@ package kms
 
 import "time"
 
-// Requests and answers about keys: what they are, their lifecycle, material, policies, tags and grants.
+// Requests and responses for keys and their metadata, lifecycle, material, policies, tags and grants.
 type (
-	// CreateKeyRequest asks for a new key. Empty fields mean AWS's defaults.
+	// CreateKeyRequest creates a key. Empty fields take the same defaults as at AWS.
 	CreateKeyRequest struct {
 		KeySpec                        KeySpec           `json:"key_spec,omitempty"`
 		KeyUsage                       KeyUsage          `json:"key_usage,omitempty"`
@@ -14,9 +14,12 @@ type (
 		Tags                           map[string]string `json:"tags,omitempty" is:"later,Tags"`
 		Policy                         PolicyDocument    `json:"policy,omitempty" is:"later,KeyPolicy"`
 		BypassPolicyLockoutSafetyCheck bool              `json:"bypass_policy_lockout_safety_check,omitempty" is:"noted"`
-		CustomKeyStoreID               string            `json:"custom_key_store_id,omitempty" is:"later,StoreText"`  // refused: no key store outside the cluster is served
-		XksKeyID                       string            `json:"xks_key_id,omitempty" is:"later,StoreText"`           // refused, too
-		AliasName                      string            `json:"alias_name,omitempty" is:"later,AliasName" since:"2"` // an alias that is made together with the key
+		// CustomKeyStoreID is rejected if set, because key stores outside the cluster are not supported.
+		CustomKeyStoreID string `json:"custom_key_store_id,omitempty" is:"later,StoreText"`
+		// XksKeyID is rejected if set, because external key stores are not supported.
+		XksKeyID string `json:"xks_key_id,omitempty" is:"later,StoreText"`
+		// AliasName is the name of an alias to create together with the key.
+		AliasName string `json:"alias_name,omitempty" is:"later,AliasName" since:"2"`
 	}
 
 	// KeyRequest names one key by id, key ARN, alias name or alias ARN.
@@ -24,19 +27,19 @@ type (
 		KeyID string `json:"-" path:"key" is:"required,Key"`
 	}
 
-	// DescribeKeyRequest is a KeyRequest with grant tokens.
+	// DescribeKeyRequest names the key to describe and can carry grant tokens.
 	DescribeKeyRequest struct {
 		KeyID       string   `json:"-" path:"key" is:"required,Key"`
-		GrantTokens []string `json:"-" query:"grant_tokens" is:"GrantTokens"` // comma-separated
+		GrantTokens []string `json:"-" query:"grant_tokens" is:"GrantTokens"` // comma-separated grant tokens
 	}
 
-	// RegionalKey names one key of a multi-Region key.
+	// RegionalKey identifies the primary key or a replica key of a multi-Region key.
 	RegionalKey struct {
 		ARN    string `json:"arn"`
 		Region string `json:"region"`
 	}
 
-	// MultiRegionConfiguration says what other keys share id and material with a multi-Region key.
+	// MultiRegionConfiguration lists the related keys that share their id and key material with a multi-Region key.
 	MultiRegionConfiguration struct {
 		MultiRegionKeyType string        `json:"multi_region_key_type"` // PRIMARY or REPLICA
 		PrimaryKey         RegionalKey   `json:"primary_key"`
@@ -47,12 +50,12 @@ type (
 	UseEntry struct {
 		Operation    string    `json:"operation"`
 		At           time.Time `json:"at"`
-		EventID      string    `json:"event_id,omitempty"` // of the audit record
+		EventID      string    `json:"event_id,omitempty"` // the event id of the audit record
 		RequestID    string    `json:"request_id,omitempty"`
 		PrincipalARN string    `json:"principal_arn,omitempty"`
 	}
 
-	// KeyMetadata describes a key; times are UTC.
+	// KeyMetadata describes a key. All times are in UTC.
 	KeyMetadata struct {
 		KeyID       string     `json:"key_id"`
 		ARN         string     `json:"arn"`
@@ -67,35 +70,42 @@ type (
 		Description string     `json:"description"`
 		MultiRegion bool       `json:"multi_region"`
 
-		// Those of the key's usage; the others are absent.
+		// EncryptionAlgorithms is the list of encryption algorithms that the key supports. Only the algorithm list that
+		// matches the key's usage is present.
 		EncryptionAlgorithms    []EncryptionAlgorithm    `json:"encryption_algorithms,omitempty"`
 		SigningAlgorithms       []SigningAlgorithm       `json:"signing_algorithms,omitempty"`
 		MacAlgorithms           []MacAlgorithm           `json:"mac_algorithms,omitempty"`
 		KeyAgreementAlgorithms  []KeyAgreementAlgorithm  `json:"key_agreement_algorithms,omitempty"`
 		EncapsulationAlgorithms []EncapsulationAlgorithm `json:"encapsulation_algorithms,omitempty"`
 
-		CurrentKeyMaterialID        string                    `json:"current_key_material_id,omitempty"` // 64 hex digits
-		CreatedAt                   time.Time                 `json:"created_at"`
-		DeletionDate                *time.Time                `json:"deletion_date,omitempty"`
-		PendingDeletionWindowInDays int32                     `json:"pending_deletion_window_in_days,omitzero"` // while replicas are awaited
+		// CurrentKeyMaterialID is the id of the current key material, as 64 hexadecimal digits.
+		CurrentKeyMaterialID string     `json:"current_key_material_id,omitempty"`
+		CreatedAt            time.Time  `json:"created_at"`
+		DeletionDate         *time.Time `json:"deletion_date,omitempty"`
+		// PendingDeletionWindowInDays is the deletion window of a primary key that is waiting for its replica keys to
+		// be deleted.
+		PendingDeletionWindowInDays int32                     `json:"pending_deletion_window_in_days,omitzero"`
 		ExpirationModel             ExpirationModel           `json:"expiration_model,omitempty"`
 		ValidTo                     *time.Time                `json:"valid_to,omitempty"`
 		MultiRegionConfiguration    *MultiRegionConfiguration `json:"multi_region_configuration,omitempty"`
 
-		// Who would miss the key if it were deleted. DescribeKey and ScheduleKeyDeletion answer this.
+		// LastUse is the most recent use of the key, which helps to judge whether the key is still needed. DescribeKey
+		// and ScheduleKeyDeletion return it.
 		LastUse       *UseEntry  `json:"last_use,omitempty"`
-		RecentCallers []UseEntry `json:"recent_callers,omitempty"` // latest first
+		RecentCallers []UseEntry `json:"recent_callers,omitempty"` // the key's recent callers, latest first
 
-		MinDecryptionVersion int `json:"min_decryption_version,omitzero"` // older versions of the material are disabled; set through Vault's API
-		MinEncryptionVersion int `json:"min_encryption_version,omitzero"` // Vault's clients cannot choose older versions to encrypt
+		// MinDecryptionVersion is the oldest enabled version of the key material. It is set through the Vault API.
+		MinDecryptionVersion int `json:"min_decryption_version,omitzero"`
+		// MinEncryptionVersion is the oldest version of the key material that Vault clients can choose for encryption.
+		MinEncryptionVersion int `json:"min_encryption_version,omitzero"`
 	}
 
-	// KeyAnswer is the answer of what creates, reads or changes one key.
+	// KeyAnswer is the response of an operation that creates, reads or changes one key.
 	KeyAnswer struct {
 		Key KeyMetadata `json:"key"`
 	}
 
-	// ListRequest pages through a listing. Limit 0 means the default.
+	// ListRequest requests one page of a listing. A limit of 0 selects the default page size.
 	ListRequest struct {
 		Limit  int    `json:"-" query:"limit" is:"noted,Page1000"`
 		Marker string `json:"-" query:"marker" is:"noted"`
@@ -107,7 +117,7 @@ type (
 		ARN   string `json:"arn"`
 	}
 
-	// ListKeysAnswer is one page of keys; NextMarker is empty on the last one.
+	// ListKeysAnswer is one page of keys. On the last page, NextMarker is empty.
 	ListKeysAnswer struct {
 		Keys       []KeyEntry `json:"keys"`
 		NextMarker string     `json:"next_marker,omitempty"`
@@ -119,61 +129,66 @@ type (
 		Description string `json:"description" is:"noted,Description"`
 	}
 
-	// ScheduleKeyDeletionRequest asks for a key's destruction after 7 to 30 days; nil means 30.
+	// ScheduleKeyDeletionRequest schedules the deletion of a key after a window of 7 to 30 days. The default is 30
+	// days.
 	ScheduleKeyDeletionRequest struct {
 		KeyID               string `json:"-" path:"key" is:"required,Key"`
 		PendingWindowInDays *int   `json:"pending_window_in_days,omitempty" is:"noted,Window"`
 	}
 
-	// KeyLastUsageAnswer says when and by whom a key was last used since TrackingStartDate. LastUse is nil
-	// for a key that was not used.
+	// KeyLastUsageAnswer reports when and by whom a key was last used since TrackingStartDate. LastUse is absent if the
+	// key was not used.
 	KeyLastUsageAnswer struct {
-		KeyID             string     `json:"key_id"` // ARN
+		KeyID             string     `json:"key_id"` // the ARN of the key
 		KeyCreationDate   time.Time  `json:"key_creation_date"`
 		TrackingStartDate time.Time  `json:"tracking_start_date"`
 		LastUse           *UseEntry  `json:"last_use,omitempty"`
-		Operations        []UseEntry `json:"operations"` // the last use by each operation, latest first
+		Operations        []UseEntry `json:"operations"` // the last use of the key by each operation, latest first
 		RecentCallers     []UseEntry `json:"recent_callers"`
-		SilentNodes       int        `json:"silent_nodes"` // nodes that did not answer: at most their last hour of uses is missing
+		// SilentNodes is the number of nodes that did not respond. At most the last hour of uses on those nodes is
+		// missing.
+		SilentNodes int `json:"silent_nodes"`
 
-		UsesByDay []DayUses `json:"uses_by_day,omitempty"` // of the last 30 days, oldest first, without those that had none
+		// UsesByDay is the number of uses on each of the last 30 days, oldest first. Days without any use are omitted.
+		UsesByDay []DayUses `json:"uses_by_day,omitempty"`
 	}
 
 	// GetKeyPolicyAnswer carries the policy document.
 	GetKeyPolicyAnswer struct {
-		KeyID      string `json:"key_id"` // ARN
+		KeyID      string `json:"key_id"` // the ARN of the key
 		PolicyName string `json:"policy_name"`
-		Policy     string `json:"policy"` // JSON text
+		Policy     string `json:"policy"` // the policy document as JSON text
 	}
 
 	// PutKeyPolicyRequest replaces a key's policy document.
 	PutKeyPolicyRequest struct {
-		KeyID                          string         `json:"-" path:"key" is:"required,Key"`
-		PolicyName                     string         `json:"policy_name,omitempty" is:"required,KeyPolicyName"` // there is one: default
+		KeyID string `json:"-" path:"key" is:"required,Key"`
+		// PolicyName is the name of the key policy. The only valid name is "default".
+		PolicyName                     string         `json:"policy_name,omitempty" is:"required,KeyPolicyName"`
 		Policy                         PolicyDocument `json:"policy" is:"required,KeyPolicy"`
 		BypassPolicyLockoutSafetyCheck bool           `json:"bypass_policy_lockout_safety_check,omitempty" is:"noted"`
 	}
 
-	// KeyListRequest pages through what belongs to one key.
+	// KeyListRequest requests one page of the items that belong to a key.
 	KeyListRequest struct {
 		KeyID  string `json:"-" path:"key" is:"required,Key"`
 		Limit  int    `json:"-" query:"limit"`
 		Marker string `json:"-" query:"marker"`
 	}
 
-	// ListKeyPoliciesAnswer lists the names of a key's policies: there is one, default.
+	// ListKeyPoliciesAnswer lists the names of a key's policies. Every key has exactly one policy, named "default".
 	ListKeyPoliciesAnswer struct {
 		PolicyNames []string `json:"policy_names"`
 		NextMarker  string   `json:"next_marker,omitempty"`
 	}
 
-	// TagResourceRequest sets tags of a key; tags of the same name are replaced.
+	// TagResourceRequest sets tags of a key. Existing tags with the same names are replaced.
 	TagResourceRequest struct {
 		KeyID string            `json:"-" path:"key" is:"required,Key"`
 		Tags  map[string]string `json:"tags" is:"required,Tags"`
 	}
 
-	// UntagResourceRequest takes tags off a key; a name that is not there is no error.
+	// UntagResourceRequest removes tags from a key. Tags that do not exist are ignored.
 	UntagResourceRequest struct {
 		KeyID   string   `json:"-" path:"key" is:"required,Key"`
 		TagKeys []string `json:"tag_keys" is:"required,TagKeys"`
@@ -197,16 +212,22 @@ type (
 		Values []string `json:"values,omitempty"`
 	}
 
-	// GetResourcesRequest asks for the tagged keys of the account and region, as GetResources of the AWS Resource Groups
-	// Tagging API does: those that match all filters, or those in ResourceARNList, which goes with no filter. A page
-	// can be shorter than its limit, even empty, although more follow: only the answer's marker tells.
+	// GetResourcesRequest lists the tagged keys of the account and region, like GetResources of the AWS Resource Groups
+	// Tagging API. It returns the keys that match all filters, or the keys in ResourceARNList, which cannot be combined
+	// with filters. A page can be short or even empty although more keys follow. The listing is complete only when the
+	// response has no marker.
 	GetResourcesRequest struct {
-		ResourcesPerPage    int         `json:"limit,omitempty" is:"noted,Page100"`                       // 1 to 100; 0 means 50
-		TagsPerPage         int         `json:"tags_per_page,omitempty" is:"noted,PageOfTags"`            // 100 to 500; 0 means no bound
-		TagFilters          []TagFilter `json:"tag_filters,omitempty" is:"TagFilters"`                    // at most 50, of 20 values each
-		ResourceTypeFilters []string    `json:"resource_type_filters,omitempty" is:"noted,ResourceTypes"` // "kms" or "kms:key"
-		ResourceARNList     []string    `json:"resource_arn_list,omitempty" is:"noted,ResourceARNs"`      // at most 100
-		PaginationToken     string      `json:"marker,omitempty" is:"noted"`
+		// ResourcesPerPage is the maximum number of keys on a page, from 1 to 100. A value of 0 means 50.
+		ResourcesPerPage int `json:"limit,omitempty" is:"noted,Page100"`
+		// TagsPerPage is the maximum number of tags on a page, from 100 to 500. A value of 0 means no limit.
+		TagsPerPage int `json:"tags_per_page,omitempty" is:"noted,PageOfTags"`
+		// TagFilters is a list of up to 50 tag filters, each with up to 20 values.
+		TagFilters []TagFilter `json:"tag_filters,omitempty" is:"TagFilters"`
+		// ResourceTypeFilters is the list of resource types to return: "kms" or "kms:key".
+		ResourceTypeFilters []string `json:"resource_type_filters,omitempty" is:"noted,ResourceTypes"`
+		// ResourceARNList is a list of up to 100 ARNs of the keys to return.
+		ResourceARNList []string `json:"resource_arn_list,omitempty" is:"noted,ResourceARNs"`
+		PaginationToken string   `json:"marker,omitempty" is:"noted"`
 	}
 
 	// ResourceTagMapping is a key and its tags.
@@ -222,24 +243,25 @@ type (
 	}
 )
 
-// Requests and answers of rotation, import and multi-Region keys.
+// Requests and responses for key rotation, key import and multi-Region keys.
 type (
-	// EnableKeyRotationRequest turns automatic rotation on, every 90 to 2560 days; nil means 365.
+	// EnableKeyRotationRequest turns on automatic rotation with a period of 90 to 2560 days. The default is 365 days.
 	EnableKeyRotationRequest struct {
 		KeyID                string `json:"-" path:"key" is:"required,Key"`
 		RotationPeriodInDays *int   `json:"rotation_period_in_days,omitempty" is:"noted,Rotation"`
 	}
 
-	// KeyRotationStatusAnswer says how a key is rotated.
+	// KeyRotationStatusAnswer describes the rotation settings of a key.
 	KeyRotationStatusAnswer struct {
-		KeyID                string     `json:"key_id"` // ARN
+		KeyID                string     `json:"key_id"` // the ARN of the key
 		KeyRotationEnabled   bool       `json:"key_rotation_enabled"`
 		RotationPeriodInDays int        `json:"rotation_period_in_days,omitzero"`
 		NextRotationDate     *time.Time `json:"next_rotation_date,omitempty"`
-		OnDemandRotations    int        `json:"on_demand_rotations"` // how many there were; a key can have 25
+		// OnDemandRotations is the number of on-demand rotations so far. A key can have at most 25.
+		OnDemandRotations int `json:"on_demand_rotations"`
 	}
 
-	// ListKeyRotationsRequest pages through a key's rotations, or through all of its materials.
+	// ListKeyRotationsRequest requests one page of a key's rotations, or of all versions of its key material.
 	ListKeyRotationsRequest struct {
 		KeyID              string `json:"-" path:"key" is:"required,Key"`
 		IncludeKeyMaterial string `json:"-" query:"include_key_material" is:"noted,Materials"` // ROTATIONS_ONLY (default) or ALL_KEY_MATERIAL
@@ -247,17 +269,18 @@ type (
 		Marker             string `json:"-" query:"marker" is:"noted"`
 	}
 
-	// RotationEntry is one material of a key.
+	// RotationEntry describes one version of a key's material.
 	RotationEntry struct {
-		KeyID                  string          `json:"key_id"` // ARN
-		KeyMaterialID          string          `json:"key_material_id"`
-		KeyMaterialState       string          `json:"key_material_state"`
-		KeyMaterialDescription string          `json:"key_material_description,omitempty"`
-		RotationDate           *time.Time      `json:"rotation_date,omitempty"`
-		RotationType           RotationType    `json:"rotation_type,omitempty"`
-		ImportState            string          `json:"import_state,omitempty"` // IMPORTED or PENDING_IMPORT, of imported material
-		ExpirationModel        ExpirationModel `json:"expiration_model,omitempty"`
-		ValidTo                *time.Time      `json:"valid_to,omitempty"`
+		KeyID                  string       `json:"key_id"` // the ARN of the key
+		KeyMaterialID          string       `json:"key_material_id"`
+		KeyMaterialState       string       `json:"key_material_state"`
+		KeyMaterialDescription string       `json:"key_material_description,omitempty"`
+		RotationDate           *time.Time   `json:"rotation_date,omitempty"`
+		RotationType           RotationType `json:"rotation_type,omitempty"`
+		// ImportState is IMPORTED or PENDING_IMPORT. It is present only for imported key material.
+		ImportState     string          `json:"import_state,omitempty"`
+		ExpirationModel ExpirationModel `json:"expiration_model,omitempty"`
+		ValidTo         *time.Time      `json:"valid_to,omitempty"`
 	}
 
 	// ListKeyRotationsAnswer is one page of rotations, oldest first.
@@ -266,47 +289,51 @@ type (
 		NextMarker string          `json:"next_marker,omitempty"`
 	}
 
-	// GetParametersForImportRequest asks for a wrapping key.
+	// GetParametersForImportRequest requests a wrapping key for importing key material.
 	GetParametersForImportRequest struct {
 		KeyID             string            `json:"-" path:"key" is:"required,Key"`
 		WrappingAlgorithm WrappingAlgorithm `json:"wrapping_algorithm" is:"required,noted,WrappingAlgorithm"`
 		WrappingKeySpec   KeySpec           `json:"wrapping_key_spec" is:"required,noted,WrappingKeySpec"`
 	}
 
-	// GetParametersForImportAnswer carries the public wrapping key, SPKI in DER, and the token that belongs to it.
+	// GetParametersForImportAnswer carries the public wrapping key, as DER-encoded SPKI, and the matching import token.
 	GetParametersForImportAnswer struct {
-		KeyID             string    `json:"key_id"` // ARN
+		KeyID             string    `json:"key_id"` // the ARN of the key
 		ImportToken       []byte    `json:"import_token"`
 		PublicKey         []byte    `json:"public_key"`
 		ParametersValidTo time.Time `json:"parameters_valid_to"`
 	}
 
-	// ImportKeyMaterialRequest brings wrapped key material into a key of origin EXTERNAL.
+	// ImportKeyMaterialRequest imports wrapped key material into a key whose origin is EXTERNAL.
 	ImportKeyMaterialRequest struct {
-		KeyID                  string          `json:"-" path:"key" is:"required,Key"`
-		ImportToken            []byte          `json:"import_token" is:"required,Blob"`
-		EncryptedKeyMaterial   []byte          `json:"encrypted_key_material" is:"required,Blob"`
-		ExpirationModel        ExpirationModel `json:"expiration_model,omitempty" is:"noted"` // KEY_MATERIAL_EXPIRES by default, as at AWS
+		KeyID                string `json:"-" path:"key" is:"required,Key"`
+		ImportToken          []byte `json:"import_token" is:"required,Blob"`
+		EncryptedKeyMaterial []byte `json:"encrypted_key_material" is:"required,Blob"`
+		// ExpirationModel says whether the key material expires. As at AWS, the default is KEY_MATERIAL_EXPIRES.
+		ExpirationModel        ExpirationModel `json:"expiration_model,omitempty" is:"noted"`
 		ValidTo                *time.Time      `json:"valid_to,omitempty" is:"noted"`
 		ImportType             ImportType      `json:"import_type,omitempty" is:"noted"`
 		KeyMaterialID          string          `json:"key_material_id,omitempty" is:"noted,Material"`
 		KeyMaterialDescription string          `json:"key_material_description,omitempty" is:"noted"`
-		Vault                  *VaultImport    `json:"vault,omitempty" since:"2"` // for a version of a transit key of Vault
+		// Vault marks the material as a version of a transit key that is being moved from Vault.
+		Vault *VaultImport `json:"vault,omitempty" since:"2"`
 	}
 
-	// KeyMaterialAnswer names a key and one of its materials.
+	// KeyMaterialAnswer identifies a key and one version of its material.
 	KeyMaterialAnswer struct {
-		KeyID         string `json:"key_id"` // ARN
+		KeyID         string `json:"key_id"` // the ARN of the key
 		KeyMaterialID string `json:"key_material_id,omitempty"`
 	}
 
-	// DeleteImportedKeyMaterialRequest deletes imported material: of the id, or the current one.
+	// DeleteImportedKeyMaterialRequest deletes the imported key material with the given id, or the current material if
+	// no id is given.
 	DeleteImportedKeyMaterialRequest struct {
 		KeyID         string `json:"-" path:"key" is:"required,Key"`
 		KeyMaterialID string `json:"key_material_id,omitempty" is:"noted,Material"`
 	}
 
-	// ReplicateKeyRequest makes a replica of a multi-Region primary key in another served region.
+	// ReplicateKeyRequest creates a replica key of a multi-Region primary key in another region that the cluster
+	// serves.
 	ReplicateKeyRequest struct {
 		KeyID                          string            `json:"-" path:"key" is:"required,Key"`
 		ReplicaRegion                  string            `json:"replica_region" is:"required,Region"`
@@ -316,14 +343,14 @@ type (
 		BypassPolicyLockoutSafetyCheck bool              `json:"bypass_policy_lockout_safety_check,omitempty" is:"noted"`
 	}
 
-	// ReplicateKeyAnswer describes the new replica.
+	// ReplicateKeyAnswer describes the new replica key.
 	ReplicateKeyAnswer struct {
 		Key    KeyMetadata       `json:"key"`
-		Policy string            `json:"policy"` // JSON text
+		Policy string            `json:"policy"` // the key policy as JSON text
 		Tags   map[string]string `json:"tags,omitempty"`
 	}
 
-	// UpdatePrimaryRegionRequest makes a replica the primary key.
+	// UpdatePrimaryRegionRequest makes a replica key the primary key.
 	UpdatePrimaryRegionRequest struct {
 		KeyID         string `json:"-" path:"key" is:"required,Key"`
 		PrimaryRegion string `json:"primary_region" is:"required,Region"`
@@ -333,10 +360,10 @@ type (
 // ExpirationModel says whether imported material expires.
 type ExpirationModel string
 
-// ImportType says whether imported material is a key's own or its next one.
+// ImportType says whether an import restores a key's existing material or adds new material.
 type ImportType string
 
-// The words of import.
+// The values of ExpirationModel and ImportType.
 const (
 	MaterialExpires       ExpirationModel = "KEY_MATERIAL_EXPIRES"
 	MaterialDoesNotExpire ExpirationModel = "KEY_MATERIAL_DOES_NOT_EXPIRE"
@@ -345,27 +372,30 @@ const (
 	ImportExistingMaterial ImportType = "EXISTING_KEY_MATERIAL"
 )
 
-// Their lists.
+// ExpirationModels and ImportTypes list every value of their types.
 var (
 	ExpirationModels = []ExpirationModel{MaterialExpires, MaterialDoesNotExpire}
 	ImportTypes      = []ImportType{ImportNewMaterial, ImportExistingMaterial}
 )
 
-// Requests and answers of grants.
+// Requests and responses for grants.
 type (
 	// CreateGrantRequest lets a principal use a key.
 	CreateGrantRequest struct {
-		KeyID             string            `json:"-" path:"key" is:"required,Key"`
-		GranteePrincipal  string            `json:"grantee_principal" is:"required,later,Principal"` // ARN
+		KeyID string `json:"-" path:"key" is:"required,Key"`
+		// GranteePrincipal is the ARN of the principal that receives the grant.
+		GranteePrincipal  string            `json:"grantee_principal" is:"required,later,Principal"`
 		RetiringPrincipal string            `json:"retiring_principal,omitempty" is:"later,Principal"`
 		Operations        []GrantOperation  `json:"operations" is:"required,later,noted,GrantOperations"`
 		Constraints       *GrantConstraints `json:"constraints,omitempty"`
-		Name              string            `json:"name,omitempty" is:"later,noted,GrantName"` // the same name and parameters make one grant
-		GrantTokens       []string          `json:"grant_tokens,omitempty" is:"GrantTokens"`
-		DryRun            bool              `json:"dry_run,omitempty" is:"DryRun"`
+		// Name is the name of the grant. Repeating a request with the same name and parameters does not create a second
+		// grant.
+		Name        string   `json:"name,omitempty" is:"later,noted,GrantName"`
+		GrantTokens []string `json:"grant_tokens,omitempty" is:"GrantTokens"`
+		DryRun      bool     `json:"dry_run,omitempty" is:"DryRun"`
 	}
 
-	// CreateGrantAnswer names the grant; the token is new in every answer.
+	// CreateGrantAnswer identifies the grant. Every response carries a new grant token.
 	CreateGrantAnswer struct {
 		GrantID    string `json:"grant_id"`
 		GrantToken string `json:"grant_token"`
@@ -382,7 +412,8 @@ type (
 
 	// ListRetirableGrantsRequest pages through the grants that a principal may retire.
 	ListRetirableGrantsRequest struct {
-		RetiringPrincipal string `json:"-" query:"retiring_principal" is:"required,Principal"` // ARN
+		// the ARN of the retiring principal
+		RetiringPrincipal string `json:"-" query:"retiring_principal" is:"required,Principal"`
 		Limit             int    `json:"-" query:"limit" is:"noted,Page100"`
 		Marker            string `json:"-" query:"marker" is:"noted"`
 	}
@@ -390,7 +421,7 @@ type (
 	// GrantEntry describes a grant.
 	GrantEntry struct {
 		GrantID           string            `json:"grant_id"`
-		KeyID             string            `json:"key_id"` // ARN
+		KeyID             string            `json:"key_id"` // the ARN of the key
 		Name              string            `json:"name,omitempty"`
 		GranteePrincipal  string            `json:"grantee_principal"`
 		RetiringPrincipal string            `json:"retiring_principal,omitempty"`
@@ -406,7 +437,7 @@ type (
 		NextMarker string       `json:"next_marker,omitempty"`
 	}
 
-	// RetireGrantRequest ends a grant, named by its token or by key ARN and id.
+	// RetireGrantRequest retires a grant. The grant is identified by its token, or by the key ARN and the grant id.
 	RetireGrantRequest struct {
 		GrantToken string `json:"grant_token,omitempty"`
 		KeyID      string `json:"key_id,omitempty"`
@@ -414,7 +445,7 @@ type (
 		DryRun     bool   `json:"dry_run,omitempty" is:"DryRun"`
 	}
 
-	// RevokeGrantRequest ends a grant of a key.
+	// RevokeGrantRequest revokes a grant of a key.
 	RevokeGrantRequest struct {
 		KeyID   string `json:"-" path:"key" is:"required,Key"`
 		GrantID string `json:"grant_id" is:"required,noted,Grant"`

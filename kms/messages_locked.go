@@ -2,45 +2,52 @@ package kms
 
 import "time"
 
-// Lock says why it is in doubt that anybody can change a key's policy.
+// Lock is the reason why possibly nobody can change a key's policy.
 type Lock string
 
 // The ways in which a key is locked.
 const (
-	LockNow         Lock = "locked"      // its policy lets no identity that exists change it
-	LockLater       Lock = "expiring"    // that will be so once a date in the policy has passed
-	LockConditional Lock = "conditional" // it takes an address, a tag or the like that the caller does not have
+	LockNow   Lock = "locked"   // The policy allows no existing identity to change it.
+	LockLater Lock = "expiring" // The key becomes locked once a date in the policy has passed.
+	// Changing the policy requires an address, a tag or a similar condition that the caller does not meet.
+	LockConditional Lock = "conditional"
 )
 
-// The messages about keys that nobody can manage.
+// Requests and responses for keys that nobody can manage.
 type (
-	// ResetKeyPolicyRequest gives a key of any account the default policy of that account.
+	// ResetKeyPolicyRequest resets the policy of a key to the default policy of the key's account. The key can belong
+	// to any account.
 	ResetKeyPolicyRequest struct {
-		KeyID     string            `json:"key_id" is:"required,Key"`           // an alias is of the caller's account
-		KeyShares []SensitiveString `json:"key_shares" is:"required,KeyShares"` // a threshold of the present set
+		// KeyID is the key to reset. An alias is resolved in the caller's account.
+		KeyID string `json:"key_id" is:"required,Key"`
+		// KeyShares is a list of current key shares, enough to reach the threshold.
+		KeyShares []SensitiveString `json:"key_shares" is:"required,KeyShares"`
 	}
 
-	// ResetKeyPolicyAnswer describes a key that has the default policy.
+	// ResetKeyPolicyAnswer describes a key whose policy was reset to the default.
 	ResetKeyPolicyAnswer struct {
-		KeyID        string     `json:"key_id"` // its ARN
-		KeyState     KeyState   `json:"key_state"`
-		DeletionDate *time.Time `json:"deletion_date,omitempty"` // a reset does not cancel a deletion
-		// PreviousPolicy is what the key had, unless that was the default policy or the request is a repetition.
+		KeyID    string   `json:"key_id"` // the ARN of the key
+		KeyState KeyState `json:"key_state"`
+		// DeletionDate is the time at which the key is scheduled for deletion. A reset does not cancel the deletion.
+		DeletionDate *time.Time `json:"deletion_date,omitempty"`
+		// PreviousPolicy is the key's policy before the reset. It is absent if the key already had the default policy
+		// or if the request is a retry.
 		PreviousPolicy string `json:"previous_policy,omitempty"`
 	}
 
-	// ListLockedKeysRequest asks for the keys of all accounts and regions whose policy nobody can change.
+	// ListLockedKeysRequest lists the keys whose policy nobody can change, across all accounts and regions.
 	ListLockedKeysRequest struct {
 		Marker string `json:"-" query:"marker" is:"noted,Marker"`
 	}
 
-	// ListLockedKeysAnswer is what a bounded amount of work has found. It may have a marker and no keys.
+	// ListLockedKeysAnswer is one page of locked keys. Each request does a limited amount of work, so a page can have a
+	// marker but no keys.
 	ListLockedKeysAnswer struct {
 		Keys       []LockedKey `json:"keys"`
 		NextMarker string      `json:"next_marker,omitempty"`
 	}
 
-	// LockedKey is a key whose policy nobody can change, or may be able to.
+	// LockedKey is a key whose policy nobody can change, or which is at risk of becoming so.
 	LockedKey struct {
 		ARN          string     `json:"arn"`
 		Lock         Lock       `json:"lock"`

@@ -1,6 +1,6 @@
 package kms
 
-// The ciphers and key derivations of Vault's transit engine, by its names.
+// The ciphers and key derivation functions of Vault's transit engine, named as in Vault.
 const (
 	VaultAES128     = "aes128-gcm96"
 	VaultAES256     = "aes256-gcm96"
@@ -10,33 +10,37 @@ const (
 	VaultCounterKDF = "hmac-sha256-counter"
 )
 
-// The names that Vault's context and associated data have in an encryption context. The values are in standard base64.
+// The encryption context keys that hold Vault's context and associated data. The values are in standard base64.
 const (
 	VaultContext        = "vault:context"
 	VaultAssociatedData = "vault:associated_data"
 )
 
-// VaultPrefix begins a ciphertext as Vault's clients keep it, vault:vN:BASE64. Decrypt and ReEncrypt take that text, if the key is named.
+// VaultPrefix is the prefix of a ciphertext in Vault's format, vault:vN:BASE64. Decrypt and ReEncrypt accept this
+// format if the request names the key.
 const VaultPrefix = "vault:v"
 
-// MaxMovedVersions is how many versions can be moved into a key: its record has to hold them, and later rotations.
+// MaxMovedVersions is the maximum number of versions that can be moved from Vault into one key. The key's record must
+// hold all of them and leave space for later rotations.
 const MaxMovedVersions = 400
 
-// VaultImport says that imported material is a version of a transit key of Vault. It keeps its number, and decrypts what Vault encrypted with it.
+// VaultImport marks imported material as a version of a Vault transit key. The material keeps its version number and
+// decrypts the data that Vault encrypted with that version.
 type VaultImport struct {
-	Version int    `json:"version" is:"required,VaultVersion"` // its number in Vault
-	Cipher  string `json:"cipher,omitempty" is:"VaultCipher"`  // the type of a symmetric key in Vault
-	KDF     string `json:"kdf,omitempty" is:"VaultKDF"`        // of a derived key
+	Version int    `json:"version" is:"required,VaultVersion"` // the version number in Vault
+	Cipher  string `json:"cipher,omitempty" is:"VaultCipher"`  // the Vault key type, for a symmetric key
+	KDF     string `json:"kdf,omitempty" is:"VaultKDF"`        // the key derivation function, for a derived key
 }
 
-// VaultForm is how Vault used material that was moved from there. It is empty unless the key is symmetric.
+// VaultForm records how Vault used key material that was moved from Vault. It is empty unless the key is symmetric.
 type VaultForm struct {
 	Cipher string `cbor:"1,keyasint,omitempty"`
-	KDF    string `cbor:"2,keyasint,omitempty"` // "": the key is not derived
+	KDF    string `cbor:"2,keyasint,omitempty"` // empty if the key is not derived
 }
 
 // Moved reports whether the key came from Vault.
 func (k *Key) Moved() bool { return len(k.Materials) > 0 && k.Materials[0].Vault != nil }
 
-// ImportsRotations reports whether a rotation needs imported material. A key that was moved goes on with material that is made here.
+// ImportsRotations reports whether rotating the key requires imported material. A key that was moved from Vault rotates
+// to material that the cluster generates.
 func (k *Key) ImportsRotations() bool { return k.Origin == OriginExternal && !k.Moved() }

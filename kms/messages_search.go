@@ -2,30 +2,35 @@ package kms
 
 import "time"
 
-// The messages of the search for keys.
+// Requests and responses for searching keys.
 type (
-	// SearchKeysRequest finds keys of the account and region that the caller may describe, in the order of their ids. A page can be
-	// shorter than its limit, even empty, although more follow: only the answer's marker tells.
+	// SearchKeysRequest searches the keys of the account and region that the caller may describe. Results are ordered
+	// by key id. A page can be short or even empty although more keys follow. The search is complete only when the
+	// response has no marker.
 	SearchKeysRequest struct {
-		Query    string `json:"-" query:"query" is:"noted,Search"` // words, each a part of an alias, the description, a tag (KEY=VALUE) or the id, in any case
-		KeyState string `json:"-" query:"state" is:"noted,Search"` // only keys in this state
-		KeySpec  string `json:"-" query:"spec" is:"noted,Search"`  // only keys of this spec
+		// Query is a list of search words. Each word must occur in an alias, the description, a tag (KEY=VALUE) or the
+		// id of the key. Case is ignored.
+		Query    string `json:"-" query:"query" is:"noted,Search"`
+		KeyState string `json:"-" query:"state" is:"noted,Search"` // the key state to filter by
+		KeySpec  string `json:"-" query:"spec" is:"noted,Search"`  // the key spec to filter by
 		Limit    int    `json:"-" query:"limit" is:"noted,Page100"`
 		Marker   string `json:"-" query:"marker" is:"noted"`
 	}
 
-	// FoundKey is one key of a search.
+	// FoundKey is a key that matches a search.
 	FoundKey struct {
-		KeyID       string     `json:"key_id"`
-		ARN         string     `json:"arn"`
-		KeyState    KeyState   `json:"key_state"`
-		KeySpec     KeySpec    `json:"key_spec"`
-		Description string     `json:"description"`
-		CreatedAt   time.Time  `json:"created_at"`
-		Aliases     []string   `json:"aliases,omitempty"`   // if the caller may list aliases
-		Tags        []Tag      `json:"tags,omitempty"`      // if the caller may list the key's tags
-		Due         *time.Time `json:"due,omitempty"`       // when the key is deleted, or its material expires, or it is rotated
-		DueEvent    string     `json:"due_event,omitempty"` // which of them, as the audit trail will call it
+		KeyID       string    `json:"key_id"`
+		ARN         string    `json:"arn"`
+		KeyState    KeyState  `json:"key_state"`
+		KeySpec     KeySpec   `json:"key_spec"`
+		Description string    `json:"description"`
+		CreatedAt   time.Time `json:"created_at"`
+		Aliases     []string  `json:"aliases,omitempty"` // the key's aliases, if the caller may list aliases
+		Tags        []Tag     `json:"tags,omitempty"`    // the key's tags, if the caller may list them
+		// Due is the time of the key's next scheduled event: deletion, expiry of its material, or rotation.
+		Due *time.Time `json:"due,omitempty"`
+		// DueEvent is the name that the next scheduled event will have in the audit trail.
+		DueEvent string `json:"due_event,omitempty"`
 	}
 
 	// SearchKeysAnswer is one page of the keys that match.

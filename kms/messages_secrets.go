@@ -2,88 +2,106 @@ package kms
 
 import "time"
 
-// Requests and answers about secrets.
+// Requests and responses for secrets.
 type (
 	// SecretRequest names a secret.
 	SecretRequest struct {
 		Name string `json:"-" path:"secret" is:"required,SecretName"`
 	}
 
-	// GetSecretRequest asks for a value of a secret.
+	// GetSecretRequest requests the value of one version of a secret.
 	GetSecretRequest struct {
-		Name    string `json:"-" path:"secret" is:"required,SecretName"`
-		Version int    `json:"-" query:"version" is:"noted,SecretVersion"` // the newest when left out
+		Name string `json:"-" path:"secret" is:"required,SecretName"`
+		// Version is the number of the version to read. The default is the newest version.
+		Version int `json:"-" query:"version" is:"noted,SecretVersion"`
 	}
 
-	// GetSecretAnswer carries a value of a secret.
+	// GetSecretAnswer carries the value of one version of a secret.
 	GetSecretAnswer struct {
-		Value    Sensitive          `json:"value"`              // the text of a JSON object
-		Version  SecretVersionEntry `json:"version"`            // which version it is
-		Metadata map[string]string  `json:"metadata,omitempty"` // notes on the secret
+		Value    Sensitive          `json:"value"`              // the value, as the text of a JSON object
+		Version  SecretVersionEntry `json:"version"`            // the version that was read
+		Metadata map[string]string  `json:"metadata,omitempty"` // the custom metadata of the secret
 	}
 
-	// PutSecretRequest adds a version to a secret, and creates the secret if there is none.
+	// PutSecretRequest adds a version to a secret. It creates the secret if the secret does not exist.
 	PutSecretRequest struct {
 		Name  string    `json:"-" path:"secret" is:"required,SecretName"`
-		Value Sensitive `json:"value" is:"required,SecretValue"`        // the text of a JSON object
-		KeyID string    `json:"key_id,omitempty" is:"Key"`              // when left out: the key of the version before, or alias/kv/MOUNT, or alias/aws/kv
-		CAS   *int      `json:"cas,omitempty" is:"noted,SecretVersion"` // write only if this is the newest version; 0: if there is none
+		Value Sensitive `json:"value" is:"required,SecretValue"` // the value, as the text of a JSON object
+		// KeyID is the key that encrypts the value. The default is the key of the previous version, then
+		// alias/kv/MOUNT, then alias/aws/kv.
+		KeyID string `json:"key_id,omitempty" is:"Key"`
+		// CAS is a check-and-set condition: the write succeeds only if this number is the newest version. A value of 0
+		// requires that the secret has no version yet.
+		CAS *int `json:"cas,omitempty" is:"noted,SecretVersion"`
 	}
 
 	// PutSecretAnswer describes the version that was written.
 	PutSecretAnswer struct {
-		Version   SecretVersionEntry `json:"version"`             // the new version
-		Metadata  map[string]string  `json:"metadata,omitempty"`  // notes on the secret
-		Destroyed []int              `json:"destroyed,omitempty"` // versions that the write destroyed, as the secret's max_versions asks
+		Version  SecretVersionEntry `json:"version"`            // the new version
+		Metadata map[string]string  `json:"metadata,omitempty"` // the custom metadata of the secret
+		// Destroyed is the list of versions that this write destroyed because of the secret's max_versions setting.
+		Destroyed []int `json:"destroyed,omitempty"`
 	}
 
 	// SecretVersionEntry describes a version of a secret.
 	SecretVersionEntry struct {
-		Version   int        `json:"version"` // its number, from 1
-		KeyID     string     `json:"key_id"`  // ARN
+		Version   int        `json:"version"` // the version number, starting at 1
+		KeyID     string     `json:"key_id"`  // the ARN of the key that encrypts the value
 		CreatedAt time.Time  `json:"created_at"`
-		DeletedAt *time.Time `json:"deleted_at,omitempty"` // since when it is hidden
-		Destroyed bool       `json:"destroyed"`            // its value is gone for good
+		DeletedAt *time.Time `json:"deleted_at,omitempty"` // the time at which the version was soft-deleted
+		Destroyed bool       `json:"destroyed"`            // whether the value was permanently destroyed
 	}
 
 	// SecretAnswer describes a secret, without its values.
 	SecretAnswer struct {
-		Name        string               `json:"name"`
-		ARN         string               `json:"arn"`
-		CreatedAt   time.Time            `json:"created_at"`
-		UpdatedAt   time.Time            `json:"updated_at"`
-		Versions    []SecretVersionEntry `json:"versions"`           // oldest first
-		MaxVersions int                  `json:"max_versions"`       // a write destroys all but so many versions; 0: none
-		CASRequired bool                 `json:"cas_required"`       // writes without cas are refused
-		Metadata    map[string]string    `json:"metadata,omitempty"` // notes on the secret
+		Name      string               `json:"name"`
+		ARN       string               `json:"arn"`
+		CreatedAt time.Time            `json:"created_at"`
+		UpdatedAt time.Time            `json:"updated_at"`
+		Versions  []SecretVersionEntry `json:"versions"` // the versions of the secret, oldest first
+		// MaxVersions is the number of versions to keep. A write destroys older versions. A value of 0 means that
+		// writes destroy no versions.
+		MaxVersions int               `json:"max_versions"`
+		CASRequired bool              `json:"cas_required"`       // whether writes without cas are rejected
+		Metadata    map[string]string `json:"metadata,omitempty"` // the custom metadata of the secret
 	}
 
-	// UpdateSecretRequest changes the settings that it has, and creates a secret without versions if there is none.
+	// UpdateSecretRequest changes the given settings of a secret. If the secret does not exist, it is created without
+	// versions.
 	UpdateSecretRequest struct {
-		Name        string            `json:"-" path:"secret" is:"required,SecretName"`
-		MaxVersions *int              `json:"max_versions,omitempty" is:"noted,SecretVersions"` // a write destroys all but so many versions; 0: none
-		CASRequired *bool             `json:"cas_required,omitempty"`                           // writes without cas are refused
-		Metadata    map[string]string `json:"metadata,omitzero"`                                // replaces all notes on the secret
+		Name string `json:"-" path:"secret" is:"required,SecretName"`
+		// MaxVersions is the number of versions to keep. A write destroys older versions. A value of 0 means that
+		// writes destroy no versions.
+		MaxVersions *int `json:"max_versions,omitempty" is:"noted,SecretVersions"`
+		// CASRequired says whether writes without a cas value are rejected.
+		CASRequired *bool `json:"cas_required,omitempty"`
+		// Metadata replaces all of the secret's existing custom metadata.
+		Metadata map[string]string `json:"metadata,omitzero"`
 	}
 
 	// SecretVersionsRequest names versions of a secret.
 	SecretVersionsRequest struct {
-		Name     string `json:"-" path:"secret" is:"required,SecretName"`
-		Versions []int  `json:"versions,omitempty" is:"SecretVersions"` // the newest when left out, but what is to be destroyed has to be named
+		Name string `json:"-" path:"secret" is:"required,SecretName"`
+		// Versions is the list of version numbers. The default is the newest version, but versions to destroy must be
+		// listed explicitly.
+		Versions []int `json:"versions,omitempty" is:"SecretVersions"`
 	}
 
 	// ListSecretsRequest pages through the names of secrets.
 	ListSecretsRequest struct {
-		Prefix    string `json:"-" query:"prefix" is:"noted,SecretPrefix"` // only names that begin with it
-		Delimiter string `json:"-" query:"delimiter" is:"noted,Delimiter"` // a folder below the prefix is listed in place of the names in it
-		KeyID     string `json:"-" query:"key_id" is:"Key"`                // only secrets with a version under this key
-		Limit     int    `json:"-" query:"limit" is:"noted,Page1000"`
-		Marker    string `json:"-" query:"marker" is:"noted"`
+		Prefix string `json:"-" query:"prefix" is:"noted,SecretPrefix"` // the prefix that listed names must have
+		// Delimiter groups names into folders. Each folder below the prefix is listed in place of the names that it
+		// contains.
+		Delimiter string `json:"-" query:"delimiter" is:"noted,Delimiter"`
+		// KeyID limits the listing to secrets that have a version encrypted with this key.
+		KeyID  string `json:"-" query:"key_id" is:"Key"`
+		Limit  int    `json:"-" query:"limit" is:"noted,Page1000"`
+		Marker string `json:"-" query:"marker" is:"noted"`
 	}
 
-	// ListSecretsAnswer is one page of names.
+	// ListSecretsAnswer is one page of secret names.
 	ListSecretsAnswer struct {
-		Names      []string `json:"names"` // ascending; those of folders end in a slash
+		Names      []string `json:"names"` // the names in ascending order; folder names end in a slash
 		NextMarker string   `json:"next_marker,omitempty"`
 	}
 )

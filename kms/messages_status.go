@@ -6,51 +6,67 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// The messages about how the cluster is.
+// Responses that describe the status of the cluster.
 type (
-	// ClusterStatusAnswer says how the cluster is, what needs doing, and what it was asked in the last hour.
+	// ClusterStatusAnswer describes the health of the cluster, the problems that need attention, and the requests of
+	// the last hour.
 	ClusterStatusAnswer struct {
-		Serves   bool                   `json:"serves"`                  // some node can serve cryptography
-		Writes   bool                   `json:"writes"`                  // some node can take changes
-		MayFail  int                    `json:"may_fail"`                // voters that may fail while the rest still takes changes; negative: it takes none now
-		Nodes    []NodeStatus           `json:"nodes"`                   // every member
-		Findings []Finding              `json:"findings"`                // what needs doing
-		Keys     map[string]int         `json:"keys_by_state,omitempty"` // of all accounts
-		Level    *LevelAnswer           `json:"level,omitempty"`         // how the cluster stands between two releases
-		Backup   *ceremony.BackupAnswer `json:"backup,omitempty"`        // the newest one by schedule; nil: no node makes any
-		Minutes  []Minute               `json:"minutes"`                 // the last hour, oldest first; the last minute is not over
+		// Serves says whether at least one node can serve cryptographic operations.
+		Serves bool `json:"serves"`
+		// Writes says whether at least one node can accept writes.
+		Writes bool `json:"writes"`
+		// MayFail is the number of voters that can fail while the cluster still accepts writes. It is negative if the
+		// cluster cannot accept writes now.
+		MayFail  int          `json:"may_fail"`
+		Nodes    []NodeStatus `json:"nodes"`    // the status of every member
+		Findings []Finding    `json:"findings"` // the problems that need attention
+		// Keys is the number of keys in each state, across all accounts.
+		Keys map[string]int `json:"keys_by_state,omitempty"`
+		// Level is the cluster's format level and the progress of an upgrade between two releases.
+		Level *LevelAnswer `json:"level,omitempty"`
+		// Backup is the newest scheduled backup. It is absent if no node makes scheduled backups.
+		Backup *ceremony.BackupAnswer `json:"backup,omitempty"`
+		// Minutes is the list of request statistics for each minute of the last hour, oldest first. The last minute is
+		// still in progress.
+		Minutes []Minute `json:"minutes"`
 	}
 
-	// NodeStatus is a member and what it says of itself.
+	// NodeStatus is a member of the cluster together with the status that the member reports.
 	NodeStatus struct {
-		Member       Member            `json:"member"`                 // as the leader knows it
-		Reported     bool              `json:"reported"`               // false for a node that is down, sealed or of release 1: the rest is not known then
-		LagSeconds   float64           `json:"lag_seconds"`            // age of its view of the state; -1: not known
-		Audit        string            `json:"audit,omitempty"`        // how its audit trail is, in a word or two
-		DiskLasts    string            `json:"disk_lasts,omitempty"`   // until its first disk is full, in words
-		Certificates []NodeCertificate `json:"certificates,omitempty"` // those that it uses
+		Member Member `json:"member"` // the member as the leader sees it
+		// Reported says whether the node reported its status. It is false for a node that is down, is sealed or runs
+		// release 1. The remaining fields are then unknown.
+		Reported bool `json:"reported"`
+		// LagSeconds is the age in seconds of the node's view of the cluster state, or -1 if the age is unknown.
+		LagSeconds float64 `json:"lag_seconds"`
+		// Audit is the health of the node's audit trail, in one or two words.
+		Audit string `json:"audit,omitempty"`
+		// DiskLasts is the time until the first of the node's disks is full, as human-readable text.
+		DiskLasts    string            `json:"disk_lasts,omitempty"`
+		Certificates []NodeCertificate `json:"certificates,omitempty"` // the certificates that the node uses
 	}
 
-	// NodeCertificate says when a certificate of a node ends.
+	// NodeCertificate reports when a certificate of a node expires.
 	NodeCertificate struct {
-		Name     string    `json:"name"`      // what it is for
-		NotAfter time.Time `json:"not_after"` // when it ends
+		Name     string    `json:"name"`      // the purpose of the certificate
+		NotAfter time.Time `json:"not_after"` // the time at which the certificate expires
 	}
 
-	// Finding is something that needs doing.
+	// Finding is a problem that needs an operator's attention.
 	Finding struct {
-		Check  string `json:"check"`  // what found it
-		Text   string `json:"text"`   // what was found
-		Advice string `json:"advice"` // what to do
+		Check  string `json:"check"`  // the name of the check that found the problem
+		Text   string `json:"text"`   // a description of the problem
+		Advice string `json:"advice"` // the recommended action
 	}
 
-	// Minute counts the calls of one minute on the nodes that reported, without the console's. A restarted node has forgotten its part.
+	// Minute counts the requests of one minute on the nodes that reported their status. Requests from the console are
+	// not counted. A node loses its counts when it restarts.
 	Minute struct {
-		Start      time.Time `json:"start"`       // when it began
-		Requests   int64     `json:"requests"`    // all calls
-		Refused    int64     `json:"refused"`     // errors that are the caller's
-		Failed     int64     `json:"failed"`      // errors that are the cluster's
-		P50Seconds float64   `json:"p50_seconds"` // half of the calls took no longer, estimated from buckets
-		P99Seconds float64   `json:"p99_seconds"` // 99 of 100 took no longer
+		Start      time.Time `json:"start"`       // the time at which the minute began
+		Requests   int64     `json:"requests"`    // the total number of requests
+		Refused    int64     `json:"refused"`     // the number of errors caused by the caller
+		Failed     int64     `json:"failed"`      // the number of errors caused by the cluster
+		P50Seconds float64   `json:"p50_seconds"` // the median latency, estimated from histogram buckets
+		P99Seconds float64   `json:"p99_seconds"` // the 99th percentile of the latency
 	}
 )

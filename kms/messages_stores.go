@@ -2,34 +2,36 @@ package kms
 
 import "time"
 
-// CustomKeyStoreType says what keeps the keys of a key store outside the cluster.
+// CustomKeyStoreType is the kind of system that holds the keys of a key store outside the cluster.
 type CustomKeyStoreType string
 
-// CustomKeyStoreTypes lists every type of AWS KMS; the first one is the default.
+// CustomKeyStoreTypes lists every key store type that AWS KMS defines. The first type is the default.
 var CustomKeyStoreTypes = []CustomKeyStoreType{"AWS_CLOUDHSM", "EXTERNAL_KEY_STORE"}
 
 // XksProxyConnectivity says how an external key store proxy is reached.
 type XksProxyConnectivity string
 
-// XksProxyConnectivities lists every way of AWS KMS.
+// XksProxyConnectivities lists every connectivity option that AWS KMS defines.
 var XksProxyConnectivities = []XksProxyConnectivity{"PUBLIC_ENDPOINT", "VPC_ENDPOINT_SERVICE"}
 
 // ConnectionState says whether a key store is connected.
 type ConnectionState string
 
-// ConnectionStates lists every state of AWS KMS.
+// ConnectionStates lists every connection state that AWS KMS defines.
 var ConnectionStates = []ConnectionState{"CONNECTED", "CONNECTING", "FAILED", "DISCONNECTED", "DISCONNECTING"}
 
-// Requests and answers about key stores outside the cluster, as AWS KMS has them. None is served: no answer but the
-// empty listing is ever given. Source: the API reference of AWS KMS, CreateCustomKeyStore and those after it.
+// Requests and responses for key stores outside the cluster, as AWS KMS defines them. Such key stores are not
+// supported, so the only successful response is an empty listing. Source: the AWS KMS API reference for
+// CreateCustomKeyStore and the related operations.
 type (
-	// XksProxyAuthenticationCredential is what requests to an external key store proxy are signed with.
+	// XksProxyAuthenticationCredential is the credential that signs requests to an external key store proxy.
 	XksProxyAuthenticationCredential struct {
 		AccessKeyID        SensitiveString `json:"access_key_id" is:"required,StoreText"`
 		RawSecretAccessKey SensitiveString `json:"raw_secret_access_key" is:"required,StoreText"`
 	}
 
-	// CreateCustomKeyStoreRequest asks for a key store in a CloudHSM cluster, by default, or behind a proxy (Xks...).
+	// CreateCustomKeyStoreRequest requests a key store that is backed by a CloudHSM cluster (the default) or by an
+	// external key store (XKS) proxy.
 	CreateCustomKeyStoreRequest struct {
 		CustomKeyStoreName               string                            `json:"custom_key_store_name" is:"required,noted,StoreText"`
 		XksProxyAuthenticationCredential *XksProxyAuthenticationCredential `json:"xks_proxy_authentication_credential,omitempty"`
@@ -40,8 +42,9 @@ type (
 		XksProxyVpcEndpointServiceName   string                            `json:"xks_proxy_vpc_endpoint_service_name,omitempty" is:"noted,StoreText"`
 		XksProxyVpcEndpointServiceOwner  string                            `json:"xks_proxy_vpc_endpoint_service_owner,omitempty" is:"noted,StoreText"`
 		XksProxyConnectivity             XksProxyConnectivity              `json:"xks_proxy_connectivity,omitempty" is:"noted,StoreText"`
-		TrustAnchorCertificate           string                            `json:"trust_anchor_certificate,omitempty"` // PEM
-		KeyStorePassword                 SensitiveString                   `json:"key_store_password,omitempty"`
+		// TrustAnchorCertificate is the trust anchor certificate of the CloudHSM cluster, in PEM format.
+		TrustAnchorCertificate string          `json:"trust_anchor_certificate,omitempty"`
+		KeyStorePassword       SensitiveString `json:"key_store_password,omitempty"`
 	}
 
 	// CreateCustomKeyStoreAnswer names the new key store.
@@ -49,7 +52,7 @@ type (
 		CustomKeyStoreID string `json:"custom_key_store_id"`
 	}
 
-	// UpdateCustomKeyStoreRequest changes what is given of a key store.
+	// UpdateCustomKeyStoreRequest changes the given settings of a key store.
 	UpdateCustomKeyStoreRequest struct {
 		CustomKeyStoreID                 string                            `json:"-" path:"store" is:"required,noted,StoreText"`
 		NewCustomKeyStoreName            string                            `json:"new_custom_key_store_name,omitempty" is:"noted,StoreText"`
@@ -68,8 +71,8 @@ type (
 		CustomKeyStoreID string `json:"-" path:"store" is:"required,noted,StoreText"`
 	}
 
-	// DescribeCustomKeyStoresRequest pages through the key stores of the account and region, or asks for one by its id or
-	// its name.
+	// DescribeCustomKeyStoresRequest pages through the key stores of the account and region, or selects one key store
+	// by its id or name.
 	DescribeCustomKeyStoresRequest struct {
 		CustomKeyStoreID   string `json:"-" query:"custom_key_store_id" is:"noted,StoreText"`
 		CustomKeyStoreName string `json:"-" query:"custom_key_store_name" is:"noted,StoreText"`
@@ -100,7 +103,8 @@ type (
 		XksProxyConfiguration  *XksProxyConfiguration `json:"xks_proxy_configuration,omitempty"`
 	}
 
-	// DescribeCustomKeyStoresAnswer is one page of key stores. In this release it is empty.
+	// DescribeCustomKeyStoresAnswer is one page of key stores. The page is always empty, because custom key stores are
+	// not supported.
 	DescribeCustomKeyStoresAnswer struct {
 		CustomKeyStores []CustomKeyStoreEntry `json:"custom_key_stores"`
 		NextMarker      string                `json:"next_marker,omitempty"`

@@ -7,46 +7,53 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// ResourceKind says what an operation acts on. Its authorization names that resource.
+// ResourceKind is the kind of resource that an operation acts on and is authorized against.
 type ResourceKind string
 
 // The resource kinds.
 const (
-	ResourceNone     ResourceKind = "none"     // no resource: *
+	ResourceNone     ResourceKind = "none"     // no particular resource; authorized against *
 	ResourceKey      ResourceKind = "key"      // one existing key
-	ResourceAlias    ResourceKind = "alias"    // an alias and the keys it names
-	ResourceAccount  ResourceKind = "account"  // everything of the caller's account
+	ResourceAlias    ResourceKind = "alias"    // an alias and its target keys
+	ResourceAccount  ResourceKind = "account"  // the caller's account as a whole
 	ResourceCluster  ResourceKind = "cluster"  // lockstep:* actions, for the operator account only
 	ResourceIdentity ResourceKind = "identity" // identities, policies and providers of the caller's account
-	ResourceRole     ResourceKind = "role"     // a role of any account, which says itself who may assume it
-	ResourceSecret   ResourceKind = "secret"   // a secret of the caller's account, or the start of such names
+	ResourceRole     ResourceKind = "role"     // a role in any account, governed by its own trust policy
+	ResourceSecret   ResourceKind = "secret"   // a secret in the caller's account, or a prefix of secret names
 )
 
-// Operation declares one operation. The table below is the only place where operations exist.
+// Operation describes one API operation. Every operation is declared as a variable in this package.
 type Operation struct {
-	Name     string // AWS's name where AWS has one; the metric label and the audit eventName
+	// Name is the metric label and the audit eventName. It matches AWS's name if AWS has the operation.
+	Name     string
 	Action   string // the policy action, "kms:Encrypt"
 	Source   string // the audit eventSource, "kms.amazonaws.com"
 	Resource ResourceKind
-	Mutates  bool       // asks for a change, in general of a Raft entry; false also means readOnly in the audit record
-	Revokes  bool       // takes rights away: waits for every member (promise 3)
-	Crypto   bool       // served from the opened catalog under the lease, without a read index
-	Used     bool       // a success counts as a use of the key (GetKeyLastUsage)
-	Usage    KeyUsage   // for Crypto on a key: the usage it needs; "" otherwise
-	States   StateRule  // of what acts on one key: the states of it that allow the operation
-	Created  bool       // a success is 201 on the REST door
-	Foreign  bool       // takes keys of other accounts, named by ARN
-	Open     bool       // needs no identity: the request holds the proof of one
-	bare     *Operation // what it is for a request that asks for no plaintext in the answer
-	request  reflect.Type
-	answer   reflect.Type
+	// Mutates means that the operation requests a change, usually through a Raft entry. If it is false, the audit
+	// record is marked readOnly.
+	Mutates bool
+	// Revokes means that the operation can take permissions away, so it waits for every member of the cluster.
+	Revokes bool
+	// Crypto means that the operation is served from the catalog under the lease, without a Raft read index.
+	Crypto  bool
+	Used    bool      // a success counts as a use of the key (GetKeyLastUsage)
+	Usage   KeyUsage  // the key usage that a Crypto operation requires; otherwise ""
+	States  StateRule // the key states that allow an operation on a single key
+	Created bool      // the REST door reports success with status 201
+	Foreign bool      // accepts keys of other accounts, named by ARN
+	// Open means that the caller need not be authenticated, because the request itself carries proof of an identity.
+	Open             bool
+	withoutPlaintext *Operation // the variant to use if the request asks for no plaintext
+	request          reflect.Type
+	response         reflect.Type
 }
 
-// For returns the operation that a request of this one needs the right to. A request for a data key without its plaintext needs only
-// the right to GenerateDataKeyWithoutPlaintext.
+// For returns the operation that the caller must be permitted to perform for the given request. That is usually o, but
+// a request for a data key without its plaintext needs only permission for GenerateDataKeyWithoutPlaintext.
 func (o *Operation) For(request any) *Operation {
-	if q, ok := request.(interface{ bare() bool }); ok && o.bare != nil && q.bare() {
-		return o.bare
+	if q, ok := request.(interface{ withoutPlaintext() bool }); ok && o.withoutPlaintext != nil &&
+		q.withoutPlaintext() {
+		return o.withoutPlaintext
 	}
 	return o
 }
@@ -57,119 +64,135 @@ func (o *Operation) NewRequest() any { return reflect.New(o.request).Interface()
 // RequestType returns the struct type of the request.
 func (o *Operation) RequestType() reflect.Type { return o.request }
 
-// AnswerType returns the struct type of the answer.
-func (o *Operation) AnswerType() reflect.Type { return o.answer }
+// AnswerType returns the struct type of the response.
+func (o *Operation) AnswerType() reflect.Type { return o.response }
 
 const (
-	sourceKMS      = "kms.amazonaws.com"
-	sourceTagging  = "tagging.amazonaws.com"
-	sourceSTS      = "sts.amazonaws.com"
-	sourceTrail    = "cloudtrail.amazonaws.com"
-	sourceLockstep = "lockstep"
+	sourceKMS        = "kms.amazonaws.com"
+	sourceTagging    = "tagging.amazonaws.com"
+	sourceSTS        = "sts.amazonaws.com"
+	sourceCloudTrail = "cloudtrail.amazonaws.com"
+	sourceLockstep   = "lockstep"
 )
 
-// op binds an operation's Go types; the pointer is shared by everyone who looks the operation up.
+// op records the request and response types in o. All users of the operation share the returned pointer.
 func op[Request, Answer any](o Operation) *Operation {
-	o.request, o.answer = reflect.TypeFor[Request](), reflect.TypeFor[Answer]()
+	o.request, o.response = reflect.TypeFor[Request](), reflect.TypeFor[Answer]()
 	return &o
 }
 
-// reads, changes and revokes declare management operations on one key; crypto declares cryptographic ones.
-func reads[Request, Answer any](name string) *Operation {
+// readOp declares a read-only management operation on one key. writeOp and revokeOp below declare operations that
+// modify a key, and cryptoOp declares cryptographic operations.
+func readOp[Request, Answer any](name string) *Operation {
 	return op[Request, Answer](Operation{Name: name, Action: "kms:" + name, Source: sourceKMS, Resource: ResourceKey})
 }
 
-func changes[Request, Answer any](name string, states StateRule) *Operation {
-	o := reads[Request, Answer](name)
+func writeOp[Request, Answer any](name string, states StateRule) *Operation {
+	o := readOp[Request, Answer](name)
 	o.Mutates, o.States = true, states
 	return o
 }
 
-func revokes[Request, Answer any](name string, states StateRule) *Operation {
-	o := changes[Request, Answer](name, states)
+func revokeOp[Request, Answer any](name string, states StateRule) *Operation {
+	o := writeOp[Request, Answer](name, states)
 	o.Revokes = true
 	return o
 }
 
-func crypto[Request, Answer any](name string, usage KeyUsage) *Operation {
-	o := reads[Request, Answer](name)
+func cryptoOp[Request, Answer any](name string, usage KeyUsage) *Operation {
+	o := readOp[Request, Answer](name)
 	o.Crypto, o.Used, o.Usage, o.States, o.Foreign = true, true, usage, StatesUse, true
 	return o
 }
 
-// store declares an operation on key stores outside the cluster. There are none: the operation is authorized and then refused.
-func store[Request any](name string) *Operation {
+// keyStoreOp declares an operation on custom key stores. Lockstep has no key stores outside the cluster, so the
+// operation is authorized and then refused.
+func keyStoreOp[Request any](name string) *Operation {
 	return op[Request, Empty](Operation{Name: name, Action: "kms:" + name, Source: sourceKMS, Resource: ResourceAccount, Mutates: true})
 }
 
-// foreign lets an operation take keys of other accounts, as the AWS page of each says under "Cross-account use".
-func foreign(o *Operation) *Operation {
+// crossAccount lets an operation accept keys of other accounts, as its AWS reference page specifies under
+// "Cross-account use".
+func crossAccount(o *Operation) *Operation {
 	o.Foreign = true
 	return o
 }
 
-// baring names the operation that gives the same answer without the plaintext.
-func baring(o, bare *Operation) *Operation {
-	o.bare = bare
+// withPlaintextFreeVariant links o to the operation that returns the same response without the plaintext.
+func withPlaintextFreeVariant(o, bare *Operation) *Operation {
+	o.withoutPlaintext = bare
 	return o
 }
 
-// The operations. Each is a variable so that code names it without a string.
+// The operations are variables, so that code can refer to them without using strings.
 var (
 	OpCreateKey = op[CreateKeyRequest, KeyAnswer](Operation{
 		Name: "CreateKey", Action: "kms:CreateKey", Source: sourceKMS, Resource: ResourceAccount, Mutates: true, Created: true})
 	OpListKeys = op[ListRequest, ListKeysAnswer](Operation{
 		Name: "ListKeys", Action: "kms:ListKeys", Source: sourceKMS, Resource: ResourceAccount})
-	OpDescribeKey          = foreign(reads[DescribeKeyRequest, KeyAnswer]("DescribeKey"))
-	OpGetKeyLastUsage      = reads[KeyRequest, KeyLastUsageAnswer]("GetKeyLastUsage")
-	OpGetKeyPolicy         = reads[KeyRequest, GetKeyPolicyAnswer]("GetKeyPolicy")
-	OpListKeyPolicies      = reads[KeyListRequest, ListKeyPoliciesAnswer]("ListKeyPolicies")
-	OpListResourceTags     = reads[KeyListRequest, ListResourceTagsAnswer]("ListResourceTags")
-	OpGetKeyRotationStatus = foreign(reads[KeyRequest, KeyRotationStatusAnswer]("GetKeyRotationStatus"))
-	OpListKeyRotations     = reads[ListKeyRotationsRequest, ListKeyRotationsAnswer]("ListKeyRotations")
-	OpListGrants           = foreign(reads[ListGrantsRequest, ListGrantsAnswer]("ListGrants"))
+	OpDescribeKey          = crossAccount(readOp[DescribeKeyRequest, KeyAnswer]("DescribeKey"))
+	OpGetKeyLastUsage      = readOp[KeyRequest, KeyLastUsageAnswer]("GetKeyLastUsage")
+	OpGetKeyPolicy         = readOp[KeyRequest, GetKeyPolicyAnswer]("GetKeyPolicy")
+	OpListKeyPolicies      = readOp[KeyListRequest, ListKeyPoliciesAnswer]("ListKeyPolicies")
+	OpListResourceTags     = readOp[KeyListRequest, ListResourceTagsAnswer]("ListResourceTags")
+	OpGetKeyRotationStatus = crossAccount(readOp[KeyRequest, KeyRotationStatusAnswer]("GetKeyRotationStatus"))
+	OpListKeyRotations     = readOp[ListKeyRotationsRequest, ListKeyRotationsAnswer]("ListKeyRotations")
+	OpListGrants           = crossAccount(readOp[ListGrantsRequest, ListGrantsAnswer]("ListGrants"))
 
-	OpEnableKey            = changes[KeyRequest, KeyAnswer]("EnableKey", StatesToggle)
-	OpDisableKey           = revokes[KeyRequest, KeyAnswer]("DisableKey", StatesToggle)
-	OpScheduleKeyDeletion  = revokes[ScheduleKeyDeletionRequest, KeyAnswer]("ScheduleKeyDeletion", StatesDelete)
-	OpCancelKeyDeletion    = changes[KeyRequest, KeyAnswer]("CancelKeyDeletion", StatesCancel)
-	OpUpdateKeyDescription = changes[UpdateKeyDescriptionRequest, KeyAnswer]("UpdateKeyDescription", StatesManage)
-	OpPutKeyPolicy         = revokes[PutKeyPolicyRequest, GetKeyPolicyAnswer]("PutKeyPolicy", AnyState)
-	OpTagResource          = revokes[TagResourceRequest, Empty]("TagResource", StatesManage) // rights may hang on tags
-	OpUntagResource        = revokes[UntagResourceRequest, Empty]("UntagResource", StatesManage)
+	OpEnableKey            = writeOp[KeyRequest, KeyAnswer]("EnableKey", StatesToggle)
+	OpDisableKey           = revokeOp[KeyRequest, KeyAnswer]("DisableKey", StatesToggle)
+	OpScheduleKeyDeletion  = revokeOp[ScheduleKeyDeletionRequest, KeyAnswer]("ScheduleKeyDeletion", StatesDelete)
+	OpCancelKeyDeletion    = writeOp[KeyRequest, KeyAnswer]("CancelKeyDeletion", StatesCancel)
+	OpUpdateKeyDescription = writeOp[UpdateKeyDescriptionRequest, KeyAnswer]("UpdateKeyDescription", StatesManage)
+	OpPutKeyPolicy         = revokeOp[PutKeyPolicyRequest, GetKeyPolicyAnswer]("PutKeyPolicy", AnyState)
+	// permissions can depend on tags
+	OpTagResource   = revokeOp[TagResourceRequest, Empty]("TagResource", StatesManage)
+	OpUntagResource = revokeOp[UntagResourceRequest, Empty]("UntagResource", StatesManage)
 
-	OpEnableKeyRotation  = changes[EnableKeyRotationRequest, KeyRotationStatusAnswer]("EnableKeyRotation", StatesRotate)
-	OpDisableKeyRotation = changes[KeyRequest, KeyRotationStatusAnswer]("DisableKeyRotation", StatesRotate)
-	OpRotateKeyOnDemand  = changes[KeyRequest, KeyAnswer]("RotateKeyOnDemand", StatesRotateOnDemand)
+	OpEnableKeyRotation  = writeOp[EnableKeyRotationRequest, KeyRotationStatusAnswer]("EnableKeyRotation", StatesRotate)
+	OpDisableKeyRotation = writeOp[KeyRequest, KeyRotationStatusAnswer]("DisableKeyRotation", StatesRotate)
+	OpRotateKeyOnDemand  = writeOp[KeyRequest, KeyAnswer]("RotateKeyOnDemand", StatesRotateOnDemand)
 
 	OpGetParametersForImport = op[GetParametersForImportRequest, GetParametersForImportAnswer](Operation{
 		Name: "GetParametersForImport", Action: "kms:GetParametersForImport", Source: sourceKMS, Resource: ResourceKey, States: StatesImport})
-	OpImportKeyMaterial         = changes[ImportKeyMaterialRequest, KeyMaterialAnswer]("ImportKeyMaterial", StatesImport)
-	OpDeleteImportedKeyMaterial = revokes[DeleteImportedKeyMaterialRequest, KeyMaterialAnswer]("DeleteImportedKeyMaterial", StatesUnimport)
+	OpImportKeyMaterial = writeOp[ImportKeyMaterialRequest, KeyMaterialAnswer]("ImportKeyMaterial",
+		StatesImport)
+	OpDeleteImportedKeyMaterial = revokeOp[DeleteImportedKeyMaterialRequest, KeyMaterialAnswer](
+		"DeleteImportedKeyMaterial", StatesUnimport)
 
 	OpReplicateKey = op[ReplicateKeyRequest, ReplicateKeyAnswer](Operation{
 		Name: "ReplicateKey", Action: "kms:ReplicateKey", Source: sourceKMS, Resource: ResourceKey, Mutates: true, Created: true, States: StatesReplicate})
-	OpUpdatePrimaryRegion = changes[UpdatePrimaryRegionRequest, KeyAnswer]("UpdatePrimaryRegion", StatesPromote)
+	OpUpdatePrimaryRegion = writeOp[UpdatePrimaryRegionRequest, KeyAnswer]("UpdatePrimaryRegion", StatesPromote)
 
-	OpCreateGrant         = foreign(changes[CreateGrantRequest, CreateGrantAnswer]("CreateGrant", StatesUse))
-	OpRevokeGrant         = foreign(revokes[RevokeGrantRequest, Empty]("RevokeGrant", AnyState))
-	OpRetireGrant         = foreign(revokes[RetireGrantRequest, Empty]("RetireGrant", AnyState))
+	OpCreateGrant         = crossAccount(writeOp[CreateGrantRequest, CreateGrantAnswer]("CreateGrant", StatesUse))
+	OpRevokeGrant         = crossAccount(revokeOp[RevokeGrantRequest, Empty]("RevokeGrant", AnyState))
+	OpRetireGrant         = crossAccount(revokeOp[RetireGrantRequest, Empty]("RetireGrant", AnyState))
 	OpListRetirableGrants = op[ListRetirableGrantsRequest, ListGrantsAnswer](Operation{
 		Name: "ListRetirableGrants", Action: "kms:ListRetirableGrants", Source: sourceKMS, Resource: ResourceAccount})
 
-	OpEncrypt                             = crypto[EncryptRequest, EncryptAnswer]("Encrypt", EncryptDecrypt)
-	OpDecrypt                             = crypto[DecryptRequest, DecryptAnswer]("Decrypt", EncryptDecrypt)
-	OpGenerateDataKey                     = baring(crypto[GenerateDataKeyRequest, GenerateDataKeyAnswer]("GenerateDataKey", EncryptDecrypt), OpGenerateDataKeyWithoutPlaintext)
-	OpGenerateDataKeyWithoutPlaintext     = crypto[GenerateDataKeyRequest, GenerateDataKeyAnswer]("GenerateDataKeyWithoutPlaintext", EncryptDecrypt)
-	OpGenerateDataKeyPair                 = baring(crypto[GenerateDataKeyPairRequest, GenerateDataKeyPairAnswer]("GenerateDataKeyPair", EncryptDecrypt), OpGenerateDataKeyPairWithoutPlaintext)
-	OpGenerateDataKeyPairWithoutPlaintext = crypto[GenerateDataKeyPairRequest, GenerateDataKeyPairAnswer]("GenerateDataKeyPairWithoutPlaintext", EncryptDecrypt)
-	OpSign                                = crypto[SignRequest, SignAnswer]("Sign", SignVerify)
-	OpVerify                              = crypto[VerifyRequest, VerifyAnswer]("Verify", SignVerify)
-	OpGenerateMac                         = crypto[GenerateMacRequest, GenerateMacAnswer]("GenerateMac", GenerateVerifyMac)
-	OpVerifyMac                           = crypto[VerifyMacRequest, VerifyMacAnswer]("VerifyMac", GenerateVerifyMac)
-	OpDeriveSharedSecret                  = crypto[DeriveSharedSecretRequest, DeriveSharedSecretAnswer]("DeriveSharedSecret", KeyAgreement)
-	OpEncapsulate                         = crypto[EncapsulateRequest, EncapsulateAnswer]("Encapsulate", EncapsulateDecapsulate)
-	OpDecapsulate                         = crypto[DecapsulateRequest, DecapsulateAnswer]("Decapsulate", EncapsulateDecapsulate)
+	OpEncrypt         = cryptoOp[EncryptRequest, EncryptAnswer]("Encrypt", EncryptDecrypt)
+	OpDecrypt         = cryptoOp[DecryptRequest, DecryptAnswer]("Decrypt", EncryptDecrypt)
+	OpGenerateDataKey = withPlaintextFreeVariant(
+		cryptoOp[GenerateDataKeyRequest, GenerateDataKeyAnswer]("GenerateDataKey", EncryptDecrypt),
+		OpGenerateDataKeyWithoutPlaintext)
+	OpGenerateDataKeyWithoutPlaintext = cryptoOp[GenerateDataKeyRequest, GenerateDataKeyAnswer](
+		"GenerateDataKeyWithoutPlaintext", EncryptDecrypt)
+	OpGenerateDataKeyPair = withPlaintextFreeVariant(
+		cryptoOp[GenerateDataKeyPairRequest, GenerateDataKeyPairAnswer]("GenerateDataKeyPair", EncryptDecrypt),
+		OpGenerateDataKeyPairWithoutPlaintext)
+	OpGenerateDataKeyPairWithoutPlaintext = cryptoOp[GenerateDataKeyPairRequest, GenerateDataKeyPairAnswer](
+		"GenerateDataKeyPairWithoutPlaintext", EncryptDecrypt)
+	OpSign        = cryptoOp[SignRequest, SignAnswer]("Sign", SignVerify)
+	OpVerify      = cryptoOp[VerifyRequest, VerifyAnswer]("Verify", SignVerify)
+	OpGenerateMac = cryptoOp[GenerateMacRequest, GenerateMacAnswer]("GenerateMac",
+		GenerateVerifyMac)
+	OpVerifyMac          = cryptoOp[VerifyMacRequest, VerifyMacAnswer]("VerifyMac", GenerateVerifyMac)
+	OpDeriveSharedSecret = cryptoOp[DeriveSharedSecretRequest, DeriveSharedSecretAnswer](
+		"DeriveSharedSecret", KeyAgreement)
+	OpEncapsulate = cryptoOp[EncapsulateRequest, EncapsulateAnswer]("Encapsulate",
+		EncapsulateDecapsulate)
+	OpDecapsulate = cryptoOp[DecapsulateRequest, DecapsulateAnswer]("Decapsulate",
+		EncapsulateDecapsulate)
 
 	OpReEncrypt = op[ReEncryptRequest, ReEncryptAnswer](Operation{
 		Name: "ReEncrypt", Action: "kms:ReEncryptTo", Source: sourceKMS, Resource: ResourceKey, Crypto: true, Used: true, Usage: EncryptDecrypt, States: StatesUse, Foreign: true})
@@ -187,7 +210,8 @@ var (
 	OpListAliases = op[ListAliasesRequest, ListAliasesAnswer](Operation{
 		Name: "ListAliases", Action: "kms:ListAliases", Source: sourceKMS, Resource: ResourceAccount})
 
-	// OpSearchKeys is a listing of keys, and needs no right of its own: it shows of each key what the caller may ask for anyway.
+	// OpSearchKeys is authorized as kms:ListKeys. It needs no action of its own, because it shows only those details of
+	// each key that the caller may request anyway.
 	OpSearchKeys = op[SearchKeysRequest, SearchKeysAnswer](Operation{
 		Name: "SearchKeys", Action: "kms:ListKeys", Source: sourceKMS, Resource: ResourceAccount})
 	OpGetResources = op[GetResourcesRequest, GetResourcesAnswer](Operation{
@@ -195,10 +219,10 @@ var (
 
 	OpCreateCustomKeyStore = op[CreateCustomKeyStoreRequest, CreateCustomKeyStoreAnswer](Operation{
 		Name: "CreateCustomKeyStore", Action: "kms:CreateCustomKeyStore", Source: sourceKMS, Resource: ResourceAccount, Mutates: true, Created: true})
-	OpUpdateCustomKeyStore     = store[UpdateCustomKeyStoreRequest]("UpdateCustomKeyStore")
-	OpDeleteCustomKeyStore     = store[CustomKeyStoreRequest]("DeleteCustomKeyStore")
-	OpConnectCustomKeyStore    = store[CustomKeyStoreRequest]("ConnectCustomKeyStore")
-	OpDisconnectCustomKeyStore = store[CustomKeyStoreRequest]("DisconnectCustomKeyStore")
+	OpUpdateCustomKeyStore     = keyStoreOp[UpdateCustomKeyStoreRequest]("UpdateCustomKeyStore")
+	OpDeleteCustomKeyStore     = keyStoreOp[CustomKeyStoreRequest]("DeleteCustomKeyStore")
+	OpConnectCustomKeyStore    = keyStoreOp[CustomKeyStoreRequest]("ConnectCustomKeyStore")
+	OpDisconnectCustomKeyStore = keyStoreOp[CustomKeyStoreRequest]("DisconnectCustomKeyStore")
 	OpDescribeCustomKeyStores  = op[DescribeCustomKeyStoresRequest, DescribeCustomKeyStoresAnswer](Operation{
 		Name: "DescribeCustomKeyStores", Action: "kms:DescribeCustomKeyStores", Source: sourceKMS, Resource: ResourceAccount})
 
@@ -216,7 +240,7 @@ var (
 	OpPutSetting = op[PutSettingRequest, SettingAnswer](Operation{
 		Name: "PutSetting", Action: "lockstep:PutSetting", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true, Revokes: true})
 	OpLookupEvents = op[LookupEventsRequest, LookupEventsAnswer](Operation{
-		Name: "LookupEvents", Action: "cloudtrail:LookupEvents", Source: sourceTrail, Resource: ResourceAccount})
+		Name: "LookupEvents", Action: "cloudtrail:LookupEvents", Source: sourceCloudTrail, Resource: ResourceAccount})
 	OpGetAuditCheckpoint = op[Empty, AuditCheckpointAnswer](Operation{
 		Name: "GetAuditCheckpoint", Action: "lockstep:GetAuditCheckpoint", Source: sourceLockstep, Resource: ResourceCluster})
 	OpReadMembers = op[Empty, MembersAnswer](Operation{
@@ -280,7 +304,7 @@ var (
 		Name: "Seal", Action: "lockstep:Seal", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
 )
 
-// Operations is the table.
+// Operations lists the operations on keys, the cluster, identities and secrets.
 var Operations = slices.Concat(keyOperations, identityOperations, secretOperations)
 
 var keyOperations = []*Operation{
@@ -305,7 +329,7 @@ var keyOperations = []*Operation{
 	OpRelease,
 }
 
-// OperationByName returns the operation of that name.
+// OperationByName returns the operation with the given name.
 func OperationByName(name string) (*Operation, bool) {
 	for _, o := range Operations {
 		if o.Name == name {

@@ -1,32 +1,32 @@
 package kms
 
-// The operations that only the doors for AWS's clients have. Their answers are part of another operation's answer. Or they are about
-// things that Lockstep does not have, such as MFA devices, which tools list before they delete a user. Each is authorized by its
-// own action, confirmed and recorded like all others.
+// These operations exist only in the doors for AWS clients. Some return part of another operation's response. Others
+// concern features that Lockstep lacks, such as MFA devices, which tools list before they delete a user. Like any other
+// operation, each is authorized by its own action, confirmed and audited.
 var (
-	OpListUserTags          = iamReads[IdentityRequest, UserAnswer]("ListUserTags")
-	OpListRoleTags          = iamReads[IdentityRequest, RoleAnswer]("ListRoleTags")
-	OpListPolicyTags        = iamReads[PolicyRequest, PolicyAnswer]("ListPolicyTags")
-	OpListOIDCProviderTags  = iamReads[ProviderRequest, OIDCProviderAnswer]("ListOpenIDConnectProviderTags")
-	OpUpdateRoleDescription = iamRevokes[UpdateRoleRequest, RoleAnswer]("UpdateRoleDescription")
+	OpListUserTags          = iamReadOp[IdentityRequest, UserAnswer]("ListUserTags")
+	OpListRoleTags          = iamReadOp[IdentityRequest, RoleAnswer]("ListRoleTags")
+	OpListPolicyTags        = iamReadOp[PolicyRequest, PolicyAnswer]("ListPolicyTags")
+	OpListOIDCProviderTags  = iamReadOp[ProviderRequest, OIDCProviderAnswer]("ListOpenIDConnectProviderTags")
+	OpUpdateRoleDescription = iamRevokeOp[UpdateRoleRequest, RoleAnswer]("UpdateRoleDescription")
 
-	OpListInstanceProfilesForRole    = iamReads[IdentityRequest, Empty]("ListInstanceProfilesForRole")
-	OpListMFADevices                 = iamReads[IdentityRequest, Empty]("ListMFADevices")
-	OpListSigningCertificates        = iamReads[IdentityRequest, Empty]("ListSigningCertificates")
-	OpListSSHPublicKeys              = iamReads[IdentityRequest, Empty]("ListSSHPublicKeys")
-	OpListServiceSpecificCredentials = iamReads[IdentityRequest, Empty]("ListServiceSpecificCredentials")
-	OpGetLoginProfile                = iamReads[IdentityRequest, Empty]("GetLoginProfile")
-	OpDeleteLoginProfile             = change(iamReads[IdentityRequest, Empty]("DeleteLoginProfile"))
-	OpListVirtualMFADevices          = iamReads[Empty, Empty]("ListVirtualMFADevices")
+	OpListInstanceProfilesForRole    = iamReadOp[IdentityRequest, Empty]("ListInstanceProfilesForRole")
+	OpListMFADevices                 = iamReadOp[IdentityRequest, Empty]("ListMFADevices")
+	OpListSigningCertificates        = iamReadOp[IdentityRequest, Empty]("ListSigningCertificates")
+	OpListSSHPublicKeys              = iamReadOp[IdentityRequest, Empty]("ListSSHPublicKeys")
+	OpListServiceSpecificCredentials = iamReadOp[IdentityRequest, Empty]("ListServiceSpecificCredentials")
+	OpGetLoginProfile                = iamReadOp[IdentityRequest, Empty]("GetLoginProfile")
+	OpDeleteLoginProfile             = mutating(iamReadOp[IdentityRequest, Empty]("DeleteLoginProfile"))
+	OpListVirtualMFADevices          = iamReadOp[Empty, Empty]("ListVirtualMFADevices")
 )
 
-// change makes an operation one that asks for a change, and takes no rights away.
-func change(o *Operation) *Operation {
+// mutating marks o as an operation that requests a change but takes no permissions away.
+func mutating(o *Operation) *Operation {
 	o.Mutates = true
 	return o
 }
 
-// AWSOperations lists them. None of them is in Operations.
+// AWSOperations lists the operations that exist only in the doors for AWS clients. They are not in Operations.
 var AWSOperations = []*Operation{
 	OpListUserTags, OpListRoleTags, OpListPolicyTags, OpListOIDCProviderTags, OpUpdateRoleDescription,
 	OpListInstanceProfilesForRole, OpListMFADevices, OpListSigningCertificates, OpListSSHPublicKeys, OpListServiceSpecificCredentials,

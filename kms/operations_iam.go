@@ -5,137 +5,141 @@ const (
 	sourceRolesAnywhere = "rolesanywhere.amazonaws.com"
 )
 
-// iamReads, iamCreates and iamRevokes declare operations on identities, policies and providers of the caller's
-// account. What changes rights may take some away: a policy that is attached can deny.
-func iamReads[Request, Answer any](name string) *Operation {
+// iamReadOp declares a read-only operation on the identities, policies or providers of the caller's account.
+// iamCreateOp and iamRevokeOp below declare the operations that write. Any change of permissions counts as a
+// revocation, because even a newly attached policy can deny access.
+func iamReadOp[Request, Answer any](name string) *Operation {
 	return op[Request, Answer](Operation{Name: name, Action: "iam:" + name, Source: sourceIAM, Resource: ResourceIdentity})
 }
 
-func iamCreates[Request, Answer any](name string) *Operation {
-	o := iamReads[Request, Answer](name)
+func iamCreateOp[Request, Answer any](name string) *Operation {
+	o := iamReadOp[Request, Answer](name)
 	o.Mutates, o.Created = true, true
 	return o
 }
 
-func iamRevokes[Request, Answer any](name string) *Operation {
-	o := iamReads[Request, Answer](name)
+func iamRevokeOp[Request, Answer any](name string) *Operation {
+	o := iamReadOp[Request, Answer](name)
 	o.Mutates, o.Revokes = true, true
 	return o
 }
 
-func trustAnchor(o *Operation) *Operation {
+func trustAnchorOp(o *Operation) *Operation {
 	o.Action, o.Source = "rolesanywhere:"+o.Name, sourceRolesAnywhere
 	return o
 }
 
-// The operations on identities, named as those of AWS IAM where it has them.
+// The operations on identities. They use the AWS IAM name if IAM has the same operation.
 var (
-	OpCreateUser = iamCreates[CreateUserRequest, UserAnswer]("CreateUser")
-	OpGetUser    = iamReads[IdentityRequest, UserAnswer]("GetUser")
-	OpListUsers  = iamReads[ListRequest, ListUsersAnswer]("ListUsers")
-	OpDeleteUser = iamRevokes[IdentityRequest, Empty]("DeleteUser")
-	OpTagUser    = iamRevokes[TagIdentityRequest, Empty]("TagUser")
-	OpUntagUser  = iamRevokes[UntagIdentityRequest, Empty]("UntagUser")
+	OpCreateUser = iamCreateOp[CreateUserRequest, UserAnswer]("CreateUser")
+	OpGetUser    = iamReadOp[IdentityRequest, UserAnswer]("GetUser")
+	OpListUsers  = iamReadOp[ListRequest, ListUsersAnswer]("ListUsers")
+	OpDeleteUser = iamRevokeOp[IdentityRequest, Empty]("DeleteUser")
+	OpTagUser    = iamRevokeOp[TagIdentityRequest, Empty]("TagUser")
+	OpUntagUser  = iamRevokeOp[UntagIdentityRequest, Empty]("UntagUser")
 
-	OpCreateGroup         = iamCreates[CreateGroupRequest, GroupAnswer]("CreateGroup")
-	OpGetGroup            = iamReads[IdentityListRequest, GetGroupAnswer]("GetGroup")
-	OpListGroups          = iamReads[ListRequest, ListGroupsAnswer]("ListGroups")
-	OpDeleteGroup         = iamRevokes[IdentityRequest, Empty]("DeleteGroup")
-	OpAddUserToGroup      = iamRevokes[GroupMemberRequest, Empty]("AddUserToGroup")
-	OpRemoveUserFromGroup = iamRevokes[GroupMemberRequest, Empty]("RemoveUserFromGroup")
-	OpListGroupsForUser   = iamReads[IdentityRequest, ListGroupsAnswer]("ListGroupsForUser")
+	OpCreateGroup         = iamCreateOp[CreateGroupRequest, GroupAnswer]("CreateGroup")
+	OpGetGroup            = iamReadOp[IdentityListRequest, GetGroupAnswer]("GetGroup")
+	OpListGroups          = iamReadOp[ListRequest, ListGroupsAnswer]("ListGroups")
+	OpDeleteGroup         = iamRevokeOp[IdentityRequest, Empty]("DeleteGroup")
+	OpAddUserToGroup      = iamRevokeOp[GroupMemberRequest, Empty]("AddUserToGroup")
+	OpRemoveUserFromGroup = iamRevokeOp[GroupMemberRequest, Empty]("RemoveUserFromGroup")
+	OpListGroupsForUser   = iamReadOp[IdentityRequest, ListGroupsAnswer]("ListGroupsForUser")
 
-	OpCreateRole             = iamCreates[CreateRoleRequest, RoleAnswer]("CreateRole")
-	OpGetRole                = iamReads[IdentityRequest, RoleAnswer]("GetRole")
-	OpListRoles              = iamReads[ListRequest, ListRolesAnswer]("ListRoles")
-	OpDeleteRole             = iamRevokes[IdentityRequest, Empty]("DeleteRole")
-	OpUpdateRole             = iamRevokes[UpdateRoleRequest, RoleAnswer]("UpdateRole")
-	OpUpdateAssumeRolePolicy = iamRevokes[UpdateAssumeRolePolicyRequest, RoleAnswer]("UpdateAssumeRolePolicy")
-	OpTagRole                = iamRevokes[TagIdentityRequest, Empty]("TagRole")
-	OpUntagRole              = iamRevokes[UntagIdentityRequest, Empty]("UntagRole")
-	OpRevokeSessions         = iamRevokes[RevokeSessionsRequest, RoleAnswer]("RevokeSessions")
+	OpCreateRole             = iamCreateOp[CreateRoleRequest, RoleAnswer]("CreateRole")
+	OpGetRole                = iamReadOp[IdentityRequest, RoleAnswer]("GetRole")
+	OpListRoles              = iamReadOp[ListRequest, ListRolesAnswer]("ListRoles")
+	OpDeleteRole             = iamRevokeOp[IdentityRequest, Empty]("DeleteRole")
+	OpUpdateRole             = iamRevokeOp[UpdateRoleRequest, RoleAnswer]("UpdateRole")
+	OpUpdateAssumeRolePolicy = iamRevokeOp[UpdateAssumeRolePolicyRequest, RoleAnswer]("UpdateAssumeRolePolicy")
+	OpTagRole                = iamRevokeOp[TagIdentityRequest, Empty]("TagRole")
+	OpUntagRole              = iamRevokeOp[UntagIdentityRequest, Empty]("UntagRole")
+	OpRevokeSessions         = iamRevokeOp[RevokeSessionsRequest, RoleAnswer]("RevokeSessions")
 
-	OpCreateAccessKey      = iamCreates[IdentityRequest, AccessKeyAnswer]("CreateAccessKey")
-	OpListAccessKeys       = iamReads[IdentityRequest, ListAccessKeysAnswer]("ListAccessKeys")
-	OpUpdateAccessKey      = iamRevokes[UpdateAccessKeyRequest, AccessKeyAnswer]("UpdateAccessKey")
-	OpDeleteAccessKey      = iamRevokes[DeleteAccessKeyRequest, Empty]("DeleteAccessKey")
-	OpGetAccessKeyLastUsed = iamReads[AccessKeyRequest, AccessKeyLastUsedAnswer]("GetAccessKeyLastUsed")
+	OpCreateAccessKey      = iamCreateOp[IdentityRequest, AccessKeyAnswer]("CreateAccessKey")
+	OpListAccessKeys       = iamReadOp[IdentityRequest, ListAccessKeysAnswer]("ListAccessKeys")
+	OpUpdateAccessKey      = iamRevokeOp[UpdateAccessKeyRequest, AccessKeyAnswer]("UpdateAccessKey")
+	OpDeleteAccessKey      = iamRevokeOp[DeleteAccessKeyRequest, Empty]("DeleteAccessKey")
+	OpGetAccessKeyLastUsed = iamReadOp[AccessKeyRequest, AccessKeyLastUsedAnswer]("GetAccessKeyLastUsed")
 
-	OpCreatePolicy            = iamCreates[CreatePolicyRequest, PolicyAnswer]("CreatePolicy")
-	OpGetPolicy               = iamReads[PolicyRequest, PolicyAnswer]("GetPolicy")
-	OpListPolicies            = iamReads[ListRequest, ListPoliciesAnswer]("ListPolicies")
-	OpDeletePolicy            = iamRevokes[PolicyRequest, Empty]("DeletePolicy")
-	OpCreatePolicyVersion     = iamRevokes[CreatePolicyVersionRequest, PolicyVersionAnswer]("CreatePolicyVersion")
-	OpGetPolicyVersion        = iamReads[GetPolicyVersionRequest, PolicyVersionAnswer]("GetPolicyVersion")
-	OpListPolicyVersions      = iamReads[PolicyRequest, ListPolicyVersionsAnswer]("ListPolicyVersions")
-	OpSetDefaultPolicyVersion = iamRevokes[PolicyVersionRequest, Empty]("SetDefaultPolicyVersion")
-	OpDeletePolicyVersion     = iamRevokes[PolicyVersionRequest, Empty]("DeletePolicyVersion")
+	OpCreatePolicy            = iamCreateOp[CreatePolicyRequest, PolicyAnswer]("CreatePolicy")
+	OpGetPolicy               = iamReadOp[PolicyRequest, PolicyAnswer]("GetPolicy")
+	OpListPolicies            = iamReadOp[ListRequest, ListPoliciesAnswer]("ListPolicies")
+	OpDeletePolicy            = iamRevokeOp[PolicyRequest, Empty]("DeletePolicy")
+	OpCreatePolicyVersion     = iamRevokeOp[CreatePolicyVersionRequest, PolicyVersionAnswer]("CreatePolicyVersion")
+	OpGetPolicyVersion        = iamReadOp[GetPolicyVersionRequest, PolicyVersionAnswer]("GetPolicyVersion")
+	OpListPolicyVersions      = iamReadOp[PolicyRequest, ListPolicyVersionsAnswer]("ListPolicyVersions")
+	OpSetDefaultPolicyVersion = iamRevokeOp[PolicyVersionRequest, Empty]("SetDefaultPolicyVersion")
+	OpDeletePolicyVersion     = iamRevokeOp[PolicyVersionRequest, Empty]("DeletePolicyVersion")
 
-	OpTagPolicy             = iamRevokes[TagPolicyRequest, Empty]("TagPolicy")
-	OpUntagPolicy           = iamRevokes[UntagPolicyRequest, Empty]("UntagPolicy")
-	OpListEntitiesForPolicy = iamReads[PolicyRequest, ListEntitiesForPolicyAnswer]("ListEntitiesForPolicy")
+	OpTagPolicy             = iamRevokeOp[TagPolicyRequest, Empty]("TagPolicy")
+	OpUntagPolicy           = iamRevokeOp[UntagPolicyRequest, Empty]("UntagPolicy")
+	OpListEntitiesForPolicy = iamReadOp[PolicyRequest, ListEntitiesForPolicyAnswer]("ListEntitiesForPolicy")
 
-	OpAttachUserPolicy  = iamRevokes[AttachPolicyRequest, Empty]("AttachUserPolicy")
-	OpAttachGroupPolicy = iamRevokes[AttachPolicyRequest, Empty]("AttachGroupPolicy")
-	OpAttachRolePolicy  = iamRevokes[AttachPolicyRequest, Empty]("AttachRolePolicy")
-	OpDetachUserPolicy  = iamRevokes[AttachPolicyRequest, Empty]("DetachUserPolicy")
-	OpDetachGroupPolicy = iamRevokes[AttachPolicyRequest, Empty]("DetachGroupPolicy")
-	OpDetachRolePolicy  = iamRevokes[AttachPolicyRequest, Empty]("DetachRolePolicy")
+	OpAttachUserPolicy  = iamRevokeOp[AttachPolicyRequest, Empty]("AttachUserPolicy")
+	OpAttachGroupPolicy = iamRevokeOp[AttachPolicyRequest, Empty]("AttachGroupPolicy")
+	OpAttachRolePolicy  = iamRevokeOp[AttachPolicyRequest, Empty]("AttachRolePolicy")
+	OpDetachUserPolicy  = iamRevokeOp[AttachPolicyRequest, Empty]("DetachUserPolicy")
+	OpDetachGroupPolicy = iamRevokeOp[AttachPolicyRequest, Empty]("DetachGroupPolicy")
+	OpDetachRolePolicy  = iamRevokeOp[AttachPolicyRequest, Empty]("DetachRolePolicy")
 
-	OpListAttachedUserPolicies  = iamReads[IdentityRequest, ListAttachedPoliciesAnswer]("ListAttachedUserPolicies")
-	OpListAttachedGroupPolicies = iamReads[IdentityRequest, ListAttachedPoliciesAnswer]("ListAttachedGroupPolicies")
-	OpListAttachedRolePolicies  = iamReads[IdentityRequest, ListAttachedPoliciesAnswer]("ListAttachedRolePolicies")
+	OpListAttachedUserPolicies  = iamReadOp[IdentityRequest, ListAttachedPoliciesAnswer]("ListAttachedUserPolicies")
+	OpListAttachedGroupPolicies = iamReadOp[IdentityRequest, ListAttachedPoliciesAnswer]("ListAttachedGroupPolicies")
+	OpListAttachedRolePolicies  = iamReadOp[IdentityRequest, ListAttachedPoliciesAnswer]("ListAttachedRolePolicies")
 
-	OpPutUserPolicy     = iamRevokes[PutInlinePolicyRequest, Empty]("PutUserPolicy")
-	OpPutGroupPolicy    = iamRevokes[PutInlinePolicyRequest, Empty]("PutGroupPolicy")
-	OpPutRolePolicy     = iamRevokes[PutInlinePolicyRequest, Empty]("PutRolePolicy")
-	OpGetUserPolicy     = iamReads[GetInlinePolicyRequest, InlinePolicyAnswer]("GetUserPolicy")
-	OpGetGroupPolicy    = iamReads[GetInlinePolicyRequest, InlinePolicyAnswer]("GetGroupPolicy")
-	OpGetRolePolicy     = iamReads[GetInlinePolicyRequest, InlinePolicyAnswer]("GetRolePolicy")
-	OpDeleteUserPolicy  = iamRevokes[DeleteInlinePolicyRequest, Empty]("DeleteUserPolicy")
-	OpDeleteGroupPolicy = iamRevokes[DeleteInlinePolicyRequest, Empty]("DeleteGroupPolicy")
-	OpDeleteRolePolicy  = iamRevokes[DeleteInlinePolicyRequest, Empty]("DeleteRolePolicy")
-	OpListUserPolicies  = iamReads[IdentityRequest, ListInlinePoliciesAnswer]("ListUserPolicies")
-	OpListGroupPolicies = iamReads[IdentityRequest, ListInlinePoliciesAnswer]("ListGroupPolicies")
-	OpListRolePolicies  = iamReads[IdentityRequest, ListInlinePoliciesAnswer]("ListRolePolicies")
+	OpPutUserPolicy     = iamRevokeOp[PutInlinePolicyRequest, Empty]("PutUserPolicy")
+	OpPutGroupPolicy    = iamRevokeOp[PutInlinePolicyRequest, Empty]("PutGroupPolicy")
+	OpPutRolePolicy     = iamRevokeOp[PutInlinePolicyRequest, Empty]("PutRolePolicy")
+	OpGetUserPolicy     = iamReadOp[GetInlinePolicyRequest, InlinePolicyAnswer]("GetUserPolicy")
+	OpGetGroupPolicy    = iamReadOp[GetInlinePolicyRequest, InlinePolicyAnswer]("GetGroupPolicy")
+	OpGetRolePolicy     = iamReadOp[GetInlinePolicyRequest, InlinePolicyAnswer]("GetRolePolicy")
+	OpDeleteUserPolicy  = iamRevokeOp[DeleteInlinePolicyRequest, Empty]("DeleteUserPolicy")
+	OpDeleteGroupPolicy = iamRevokeOp[DeleteInlinePolicyRequest, Empty]("DeleteGroupPolicy")
+	OpDeleteRolePolicy  = iamRevokeOp[DeleteInlinePolicyRequest, Empty]("DeleteRolePolicy")
+	OpListUserPolicies  = iamReadOp[IdentityRequest, ListInlinePoliciesAnswer]("ListUserPolicies")
+	OpListGroupPolicies = iamReadOp[IdentityRequest, ListInlinePoliciesAnswer]("ListGroupPolicies")
+	OpListRolePolicies  = iamReadOp[IdentityRequest, ListInlinePoliciesAnswer]("ListRolePolicies")
 
-	OpPutUserPermissionsBoundary    = iamRevokes[PutBoundaryRequest, Empty]("PutUserPermissionsBoundary")
-	OpPutRolePermissionsBoundary    = iamRevokes[PutBoundaryRequest, Empty]("PutRolePermissionsBoundary")
-	OpDeleteUserPermissionsBoundary = iamRevokes[IdentityRequest, Empty]("DeleteUserPermissionsBoundary")
-	OpDeleteRolePermissionsBoundary = iamRevokes[IdentityRequest, Empty]("DeleteRolePermissionsBoundary")
+	OpPutUserPermissionsBoundary    = iamRevokeOp[PutBoundaryRequest, Empty]("PutUserPermissionsBoundary")
+	OpPutRolePermissionsBoundary    = iamRevokeOp[PutBoundaryRequest, Empty]("PutRolePermissionsBoundary")
+	OpDeleteUserPermissionsBoundary = iamRevokeOp[IdentityRequest, Empty]("DeleteUserPermissionsBoundary")
+	OpDeleteRolePermissionsBoundary = iamRevokeOp[IdentityRequest, Empty]("DeleteRolePermissionsBoundary")
 
-	OpCreateOIDCProvider             = iamCreates[CreateOIDCProviderRequest, OIDCProviderAnswer]("CreateOpenIDConnectProvider")
-	OpGetOIDCProvider                = iamReads[ProviderRequest, OIDCProviderAnswer]("GetOpenIDConnectProvider")
-	OpListOIDCProviders              = iamReads[Empty, ListOIDCProvidersAnswer]("ListOpenIDConnectProviders")
-	OpUpdateOIDCProvider             = iamRevokes[UpdateOIDCProviderRequest, OIDCProviderAnswer]("UpdateOpenIDConnectProvider")
-	OpDeleteOIDCProvider             = iamRevokes[ProviderRequest, Empty]("DeleteOpenIDConnectProvider")
-	OpAddClientIDToOIDCProvider      = iamRevokes[ClientIDRequest, Empty]("AddClientIDToOpenIDConnectProvider")
-	OpRemoveClientIDFromOIDCProvider = iamRevokes[ClientIDRequest, Empty]("RemoveClientIDFromOpenIDConnectProvider")
-	OpUpdateOIDCThumbprint           = iamRevokes[UpdateThumbprintRequest, Empty]("UpdateOpenIDConnectProviderThumbprint")
-	OpTagOIDCProvider                = iamRevokes[TagProviderRequest, Empty]("TagOpenIDConnectProvider")
-	OpUntagOIDCProvider              = iamRevokes[UntagProviderRequest, Empty]("UntagOpenIDConnectProvider")
+	OpCreateOIDCProvider = iamCreateOp[CreateOIDCProviderRequest, OIDCProviderAnswer](
+		"CreateOpenIDConnectProvider")
+	OpGetOIDCProvider    = iamReadOp[ProviderRequest, OIDCProviderAnswer]("GetOpenIDConnectProvider")
+	OpListOIDCProviders  = iamReadOp[Empty, ListOIDCProvidersAnswer]("ListOpenIDConnectProviders")
+	OpUpdateOIDCProvider = iamRevokeOp[UpdateOIDCProviderRequest, OIDCProviderAnswer](
+		"UpdateOpenIDConnectProvider")
+	OpDeleteOIDCProvider             = iamRevokeOp[ProviderRequest, Empty]("DeleteOpenIDConnectProvider")
+	OpAddClientIDToOIDCProvider      = iamRevokeOp[ClientIDRequest, Empty]("AddClientIDToOpenIDConnectProvider")
+	OpRemoveClientIDFromOIDCProvider = iamRevokeOp[ClientIDRequest, Empty]("RemoveClientIDFromOpenIDConnectProvider")
+	OpUpdateOIDCThumbprint           = iamRevokeOp[UpdateThumbprintRequest, Empty](
+		"UpdateOpenIDConnectProviderThumbprint")
+	OpTagOIDCProvider   = iamRevokeOp[TagProviderRequest, Empty]("TagOpenIDConnectProvider")
+	OpUntagOIDCProvider = iamRevokeOp[UntagProviderRequest, Empty]("UntagOpenIDConnectProvider")
 
-	OpCreateTrustAnchor = trustAnchor(iamCreates[CreateTrustAnchorRequest, TrustAnchorAnswer]("CreateTrustAnchor"))
-	OpGetTrustAnchor    = trustAnchor(iamReads[ProviderRequest, TrustAnchorAnswer]("GetTrustAnchor"))
-	OpListTrustAnchors  = trustAnchor(iamReads[Empty, ListTrustAnchorsAnswer]("ListTrustAnchors"))
-	OpUpdateTrustAnchor = trustAnchor(iamRevokes[UpdateTrustAnchorRequest, TrustAnchorAnswer]("UpdateTrustAnchor"))
-	OpDeleteTrustAnchor = trustAnchor(iamRevokes[ProviderRequest, Empty]("DeleteTrustAnchor"))
+	OpCreateTrustAnchor = trustAnchorOp(iamCreateOp[CreateTrustAnchorRequest, TrustAnchorAnswer]("CreateTrustAnchor"))
+	OpGetTrustAnchor    = trustAnchorOp(iamReadOp[ProviderRequest, TrustAnchorAnswer]("GetTrustAnchor"))
+	OpListTrustAnchors  = trustAnchorOp(iamReadOp[Empty, ListTrustAnchorsAnswer]("ListTrustAnchors"))
+	OpUpdateTrustAnchor = trustAnchorOp(iamRevokeOp[UpdateTrustAnchorRequest, TrustAnchorAnswer]("UpdateTrustAnchor"))
+	OpDeleteTrustAnchor = trustAnchorOp(iamRevokeOp[ProviderRequest, Empty]("DeleteTrustAnchor"))
 
-	OpCreateAccountAlias = iamCreates[AccountAliasRequest, Empty]("CreateAccountAlias")
-	OpListAccountAliases = iamReads[Empty, ListAccountAliasesAnswer]("ListAccountAliases")
-	OpDeleteAccountAlias = change(iamReads[DeleteAccountAliasRequest, Empty]("DeleteAccountAlias"))
+	OpCreateAccountAlias = iamCreateOp[AccountAliasRequest, Empty]("CreateAccountAlias")
+	OpListAccountAliases = iamReadOp[Empty, ListAccountAliasesAnswer]("ListAccountAliases")
+	OpDeleteAccountAlias = mutating(iamReadOp[DeleteAccountAliasRequest, Empty]("DeleteAccountAlias"))
 
-	OpSimulatePrincipalPolicy = iamReads[SimulateRequest, SimulateAnswer]("SimulatePrincipalPolicy")
-	OpWhoCan                  = reads[WhoCanRequest, WhoCanAnswer]("WhoCan")
+	OpSimulatePrincipalPolicy = iamReadOp[SimulateRequest, SimulateAnswer]("SimulatePrincipalPolicy")
+	OpWhoCan                  = readOp[WhoCanRequest, WhoCanAnswer]("WhoCan")
 )
 
-// PolicyOperations are the operations on the policies of one type of identity. A group has no permissions boundary: those
-// two are nil.
+// PolicyOperations holds the operations on the policies of one type of identity. Groups have no permissions boundary,
+// so their PutBoundary and DeleteBoundary are nil.
 type PolicyOperations struct {
 	Attach, Detach, ListAttached, Put, Get, Delete, List, PutBoundary, DeleteBoundary *Operation
 }
 
-// Those of users, groups and roles.
+// The policy operations for users, groups and roles.
 var (
 	UserPolicyOperations = PolicyOperations{OpAttachUserPolicy, OpDetachUserPolicy, OpListAttachedUserPolicies, OpPutUserPolicy, OpGetUserPolicy,
 		OpDeleteUserPolicy, OpListUserPolicies, OpPutUserPermissionsBoundary, OpDeleteUserPermissionsBoundary}
@@ -145,7 +149,7 @@ var (
 		OpDeleteRolePolicy, OpListRolePolicies, OpPutRolePermissionsBoundary, OpDeleteRolePermissionsBoundary}
 )
 
-// The operations on sessions. They write nothing: a session is what its token says.
+// The operations on sessions. They store nothing, because a session's token carries all of its state.
 var (
 	OpAssumeRole = op[AssumeRoleRequest, SessionAnswer](Operation{
 		Name: "AssumeRole", Action: "sts:AssumeRole", Source: sourceSTS, Resource: ResourceRole})
@@ -155,7 +159,7 @@ var (
 		Name: "GetSessionToken", Action: "sts:GetSessionToken", Source: sourceSTS, Resource: ResourceNone})
 )
 
-// identityOperations is the part of the table that is declared here.
+// identityOperations lists the entries of Operations that this file declares.
 var identityOperations = []*Operation{
 	OpCreateUser, OpGetUser, OpListUsers, OpDeleteUser, OpTagUser, OpUntagUser,
 	OpCreateGroup, OpGetGroup, OpListGroups, OpDeleteGroup, OpAddUserToGroup, OpRemoveUserFromGroup, OpListGroupsForUser,

@@ -2,24 +2,29 @@ package kms
 
 // Rekey records a pending set of key shares. It has no effect until the rekey is finished.
 type Rekey struct {
-	Schema     uint8   `cbor:"0,keyasint"` // 1
-	ID         string  `cbor:"1,keyasint"`
-	Created    int64   `cbor:"2,keyasint,omitempty"` // log time, ms
-	Config     []byte  `cbor:"3,keyasint,omitempty"` // the seal configuration that is to follow, byte for byte as it will be written
-	SharesOnly bool    `cbor:"4,keyasint,omitempty"` // it has the root key and the keyring of the present one
-	Proven     []uint8 `cbor:"5,keyasint,omitempty"` // numbers of the shares that were given back, ascending
+	Schema     uint8  `cbor:"0,keyasint"` // always 1
+	ID         string `cbor:"1,keyasint"`
+	Created    int64  `cbor:"2,keyasint,omitempty"` // log time in Unix milliseconds
+	Config     []byte `cbor:"3,keyasint,omitempty"` // the next seal configuration, exactly as it will be written
+	SharesOnly bool   `cbor:"4,keyasint,omitempty"` // only the shares change; the root key and keyring stay
+	// numbers of the shares that holders have submitted as proof, ascending
+	Proven []uint8 `cbor:"5,keyasint,omitempty"`
 
-	// Of shares that were encrypted to their holders, in the order of their numbers.
-	Recipients []string `cbor:"6,keyasint,omitempty"` // who they are
-	Encrypted  []string `cbor:"7,keyasint,omitempty"` // the shares, as files of age
+	// Recipients and Encrypted are set if the shares were encrypted to their holders. Both are ordered by share number.
+	Recipients []string `cbor:"6,keyasint,omitempty"` // the share holders
+	Encrypted  []string `cbor:"7,keyasint,omitempty"` // the shares, as age-encrypted files
 
-	AutoUnseal []string `cbor:"9,keyasint,omitempty"` // keys of providers that unsealed nodes until it was finished
+	// AutoUnseal lists the provider keys that unsealed nodes until the rekey finished.
+	AutoUnseal []string `cbor:"9,keyasint,omitempty"`
 
-	Terms []TermEnd `cbor:"8,keyasint,omitempty"` // that rekeys have replaced, or this one is to; they stay when it has ended
+	// Terms lists the keyring terms that earlier rekeys replaced or that this rekey will replace. The list is kept
+	// after the rekey ends.
+	Terms []TermEnd `cbor:"8,keyasint,omitempty"`
 }
 
-// TermEnd is until when sessions can have been issued under a keyring term, since who holds old key shares may have its keys.
+// TermEnd records the latest time at which a session can have been issued under a keyring term. The limit matters
+// because anyone who holds the old key shares may know that term's keys.
 type TermEnd struct {
 	Term  uint32 `cbor:"1,keyasint"`
-	Until int64  `cbor:"2,keyasint"` // log time, ms; math.MaxInt64: it is in use
+	Until int64  `cbor:"2,keyasint"` // log time in ms; math.MaxInt64 while the term is in use
 }

@@ -6,16 +6,19 @@ import (
 	"slices"
 )
 
-// Secret is a named series of values that callers get back, unlike the material of a key. Each value is a record of its own.
+// Secret is a named series of values. Unlike key material, the values are returned to callers. Each value is stored in
+// its own record.
 type Secret struct {
-	Schema   uint8           `cbor:"0,keyasint"` // 1
-	Scope    Scope           `cbor:"1,keyasint"`
-	Name     string          `cbor:"2,keyasint"` // MOUNT/PATH
-	Created  int64           `cbor:"3,keyasint"` // Unix milliseconds
-	Updated  int64           `cbor:"4,keyasint"`
-	Versions []SecretVersion `cbor:"5,keyasint,omitempty"` // ascending; old destroyed ones are left out, the newest never is
+	Schema  uint8  `cbor:"0,keyasint"` // always 1
+	Scope   Scope  `cbor:"1,keyasint"`
+	Name    string `cbor:"2,keyasint"` // MOUNT/PATH
+	Created int64  `cbor:"3,keyasint"` // Unix milliseconds
+	Updated int64  `cbor:"4,keyasint"`
+	// Versions is in ascending order. Old destroyed versions are omitted, but the newest version is always present.
+	Versions []SecretVersion `cbor:"5,keyasint,omitempty"`
 
-	MaxVersions int               `cbor:"6,keyasint,omitempty"` // a write destroys all but so many; 0: none
+	// MaxVersions is the number of versions that a write keeps; older versions are destroyed. Zero means no limit.
+	MaxVersions int               `cbor:"6,keyasint,omitempty"`
 	CASRequired bool              `cbor:"7,keyasint,omitempty"`
 	Metadata    map[string]string `cbor:"8,keyasint,omitempty"`
 }
@@ -23,20 +26,20 @@ type Secret struct {
 // SecretVersion describes one value of a secret.
 type SecretVersion struct {
 	Version   int    `cbor:"1,keyasint"` // 1, 2, 3, ...
-	KeyID     string `cbor:"2,keyasint"` // of the key that it is encrypted under, in the secret's scope
+	KeyID     string `cbor:"2,keyasint"` // the encrypting key, which is in the secret's scope
 	Created   int64  `cbor:"3,keyasint"`
-	Deleted   int64  `cbor:"4,keyasint,omitempty"` // when it was hidden; 0: it is not
-	Destroyed bool   `cbor:"5,keyasint,omitempty"` // its record is gone
+	Deleted   int64  `cbor:"4,keyasint,omitempty"` // time of the soft delete; 0 if not deleted
+	Destroyed bool   `cbor:"5,keyasint,omitempty"` // the value's record has been removed
 }
 
 // SecretValue is the record of one version. The encryption context ties the ciphertext to the secret's name and the version.
 type SecretValue struct {
-	Schema     uint8  `cbor:"0,keyasint"` // 1
+	Schema     uint8  `cbor:"0,keyasint"` // always 1
 	Version    int    `cbor:"1,keyasint"`
-	Ciphertext []byte `cbor:"2,keyasint,omitempty"` // a tombstone has none
+	Ciphertext []byte `cbor:"2,keyasint,omitempty"` // empty in a tombstone
 }
 
-// Current returns the newest version; before the first one the zero SecretVersion.
+// Current returns the newest version, or the zero SecretVersion if the secret has no version yet.
 func (s *Secret) Current() SecretVersion {
 	if len(s.Versions) == 0 {
 		return SecretVersion{}
@@ -44,7 +47,7 @@ func (s *Secret) Current() SecretVersion {
 	return s.Versions[len(s.Versions)-1]
 }
 
-// Version returns a version by its number, or nil.
+// Version returns version number n, or nil if there is no such version.
 func (s *Secret) Version(n int) *SecretVersion {
 	if i := slices.IndexFunc(s.Versions, func(v SecretVersion) bool { return v.Version == n }); i >= 0 {
 		return &s.Versions[i]
@@ -52,10 +55,12 @@ func (s *Secret) Version(n int) *SecretVersion {
 	return nil
 }
 
-// ErrCheckAndSet is the cause of the refusal of a write that expected another current version. Vault's clients know that by its words.
+// ErrCheckAndSet is the cause reported when a write is rejected because it expected a different current version. Vault
+// clients recognize this error by its text.
 var ErrCheckAndSet = errors.New("check-and-set parameter did not match the current version")
 
-// SecretGone is the cause of the CodeNotFound of a version that was deleted or destroyed. Vault's clients expect its description.
+// SecretGone is the cause of the CodeNotFound error for a deleted or destroyed version. It carries the version's
+// metadata, which Vault clients expect in the response.
 type SecretGone struct{ SecretVersionEntry }
 
 // Error implements error.
@@ -63,23 +68,27 @@ func (g *SecretGone) Error() string {
 	return fmt.Sprintf("version %d is deleted or destroyed", g.Version)
 }
 
-// onSecret declares an operation on secrets. Every change waits for the members, since they answer GetSecret without asking the leader.
-func onSecret[Request, Answer any](name string, o Operation) *Operation {
+// secretOp declares an operation on secrets. Every change waits for the members of the cluster, because they serve
+// GetSecret without asking the leader.
+func secretOp[Request, Answer any](name string, o Operation) *Operation {
 	o.Name, o.Action, o.Source, o.Resource, o.Revokes = name, "kv:"+name, sourceLockstep, ResourceSecret, o.Mutates
 	return op[Request, Answer](o)
 }
 
 // The operations on secrets.
 var (
-	OpGetSecret              = onSecret[GetSecretRequest, GetSecretAnswer]("GetSecret", Operation{Crypto: true, Used: true})
-	OpPutSecret              = onSecret[PutSecretRequest, PutSecretAnswer]("PutSecret", Operation{Mutates: true, Used: true})
-	OpDescribeSecret         = onSecret[SecretRequest, SecretAnswer]("DescribeSecret", Operation{})
-	OpListSecrets            = onSecret[ListSecretsRequest, ListSecretsAnswer]("ListSecrets", Operation{})
-	OpUpdateSecret           = onSecret[UpdateSecretRequest, Empty]("UpdateSecret", Operation{Mutates: true})
-	OpDeleteSecretVersions   = onSecret[SecretVersionsRequest, Empty]("DeleteSecretVersions", Operation{Mutates: true})
-	OpUndeleteSecretVersions = onSecret[SecretVersionsRequest, Empty]("UndeleteSecretVersions", Operation{Mutates: true})
-	OpDestroySecretVersions  = onSecret[SecretVersionsRequest, Empty]("DestroySecretVersions", Operation{Mutates: true})
-	OpDestroySecret          = onSecret[SecretRequest, Empty]("DestroySecret", Operation{Mutates: true})
+	OpGetSecret = secretOp[GetSecretRequest, GetSecretAnswer]("GetSecret",
+		Operation{Crypto: true, Used: true})
+	OpPutSecret = secretOp[PutSecretRequest, PutSecretAnswer]("PutSecret",
+		Operation{Mutates: true, Used: true})
+	OpDescribeSecret         = secretOp[SecretRequest, SecretAnswer]("DescribeSecret", Operation{})
+	OpListSecrets            = secretOp[ListSecretsRequest, ListSecretsAnswer]("ListSecrets", Operation{})
+	OpUpdateSecret           = secretOp[UpdateSecretRequest, Empty]("UpdateSecret", Operation{Mutates: true})
+	OpDeleteSecretVersions   = secretOp[SecretVersionsRequest, Empty]("DeleteSecretVersions", Operation{Mutates: true})
+	OpUndeleteSecretVersions = secretOp[SecretVersionsRequest, Empty]("UndeleteSecretVersions",
+		Operation{Mutates: true})
+	OpDestroySecretVersions = secretOp[SecretVersionsRequest, Empty]("DestroySecretVersions", Operation{Mutates: true})
+	OpDestroySecret         = secretOp[SecretRequest, Empty]("DestroySecret", Operation{Mutates: true})
 )
 
 var secretOperations = []*Operation{OpGetSecret, OpPutSecret, OpDescribeSecret, OpListSecrets, OpUpdateSecret,

@@ -2,8 +2,8 @@ package kms
 
 import "time"
 
-// Settings is the table of the replicated settings: what each is until somebody changes it, and the form in which a value is
-// stored, or the CodeValidation of one that is wrong.
+// Settings lists the replicated settings by name. Default is a setting's value until it is changed. Form converts a
+// value to its stored form, or returns a CodeValidation error if the value is invalid.
 var Settings = map[string]struct {
 	Default string
 	Form    func(value string) (string, error)
@@ -14,18 +14,18 @@ var Settings = map[string]struct {
 	}},
 }
 
-// SettingRevocationBound names the setting that bounds for how long a node that hears nothing may
-// honour a state that was revoked. Its value is a Go duration.
+// SettingRevocationBound names the setting that limits how long a node that has lost contact with the leader may keep
+// honouring revoked permissions. Its value is a Go duration.
 const SettingRevocationBound = "revocation_bound"
 
-// The revocation bound.
+// The default and the limits of the revocation bound.
 const (
 	DefaultRevocationBound = time.Minute
 	MinRevocationBound     = time.Second
 	MaxRevocationBound     = time.Hour
 )
 
-// ParseRevocationBound reads a value of SettingRevocationBound. The error is CodeValidation.
+// ParseRevocationBound parses a value of SettingRevocationBound. An invalid value yields a CodeValidation error.
 func ParseRevocationBound(value string) (time.Duration, error) {
 	d, err := time.ParseDuration(value)
 	if err != nil || d < MinRevocationBound || d > MaxRevocationBound {

@@ -5,7 +5,7 @@ import "slices"
 // KeySpec is the type of key material, spelled as AWS KMS spells it.
 type KeySpec string
 
-// KeyUsage is the one group of cryptographic operations a key serves.
+// KeyUsage is the group of cryptographic operations that a key can be used for.
 type KeyUsage string
 
 // EncryptionAlgorithm names an encryption algorithm.
@@ -23,19 +23,19 @@ type KeyAgreementAlgorithm string
 // EncapsulationAlgorithm names a key encapsulation algorithm.
 type EncapsulationAlgorithm string
 
-// MessageType says what the message of Sign and Verify is.
+// MessageType is the form of the message passed to Sign or Verify: raw data, a digest or an external mu.
 type MessageType string
 
-// SignatureFormat says how an ECDSA signature is written; others have one form.
+// SignatureFormat is the encoding of an ECDSA signature. Other signatures have only one encoding.
 type SignatureFormat string
 
 // DataKeySpec names the length of a symmetric data key.
 type DataKeySpec string
 
-// WrappingAlgorithm names how key material is encrypted for its import.
+// WrappingAlgorithm is the algorithm that encrypts key material for import.
 type WrappingAlgorithm string
 
-// The key specs. SM2 is known and refused.
+// The key specs. SM2 is recognized but not supported.
 const (
 	SymmetricDefault    KeySpec = "SYMMETRIC_DEFAULT"
 	RSA2048             KeySpec = "RSA_2048"
@@ -68,7 +68,7 @@ const (
 	EncapsulateDecapsulate KeyUsage = "ENCAPSULATE_DECAPSULATE"
 )
 
-// The algorithms. Those of SM2 are known and refused.
+// The algorithms. The SM2 algorithms are recognized but not supported.
 const (
 	AlgorithmSymmetricDefault EncryptionAlgorithm = "SYMMETRIC_DEFAULT"
 	RSAESOAEPSHA1             EncryptionAlgorithm = "RSAES_OAEP_SHA_1"
@@ -101,8 +101,8 @@ const (
 	MessageDigest     MessageType = "DIGEST"
 	MessageExternalMu MessageType = "EXTERNAL_MU"
 
-	SignatureDER SignatureFormat = "der" // RFC 3279, as AWS KMS has it
-	SignatureRaw SignatureFormat = "raw" // r and s in full length, as JWS (RFC 7518, 3.4) and IEEE P1363 have it
+	SignatureDER SignatureFormat = "der" // DER encoding (RFC 3279), as in AWS KMS
+	SignatureRaw SignatureFormat = "raw" // fixed-length r and s, as in JWS (RFC 7518, 3.4) and IEEE P1363
 
 	DataKeyAES128 DataKeySpec = "AES_128"
 	DataKeyAES256 DataKeySpec = "AES_256"
@@ -113,7 +113,8 @@ const (
 	WrapRSAAESSHA256    WrappingAlgorithm = "RSA_AES_KEY_WRAP_SHA_256"
 )
 
-// All values of AWS KMS, in its order. Values that are in these lists and not served are refused with CodeUnsupported, not as invalid.
+// These lists hold all values that AWS KMS defines, in AWS's order. A listed value that Lockstep does not support is
+// rejected with CodeUnsupported rather than as invalid.
 var (
 	KeySpecs = []KeySpec{
 		RSA2048, RSA3072, RSA4096, ECCNISTP256, ECCNISTP384, ECCNISTP521, ECCSECGP256K1, SymmetricDefault,
@@ -138,15 +139,17 @@ var (
 	WrappingKeySpecs   = []KeySpec{RSA2048, RSA3072, RSA4096}
 )
 
-// Spec says what keys of one spec are for.
+// Spec describes the usages and algorithms that keys of one key spec support.
 type Spec struct {
-	Usages        []KeyUsage // a key has one of them; without a word of the caller only ENCRYPT_DECRYPT of SYMMETRIC_DEFAULT
+	// Usages lists the allowed usages; each key has exactly one. The only default is ENCRYPT_DECRYPT for
+	// SYMMETRIC_DEFAULT.
+	Usages        []KeyUsage
 	Encryption    []EncryptionAlgorithm
 	Signing       []SigningAlgorithm
 	Mac           []MacAlgorithm
 	Agreement     []KeyAgreementAlgorithm
 	Encapsulation []EncapsulationAlgorithm
-	Importable    bool // of origin EXTERNAL too
+	Importable    bool // keys may also have origin EXTERNAL
 	Asymmetric    bool
 }
 
@@ -180,11 +183,11 @@ var specs = func() map[KeySpec]*Spec {
 	}
 }()
 
-// Spec returns what keys of the spec are for. It returns false for SM2, and if s is not a spec.
+// Spec returns the usages and algorithms of key spec s. It returns false for SM2 and for an unknown key spec.
 func (s KeySpec) Spec() (*Spec, bool) {
 	spec, ok := specs[s]
 	return spec, ok
 }
 
-// Serves reports whether keys of the spec may have the usage.
+// Serves reports whether keys of this spec may have usage u.
 func (s *Spec) Serves(u KeyUsage) bool { return slices.Contains(s.Usages, u) }

@@ -6,37 +6,39 @@ import (
 	"testing"
 )
 
-// stateTable is the table of https://docs.aws.amazon.com/kms/latest/developerguide/key-state.html, written down
+// stateTable is the table from https://docs.aws.amazon.com/kms/latest/developerguide/key-state.html, transcribed
 // independently of lifecycle.go. The columns are
 //
 //	Enabled, Disabled, PendingDeletion, PendingReplicaDeletion, PendingImport, Unavailable, Creating, Updating
 //
-// and a cell says what happens: + it is done; otherwise the refusal, by the footnote of AWS: 1 is disabled, 3 is
-// pending deletion, r is pending replica deletion, 4 is not pending deletion, 5 is pending import, 6 origin is
-// EXTERNAL, u is unavailable (11), c is creating (14), d is updating (15). A row that differs from AWS says where.
+// A + means that the operation succeeds. Any other character names the error, based on AWS's footnotes: 1 is disabled,
+// 3 is pending deletion, r is pending replica deletion, 4 is not pending deletion, 5 is pending import, 6 is origin
+// EXTERNAL, u is unavailable (11), c is creating (14), and d is updating (15). Rows that differ from AWS have a
+// comment.
 var stateTable = map[*Operation]string{
 	OpDescribeKey: "++++++++", OpGetKeyLastUsage: "++++++++", OpGetKeyPolicy: "++++++++", OpListKeyPolicies: "++++++++",
 	OpListResourceTags: "++++++++", OpGetKeyRotationStatus: "++++++++", OpListKeyRotations: "++++++++", OpListGrants: "++++++++", OpWhoCan: "++++++++",
 	OpPutKeyPolicy: "++++++++", OpRevokeGrant: "++++++++", OpRetireGrant: "++++++++", OpDeleteAlias: "++++++++",
 
-	OpEnableKey:            "++3r5ucd", // AWS enables and disables keys that are unavailable, to take effect later
-	OpDisableKey:           "++3r5ucd", // likewise
+	OpEnableKey:            "++3r5ucd", // AWS also enables and disables unavailable keys, with delayed effect.
+	OpDisableKey:           "++3r5ucd", // differs from AWS like OpEnableKey
 	OpScheduleKeyDeletion:  "++3r+++d",
 	OpCancelKeyDeletion:    "44++4444",
 	OpUpdateKeyDescription: "++3r++++", OpTagResource: "++3r++++", OpUntagResource: "++3r++++",
-	OpCreateAlias: "++3r++++", OpUpdateAlias: "++3r++++", // of the key that the alias comes to
+	OpCreateAlias: "++3r++++", OpUpdateAlias: "++3r++++", // state of the alias's new target key
 
-	OpEnableKeyRotation:  "+13r6uc+", // AWS says unsupported where keys are unavailable: those of key stores
+	// AWS reports "unsupported" for unavailable keys, which belong to custom key stores.
+	OpEnableKeyRotation:  "+13r6uc+",
 	OpDisableKeyRotation: "+13r6uc+",
 	OpRotateKeyOnDemand:  "+13r5ucd",
 
-	OpGetParametersForImport:    "++3r+ucd", // AWS says unsupported where keys are unavailable
-	OpImportKeyMaterial:         "++3r+ucd", // AWS imports into keys that are updating
+	OpGetParametersForImport:    "++3r+ucd", // AWS reports "unsupported" for unavailable keys.
+	OpImportKeyMaterial:         "++3r+ucd", // AWS allows imports into keys that are updating.
 	OpDeleteImportedKeyMaterial: "+++++ucd",
 	OpReplicateKey:              "+13r5ucd",
 	OpUpdatePrimaryRegion:       "+13r5uc+",
 
-	OpCreateGrant: "+13r5uc+", // AWS grants rights to keys that are unavailable
+	OpCreateGrant: "+13r5uc+", // AWS allows grants on unavailable keys.
 	OpEncrypt:     "+13r5uc+", OpDecrypt: "+13r5uc+", OpReEncrypt: "+13r5uc+",
 	OpGenerateDataKey: "+13r5uc+", OpGenerateDataKeyWithoutPlaintext: "+13r5uc+",
 	OpGenerateDataKeyPair: "+13r5uc+", OpGenerateDataKeyPairWithoutPlaintext: "+13r5uc+",
@@ -81,14 +83,14 @@ func TestStateTable(t *testing.T) {
 				t.Errorf("%s of a key that is %s: %v, want %q", op.Name, state, err, want)
 			}
 		}
-		// A state of tomorrow allows nothing that AnyState does not.
+		// An unknown state from a future release allows only the operations that work in every state.
 		if err := CheckState(op.States, "Melting", "ARN"); (err == nil) != (row == "++++++++") || err != nil && CodeOf(err) != CodeInvalidState {
 			t.Errorf("%s of a key in a state of tomorrow: %v", op.Name, err)
 		}
 	}
 }
 
-// A key whose material came from outside is in the state that its materials allow.
+// The state of a key with imported material depends on which of its materials are present.
 func TestStateFollowsMaterial(t *testing.T) {
 	whole, part := []Material{{Version: 1}, {Version: 2}}, []Material{{Version: 1, Missing: true}, {Version: 2}}
 	for _, row := range []struct {
@@ -118,7 +120,7 @@ func TestStateFollowsMaterial(t *testing.T) {
 	}
 }
 
-// TestSpecTable holds the table of key specs to the lists of AWS's words and to what every spec is for.
+// TestSpecTable checks the table of key specs against the lists of AWS's names and against each spec's usage.
 func TestSpecTable(t *testing.T) {
 	seen := map[string]bool{}
 	for _, name := range KeySpecs {

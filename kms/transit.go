@@ -2,8 +2,8 @@ package kms
 
 import "strings"
 
-// TransitAlias returns the alias of the key that Vault's clients know by a name. Their names may have dots but no slashes, and
-// aliases slashes but no dots, so one stands for the other.
+// TransitAlias returns the alias that corresponds to a Vault transit key name. Transit names allow dots but not
+// slashes, and aliases allow slashes but not dots, so each dot becomes a slash.
 func TransitAlias(name string) string { return AliasPrefix + strings.ReplaceAll(name, ".", "/") }
 
 // TransitName is the inverse of TransitAlias.
@@ -11,13 +11,14 @@ func TransitName(alias string) string {
 	return strings.ReplaceAll(strings.TrimPrefix(alias, AliasPrefix), "/", ".")
 }
 
-// Tags for the settings of a transit key that only Vault's door obeys. They are on if their value is "true".
+// These tags hold the settings of a transit key that only the Vault door enforces. A setting is on if its tag has the
+// value "true".
 const (
 	TagDerived         = "vault:derived"          // every use needs a context
 	TagDeletionAllowed = "vault:deletion_allowed" // DELETE may schedule the key's deletion
 )
 
-// Derived reports whether Vault's door demands a context with every use of the key.
+// Derived reports whether the Vault door requires a context for every use of the key.
 func (k *Key) Derived() bool {
 	return k.Tags[TagDerived] == "true" || k.Moved() && k.Materials[0].Vault.KDF != ""
 }

@@ -5,7 +5,7 @@ import "time"
 // KeyState is the state of a key in its lifecycle.
 type KeyState string
 
-// Origin says where key material came from.
+// Origin is the source of a key's material.
 type Origin string
 
 // The key states of https://docs.aws.amazon.com/kms/latest/developerguide/key-state.html.
@@ -24,7 +24,7 @@ const (
 var KeyStates = []KeyState{StateCreating, StateEnabled, StateDisabled, StatePendingDeletion, StatePendingImport,
 	StatePendingReplicaDeletion, StateUnavailable, StateUpdating}
 
-// The origins. Key stores outside the cluster are known and refused.
+// The origins. Those for key stores outside the cluster are recognized but not supported.
 const (
 	OriginAWSKMS           Origin = "AWS_KMS"
 	OriginExternal         Origin = "EXTERNAL"
@@ -35,27 +35,30 @@ const (
 // Origins lists every origin of AWS KMS.
 var Origins = []Origin{OriginAWSKMS, OriginExternal, OriginCloudHSM, OriginExternalKeyStore}
 
-// Scope is the namespace that names and ids are unique in: a tenant and a region.
+// Scope is an account and a region. Names and IDs are unique within a scope.
 type Scope struct {
 	Account string `cbor:"1,keyasint"` // 12 digits
 	Region  string `cbor:"2,keyasint"`
 }
 
-// Material names one version of a key's material. The material itself is a record of its own, which the
+// Material describes one version of a key's material. The material itself is stored in a separate record, which the
 // related keys of a multi-Region key share.
 type Material struct {
-	Version     uint32       `cbor:"1,keyasint"`           // 1, 2, 3, ... in the order of creation; in the ciphertext header
-	ID          string       `cbor:"2,keyasint"`           // 64 hex digits, the AWS KeyMaterialId
-	Created     int64        `cbor:"3,keyasint"`           // Unix milliseconds, log time; of imported material, of the last import
-	Rotated     int64        `cbor:"4,keyasint,omitempty"` // when it became the current one; 0: it was the first
-	Rotation    RotationType `cbor:"5,keyasint,omitempty"` // "" for the first
-	Missing     bool         `cbor:"6,keyasint,omitempty"` // imported once, and deleted or expired since: there is no record
-	Expires     int64        `cbor:"7,keyasint,omitempty"` // of imported material: when it is deleted; 0: never
-	Description string       `cbor:"8,keyasint,omitempty"` // of imported material, given with the import
-	Vault       *VaultForm   `cbor:"9,keyasint,omitempty"` // nil: it was not moved from Vault
+	// 1, 2, 3, ... in order of creation; written in the ciphertext header
+	Version uint32 `cbor:"1,keyasint"`
+	ID      string `cbor:"2,keyasint"` // 64 hex digits, the AWS KeyMaterialId
+	// log time in Unix ms; for imported material, the latest import
+	Created  int64        `cbor:"3,keyasint"`
+	Rotated  int64        `cbor:"4,keyasint,omitempty"` // when this version became current; 0 for the first version
+	Rotation RotationType `cbor:"5,keyasint,omitempty"` // "" for the first version
+	// Missing means that imported material has since been deleted or has expired, so its record no longer exists.
+	Missing     bool       `cbor:"6,keyasint,omitempty"`
+	Expires     int64      `cbor:"7,keyasint,omitempty"` // when imported material expires; 0 means never
+	Description string     `cbor:"8,keyasint,omitempty"` // description supplied with imported material
+	Vault       *VaultForm `cbor:"9,keyasint,omitempty"` // nil unless the material was migrated from Vault
 }
 
-// RotationType says what made a material the current one.
+// RotationType is the kind of rotation, automatic or on demand, that made a version of key material current.
 type RotationType string
 
 // The types of rotation.
@@ -64,22 +67,23 @@ const (
 	RotationOnDemand  RotationType = "ON_DEMAND"
 )
 
-// RotationTypes lists them.
+// RotationTypes lists every type of rotation.
 var RotationTypes = []RotationType{RotationAutomatic, RotationOnDemand}
 
-// Rotation is a key's automatic rotation.
+// Rotation is a key's automatic rotation schedule.
 type Rotation struct {
 	Period int32 `cbor:"1,keyasint"` // days
 	Next   int64 `cbor:"2,keyasint"` // Unix milliseconds
 }
 
-// MultiRegion ties the keys of several regions that share id and material. Each of them carries the same one.
+// MultiRegion links the keys in several regions that share an ID and key material. All of these keys hold the same
+// MultiRegion value.
 type MultiRegion struct {
 	Primary string   `cbor:"1,keyasint"` // region of the primary key
-	Regions []string `cbor:"2,keyasint"` // all, the primary's included, sorted
+	Regions []string `cbor:"2,keyasint"` // all regions, including the primary, sorted
 }
 
-// KeyManager says who manages a key: a customer, or the account's managed alias that it was made for.
+// KeyManager is the manager of a key: CUSTOMER, or AWS if the key was created for one of the account's managed aliases.
 type KeyManager string
 
 // The managers of keys.
@@ -90,7 +94,7 @@ const (
 
 // Key is the metadata of one KMS key. It holds no material.
 type Key struct {
-	Schema      uint8             `cbor:"0,keyasint"` // 1
+	Schema      uint8             `cbor:"0,keyasint"` // always 1
 	Scope       Scope             `cbor:"1,keyasint"`
 	ID          string            `cbor:"2,keyasint"` // lower-case UUID, or mrk- and 32 hex digits
 	State       KeyState          `cbor:"3,keyasint"`
@@ -100,26 +104,31 @@ type Key struct {
 	Description string            `cbor:"7,keyasint,omitempty"`
 	Tags        map[string]string `cbor:"8,keyasint,omitempty"`
 	Created     int64             `cbor:"9,keyasint"`            // Unix milliseconds
-	Materials   []Material        `cbor:"10,keyasint,omitempty"` // ascending Version; none before the first import
+	Materials   []Material        `cbor:"10,keyasint,omitempty"` // by ascending Version; empty before the first import
 
-	DefaultPolicy bool         `cbor:"11,keyasint,omitempty"` // the policy is the account's default one and has no record
-	Managed       string       `cbor:"12,keyasint,omitempty"` // the alias/aws/NAME that the key was made for; "": a customer's
-	Rotation      *Rotation    `cbor:"13,keyasint,omitempty"` // nil: no automatic rotation
-	OnDemand      uint8        `cbor:"14,keyasint,omitempty"` // rotations on demand so far
-	Deletion      int64        `cbor:"15,keyasint,omitempty"` // Unix milliseconds; 0: not pending, or waiting for replicas
-	Window        int32        `cbor:"16,keyasint,omitempty"` // days that the deletion waits
-	MultiRegion   *MultiRegion `cbor:"17,keyasint,omitempty"`
-	Announced     *Material    `cbor:"18,keyasint,omitempty"` // imported, to become current with the next rotation on demand
-	Destroying    bool         `cbor:"19,keyasint,omitempty"` // parts of it may be destroyed: nothing brings it back
+	// the key uses the account's default policy and has no policy record
+	DefaultPolicy bool      `cbor:"11,keyasint,omitempty"`
+	Managed       string    `cbor:"12,keyasint,omitempty"` // alias/aws/NAME for a managed key; "" for a customer key
+	Rotation      *Rotation `cbor:"13,keyasint,omitempty"` // nil if automatic rotation is off
+	OnDemand      uint8     `cbor:"14,keyasint,omitempty"` // number of on-demand rotations so far
+	// Deletion is the time of the scheduled deletion in Unix milliseconds. It is 0 if no deletion is pending or if the
+	// deletion is waiting for replica keys.
+	Deletion    int64        `cbor:"15,keyasint,omitempty"`
+	Window      int32        `cbor:"16,keyasint,omitempty"` // waiting period before deletion, in days
+	MultiRegion *MultiRegion `cbor:"17,keyasint,omitempty"`
+	// imported material that the next on-demand rotation makes current
+	Announced  *Material `cbor:"18,keyasint,omitempty"`
+	Destroying bool      `cbor:"19,keyasint,omitempty"` // destruction has begun and cannot be cancelled
 
-	MinDecryption int `cbor:"24,keyasint,omitempty"` // older versions are disabled, at every door
-	MinEncryption int `cbor:"25,keyasint,omitempty"` // older versions cannot be chosen to encrypt
+	MinDecryption int `cbor:"24,keyasint,omitempty"` // older versions are disabled in every door
+	MinEncryption int `cbor:"25,keyasint,omitempty"` // older versions cannot be selected for encryption
 
-	// Merged is material from another history of the cluster, which only decrypts. Its versions may be those of others.
+	// Merged holds material merged in from a diverged history of the cluster. It is used only to decrypt, and its
+	// version numbers may duplicate those of other material.
 	Merged []Material `cbor:"30,keyasint,omitempty"`
 }
 
-// Manager says who manages the key.
+// Manager reports whether the key is customer managed or AWS managed.
 func (k *Key) Manager() KeyManager {
 	if k.Managed != "" {
 		return ManagerAWS
@@ -127,7 +136,7 @@ func (k *Key) Manager() KeyManager {
 	return ManagerCustomer
 }
 
-// Current returns the material that encrypts; before the first import the zero Material.
+// Current returns the material used for encryption, or the zero Material before the first import.
 func (k *Key) Current() Material {
 	if len(k.Materials) == 0 {
 		return Material{}
@@ -135,7 +144,8 @@ func (k *Key) Current() Material {
 	return k.Materials[len(k.Materials)-1]
 }
 
-// MaterialVersion returns the material of one version. It does not find material that is missing.
+// MaterialVersion returns the material with the given version. It returns false if the version is unknown or marked
+// Missing.
 func (k *Key) MaterialVersion(version uint32) (Material, bool) {
 	for i := len(k.Materials) - 1; i >= 0; i-- {
 		if m := k.Materials[i]; m.Version == version {
@@ -148,7 +158,7 @@ func (k *Key) MaterialVersion(version uint32) (Material, bool) {
 	return Material{}, false
 }
 
-// NextVersion returns the version that a new material gets.
+// NextVersion returns the version number for the key's next material.
 func (k *Key) NextVersion() uint32 {
 	next := k.Current().Version + 1
 	if k.Announced != nil {
@@ -166,14 +176,15 @@ func (k *Key) Primary() bool { return k.MultiRegion != nil && k.MultiRegion.Prim
 // Replica reports whether k is a replica key of a multi-Region key.
 func (k *Key) Replica() bool { return k.MultiRegion != nil && k.MultiRegion.Primary != k.Scope.Region }
 
-// Due returns when the scheduler has to look at the key next, in Unix milliseconds: for its destruction, its
-// rotation or the expiry of material. 0: never.
+// Due returns the time in Unix milliseconds at which the scheduler must next act on the key: to destroy it, rotate it
+// or delete expired material. It returns 0 if nothing is scheduled.
 func (k *Key) Due() int64 {
 	due, _ := k.DueEvent()
 	return due
 }
 
-// DueEvent is Due, with which of ScheduledEvents it is for; "" when it is never.
+// DueEvent is like Due, but also returns the event that is due, one of ScheduledEvents. The event is "" if nothing is
+// scheduled.
 func (k *Key) DueEvent() (due int64, event string) {
 	sooner := func(at int64, what string) {
 		if at > 0 && (due == 0 || at < due) {
@@ -181,7 +192,7 @@ func (k *Key) DueEvent() (due int64, event string) {
 		}
 	}
 	sooner(k.Deletion, EventDeleteKey)
-	if k.Rotation != nil && k.State == StateEnabled { // others are rotated when they are enabled again
+	if k.Rotation != nil && k.State == StateEnabled { // A key in any other state is rotated once it is enabled again.
 		sooner(k.Rotation.Next, EventRotateKey)
 	}
 	for i := range k.Materials {
@@ -198,9 +209,9 @@ func (k *Key) DueEvent() (due int64, event string) {
 	return due, event
 }
 
-// Alias is a second, movable name of a key in the same account and region.
+// Alias is an additional name for a key in the same account and region. It can be pointed at another key.
 type Alias struct {
-	Schema  uint8  `cbor:"0,keyasint"` // 1
+	Schema  uint8  `cbor:"0,keyasint"` // always 1
 	Scope   Scope  `cbor:"1,keyasint"`
 	Name    string `cbor:"2,keyasint"` // with the prefix "alias/"
 	KeyID   string `cbor:"3,keyasint"`
@@ -208,46 +219,46 @@ type Alias struct {
 	Updated int64  `cbor:"5,keyasint"`
 }
 
-// Account is a tenant. The operator account is the one that init makes.
+// Account is a tenant. The operator account is created when the cluster is initialized.
 type Account struct {
-	Schema   uint8  `cbor:"0,keyasint"` // 1
+	Schema   uint8  `cbor:"0,keyasint"` // always 1
 	ID       string `cbor:"1,keyasint"` // 12 digits
 	Name     string `cbor:"2,keyasint,omitempty"`
-	Operator bool   `cbor:"3,keyasint,omitempty"` // may be allowed lockstep:* actions
+	Operator bool   `cbor:"3,keyasint,omitempty"` // may be granted lockstep:* actions
 	Disabled bool   `cbor:"4,keyasint,omitempty"`
 	Created  int64  `cbor:"5,keyasint"`
-	Alias    string `cbor:"6,keyasint,omitempty"` // for its own people and tools; another account may have the same
+	Alias    string `cbor:"6,keyasint,omitempty"` // display name for the account's users and tools; need not be unique
 }
 
-// GrantOperation names what a grant allows.
+// GrantOperation is an operation that a grant allows.
 type GrantOperation string
 
-// GrantOperations lists what grants can allow, as AWS KMS spells it.
+// GrantOperations lists the operations that a grant can allow, spelled as in AWS KMS.
 var GrantOperations = []GrantOperation{
 	"Decrypt", "Encrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext", "ReEncryptFrom", "ReEncryptTo", "Sign", "Verify",
 	"GetPublicKey", "CreateGrant", "RetireGrant", "DescribeKey", "GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext",
 	"GenerateMac", "VerifyMac", "DeriveSharedSecret", "Encapsulate", "Decapsulate",
 }
 
-// GrantConstraints bind a grant to encryption contexts. At most one of the two is set.
+// GrantConstraints restrict a grant to certain encryption contexts. At most one of the two constraints is set.
 type GrantConstraints struct {
 	EncryptionContextEquals map[string]string `json:"encryption_context_equals,omitempty" cbor:"1,keyasint,omitempty"`
 	EncryptionContextSubset map[string]string `json:"encryption_context_subset,omitempty" cbor:"2,keyasint,omitempty"`
 }
 
-// Grant lets a principal use a key, beside its policy.
+// Grant lets a principal use a key, in addition to the access that the key policy gives.
 type Grant struct {
-	Schema            uint8             `cbor:"0,keyasint"` // 1
-	Scope             Scope             `cbor:"1,keyasint"` // of the key
+	Schema            uint8             `cbor:"0,keyasint"` // always 1
+	Scope             Scope             `cbor:"1,keyasint"` // the key's scope
 	KeyID             string            `cbor:"2,keyasint"`
 	ID                string            `cbor:"3,keyasint"` // 64 hex digits
 	Name              string            `cbor:"4,keyasint,omitempty"`
 	GranteePrincipal  string            `cbor:"5,keyasint"` // ARN
 	RetiringPrincipal string            `cbor:"6,keyasint,omitempty"`
-	Operations        []GrantOperation  `cbor:"7,keyasint"` // sorted, each once
+	Operations        []GrantOperation  `cbor:"7,keyasint"` // sorted, without duplicates
 	Constraints       *GrantConstraints `cbor:"8,keyasint,omitempty"`
-	Issuer            string            `cbor:"9,keyasint"`  // ARN of who created it
-	IssuingAccount    string            `cbor:"10,keyasint"` // ARN of the account under which it was created
+	Issuer            string            `cbor:"9,keyasint"`  // ARN of the grant's creator
+	IssuingAccount    string            `cbor:"10,keyasint"` // ARN of the account under which the grant was created
 	Created           int64             `cbor:"11,keyasint"` // Unix milliseconds
 }
 
@@ -260,22 +271,22 @@ type KeyUse struct {
 	Principal string `cbor:"5,keyasint,omitempty"` // ARN
 }
 
-// Usage has the latest uses of a key: the last use by each operation and by each of the latest callers.
+// Usage records the recent uses of a key: the last use by each operation and by each of the most recent callers.
 type Usage struct {
-	Schema     uint8      `cbor:"0,keyasint"` // 1
+	Schema     uint8      `cbor:"0,keyasint"` // always 1
 	Scope      Scope      `cbor:"1,keyasint"`
 	KeyID      string     `cbor:"2,keyasint"`
-	Operations []KeyUse   `cbor:"3,keyasint,omitempty"` // by name
+	Operations []KeyUse   `cbor:"3,keyasint,omitempty"` // sorted by operation name
 	Callers    []KeyUse   `cbor:"4,keyasint,omitempty"` // latest first, at most MaxCallers
 	Days       []UseCount `cbor:"5,keyasint,omitempty"` // latest first; see level.UseCounts
 }
 
-// MaxCallers is how many callers a key's usage remembers.
+// MaxCallers is the maximum number of callers kept in a key's Usage.
 const MaxCallers = 16
 
-// Policy is a key's policy document as it was written, JSON.
+// Policy is a key's JSON policy document, exactly as it was submitted.
 type Policy struct {
-	Schema   uint8  `cbor:"0,keyasint"` // 1
+	Schema   uint8  `cbor:"0,keyasint"` // always 1
 	Scope    Scope  `cbor:"1,keyasint"`
 	KeyID    string `cbor:"2,keyasint"`
 	Document string `cbor:"3,keyasint"`
@@ -283,10 +294,11 @@ type Policy struct {
 
 // Setting is one replicated setting of the cluster.
 type Setting struct {
-	Schema uint8  `cbor:"0,keyasint"` // 1
+	Schema uint8  `cbor:"0,keyasint"` // always 1
 	Name   string `cbor:"1,keyasint"`
 	Value  string `cbor:"2,keyasint"`
-	// Of the revocation bound: the longest one under which a lease may have been taken before Changed.
+	// Longest applies only to the revocation bound. It is the longest bound under which a lease may have been taken
+	// before Changed.
 	Longest string `cbor:"3,keyasint,omitempty"`
 	Changed int64  `cbor:"4,keyasint,omitempty"` // Unix milliseconds, log time
 }
@@ -294,7 +306,7 @@ type Setting struct {
 // Time converts log time (Unix milliseconds) to a UTC time.
 func Time(ms int64) time.Time { return time.UnixMilli(ms).UTC() }
 
-// When is Time for a member that is left out when it has none: nil for 0.
+// When is like Time, but returns nil for 0. It is used for optional time fields in responses.
 func When(ms int64) *time.Time {
 	if ms == 0 {
 		return nil

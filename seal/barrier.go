@@ -14,18 +14,19 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/secret"
 )
 
-// The keyring in clear, as it is wrapped and as it lies in locked memory, numbers big-endian:
+// The plaintext keyring has this layout, both before it is wrapped and in locked memory. Sizes are in bytes and numbers
+// are big-endian:
 //
-//	+-----------+---------------+-------------------------------------+
+//	+-----------+---------------+--------------------------------------+
 //	| version 1 | active term 4 | { term 4 | key 32 }, terms ascending |
-//	+-----------+---------------+-------------------------------------+
+//	+-----------+---------------+--------------------------------------+
 const (
 	keyringVersion = 1
 	keyringHeader  = 5
 	keyringEntry   = 4 + keySize
 )
 
-// A record body, numbers big-endian:
+// An encrypted record body has this layout. Sizes are in bytes and numbers are big-endian:
 //
 //	+----------+--------+-----------+
 //	| format 1 | term 4 | aead body |
@@ -43,33 +44,33 @@ const (
 	Overhead = bodyHeader + aead.Overhead
 )
 
-// ErrOpen is the one error of Open for every body that does not open.
+// ErrOpen is the error that Open returns for any body that cannot be decrypted, whatever the cause.
 var ErrOpen = errors.New("seal: record does not open")
 
-// Barrier seals and opens record bodies and names records, with keys in locked memory. It is safe
-// for concurrent use. After Wipe it refuses with kms.CodeSealed. Its keys change with the cluster's
-// configuration, see Prepare and Follow.
+// Barrier encrypts and decrypts record bodies and derives record ids, using keys in locked memory. It is safe for
+// concurrent use. After Wipe, its methods fail with kms.CodeSealed. Its keys change with the cluster's seal
+// configuration; see Prepare and Follow.
 type Barrier struct {
 	clusterID     [16]byte      // immutable
 	allowUnlocked bool          // immutable
-	term          atomic.Uint32 // that Seal uses
+	term          atomic.Uint32 // the keyring term that Seal uses
 
-	mu   sync.RWMutex // held for reading while a key is used, for writing by what changes the keys
-	now  *ring        // guarded by mu; nil once wiped
-	next *ring        // guarded by mu: of the configuration that is to follow; nil without one
+	mu      sync.RWMutex // read-locked while a key is in use, write-locked while the keys change
+	current *ring        // the current keys; nil once wiped; guarded by mu
+	next    *ring        // the keys of the upcoming configuration, or nil; guarded by mu
 }
 
-// ring is what one configuration unwraps to. Its slices lie in keys.
+// ring holds the unwrapped keys of one configuration. Its key slices point into the locked memory in keys.
 type ring struct {
 	keys    *secret.Locked // root | index | keyring
 	root    []byte
 	index   []byte
 	active  uint32            // the term that Seal uses
 	terms   map[uint32][]byte // keys by term
-	wrapped []byte            // the keyring as the configuration has it
+	wrapped []byte            // the wrapped keyring, as stored in the configuration
 }
 
-// openBarrier unwraps everything in c straight into locked memory and checks c's MAC.
+// openBarrier unwraps all keys in c directly into locked memory and checks c's MAC.
 func openBarrier(c Config, unsealKey []byte, allowUnlocked bool) (*Barrier, error) {
 	return newBarrier(c, allowUnlocked, func(root []byte) error {
 		if _, err := aead.Open(root[:0], unsealKey, labelRoot, c.rootInfo(), nil, c.WrappedRoot); err != nil {
@@ -79,7 +80,7 @@ func openBarrier(c Config, unsealKey []byte, allowUnlocked bool) (*Barrier, erro
 	})
 }
 
-// newBarrier unwraps everything in c with the root key that putRoot puts where it is told to.
+// newBarrier returns a Barrier with the keys in c. putRoot must write the root key into the slice that it is given.
 func newBarrier(c Config, allowUnlocked bool, putRoot func([]byte) error) (*Barrier, error) {
 	r, err := openRing(c, allowUnlocked, putRoot)
 	if err != nil {
@@ -90,7 +91,7 @@ func newBarrier(c Config, allowUnlocked bool, putRoot func([]byte) error) (*Barr
 	return b, nil
 }
 
-// openRing unwraps c with the root key that putRoot puts where it is told to.
+// openRing unwraps the keys in c. putRoot must write the root key into the slice that it is given.
 func openRing(c Config, allowUnlocked bool, putRoot func([]byte) error) (*ring, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
@@ -127,13 +128,13 @@ func (r *ring) unwrap(c Config) error {
 	return err
 }
 
-// keyring is the keyring in clear.
+// keyring returns the plaintext keyring.
 func (r *ring) keyring() []byte { return r.keys.Bytes()[2*keySize:] }
 
-// wipe overwrites every key; of no ring it does nothing.
+// wipe overwrites every key. It does nothing if r is nil.
 func (r *ring) wipe() {
 	if r != nil {
-		_ = r.keys.Close() // wipes first; what fails can only be giving the pages back
+		_ = r.keys.Close() // Close wipes the memory first, so only releasing the pages can fail.
 	}
 }
 
@@ -144,7 +145,7 @@ func parseKeyring(keyring []byte) (active uint32, terms map[uint32][]byte, err e
 	}
 	active = binary.BigEndian.Uint32(keyring[1:])
 	terms = make(map[uint32][]byte)
-	last := uint32(0) // term 0 stands for "not sealed"
+	last := uint32(0) // Term 0 is reserved for records that are not encrypted.
 	for rest := keyring[keyringHeader:]; len(rest) > 0; rest = rest[keyringEntry:] {
 		term := binary.BigEndian.Uint32(rest)
 		if term <= last {
@@ -159,42 +160,44 @@ func parseKeyring(keyring []byte) (active uint32, terms map[uint32][]byte, err e
 	return active, terms, nil
 }
 
-// ClusterID returns the cluster the keys belong to.
+// ClusterID returns the id of the cluster that the keys belong to.
 func (b *Barrier) ClusterID() [16]byte { return b.clusterID }
 
 // Term returns the keyring term that Seal uses.
 func (b *Barrier) Term() uint32 { return b.term.Load() }
 
-// use puts r in the place of the keys before. It needs mu.
+// use wipes the current keys and replaces them with r. The caller must hold mu.
 func (b *Barrier) use(r *ring) {
-	b.now.wipe()
-	b.now = r
+	b.current.wipe()
+	b.current = r
 	b.term.Store(r.active)
 }
 
-// key returns the key of a term, also of one that the next configuration adds: another node may use it already. It needs mu.
+// key returns the key of a term. It also finds a term that only the upcoming configuration has, because another node
+// may already be using it. The caller must hold mu.
 func (b *Barrier) key(term uint32) []byte {
-	if key := b.now.terms[term]; key != nil || b.next == nil {
+	if key := b.current.terms[term]; key != nil || b.next == nil {
 		return key
 	}
 	return b.next.terms[term]
 }
 
-// Seal encrypts a record's plaintext for exactly this kind, id and revision and returns the body
-// and the term it is sealed under. The error is kms.CodeSealed after Wipe.
+// Seal encrypts a record's plaintext, bound to exactly this kind, id and revision. It returns the body and the keyring
+// term that it used. After Wipe, the error is kms.CodeSealed.
 func (b *Barrier) Seal(kind uint8, id string, revision uint64, plaintext []byte) (body []byte, term uint32, err error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	if b.now == nil {
+	if b.current == nil {
 		return nil, 0, errSealed()
 	}
 	body = make([]byte, 0, Overhead+len(plaintext))
-	body = binary.BigEndian.AppendUint32(append(body, bodyFormat), b.now.active)
-	body, err = aead.Seal(body, b.now.terms[b.now.active], labelRecord, body[:bodyHeader], b.recordAAD(kind, id, revision), plaintext)
+	body = binary.BigEndian.AppendUint32(append(body, bodyFormat), b.current.active)
+	body, err = aead.Seal(body, b.current.terms[b.current.active], labelRecord, body[:bodyHeader],
+		b.recordAAD(kind, id, revision), plaintext)
 	if err != nil {
 		return nil, 0, fmt.Errorf("seal: record: %w", err)
 	}
-	return body, b.now.active, nil
+	return body, b.current.active, nil
 }
 
 // Open decrypts a body that Seal made for this kind, id and revision. Any other body gives ErrOpen;
@@ -202,7 +205,7 @@ func (b *Barrier) Seal(kind uint8, id string, revision uint64, plaintext []byte)
 func (b *Barrier) Open(kind uint8, id string, revision uint64, body []byte) ([]byte, error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	if b.now == nil {
+	if b.current == nil {
 		return nil, errSealed()
 	}
 	if len(body) < Overhead || body[0] != bodyFormat {
@@ -229,13 +232,13 @@ func (b *Barrier) recordAAD(kind uint8, id string, revision uint64) []byte {
 	return binary.BigEndian.AppendUint64(aad, revision)
 }
 
-// NameID returns the opaque id that stands for label and parts in this cluster, for ever:
-// HMAC-SHA256 under the index key over label and parts, each with its 4-byte length before it. After
-// Wipe it returns the zero id, which names nothing: a record cannot be sealed under it any more.
+// NameID returns the permanent opaque id for label and parts in this cluster. The id is the HMAC-SHA256, under the
+// index key, of the label and the parts, each preceded by its 4-byte length. After Wipe, NameID returns the zero id.
+// That is harmless, because a wiped Barrier can no longer encrypt a record for any id.
 func (b *Barrier) NameID(label string, parts ...string) (id [32]byte) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	if b.now == nil {
+	if b.current == nil {
 		return id
 	}
 	message := append(binary.BigEndian.AppendUint32(make([]byte, 0, 192), uint32(len(label))), label...)
@@ -243,50 +246,50 @@ func (b *Barrier) NameID(label string, parts ...string) (id [32]byte) {
 		message = binary.BigEndian.AppendUint32(message, uint32(len(s)))
 		message = append(message, s...)
 	}
-	h := hmac.New(sha256.New, b.now.index)
+	h := hmac.New(sha256.New, b.current.index)
 	h.Write(message)
 	h.Sum(id[:0])
 	return id
 }
 
-// MarkActivated returns c with Activated set and a new MAC; after the first successful unseal
-// nothing may replace the set. It refuses a Config that is not of this Barrier's root key.
+// MarkActivated returns c with Activated set and a new MAC. It is used after the first successful unseal, from which
+// point init may not replace the set of shares. It refuses a Config that does not belong to this Barrier's root key.
 func (b *Barrier) MarkActivated(c Config) (Config, error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	if b.now == nil {
+	if b.current == nil {
 		return Config{}, errSealed()
 	}
-	if err := c.verify(b.now.root); err != nil {
+	if err := c.verify(b.current.root); err != nil {
 		return Config{}, err
 	}
 	c.Activated = true
 	var err error
-	c.MAC, err = c.mac(b.now.root)
+	c.MAC, err = c.mac(b.current.root)
 	return c, err
 }
 
-// Verify refuses a Config that is not of this Barrier's root key.
+// Verify returns an error if c does not belong to this Barrier's root key.
 func (b *Barrier) Verify(c Config) error {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	if b.now == nil {
+	if b.current == nil {
 		return errSealed()
 	}
-	return c.verify(b.now.root)
+	return c.verify(b.current.root)
 }
 
-// Wipe waits for calls in flight, then overwrites every key. It can be called again.
+// Wipe waits for calls in flight, then overwrites every key. It is safe to call more than once.
 func (b *Barrier) Wipe() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.now == nil {
+	if b.current == nil {
 		return
 	}
-	b.now.wipe()
+	b.current.wipe()
 	b.next.wipe()
-	b.now, b.next = nil, nil
+	b.current, b.next = nil, nil
 }
 
-// Format keeps fmt from printing what is inside.
+// Format keeps fmt from printing the Barrier's keys.
 func (b *Barrier) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "[barrier]") }

@@ -18,8 +18,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// goldenCluster is a cluster of the first release: its configuration, its shares, records and
-// names. All of it opens for ever.
+// goldenCluster is a cluster of the first release: its configuration, shares, records and names. Every later release
+// must be able to decrypt all of it.
 type goldenCluster struct {
 	Config  string
 	Shares  []string
@@ -101,8 +101,8 @@ func TestRecordRoundTrip(t *testing.T) {
 	})
 }
 
-// TestChangedRecords shows that a body opens nowhere but where it was sealed for, and that every
-// refusal is the same.
+// TestChangedRecords checks that a body decrypts only as the record for which it was encrypted, and that every failure
+// gives the same error.
 func TestChangedRecords(t *testing.T) {
 	_, _, b := newSet(t, 2, 2)
 	_, _, stranger := newSet(t, 2, 2)
@@ -134,15 +134,15 @@ func TestChangedRecords(t *testing.T) {
 	refused("other cluster", stranger, kind, id, revision, body)
 }
 
-// TestTerms opens records of an older term and seals under the active one.
+// TestTerms decrypts records of an older term and encrypts under the active term.
 func TestTerms(t *testing.T) {
 	_, _, b := newSet(t, 2, 2)
 	older, _, err := b.Seal(1, "a", 1, []byte("older"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.now.terms[7] = bytes.Repeat([]byte{7}, keySize)
-	b.now.active = 7
+	b.current.terms[7] = bytes.Repeat([]byte{7}, keySize)
+	b.current.active = 7
 	newer, term, err := b.Seal(1, "a", 1, []byte("newer"))
 	if err != nil || term != 7 {
 		t.Fatalf("term %d, %v", term, err)
@@ -207,7 +207,8 @@ func TestWipe(t *testing.T) {
 	}
 }
 
-// TestWipeUnderUse wipes while others seal and open: each call works wholly or is refused.
+// TestWipeUnderUse wipes the barrier while other goroutines encrypt and decrypt. Each call either succeeds completely
+// or is refused.
 func TestWipeUnderUse(t *testing.T) {
 	_, _, b := newSet(t, 2, 2)
 	var users sync.WaitGroup
@@ -240,16 +241,17 @@ func TestWipeUnderUse(t *testing.T) {
 	users.Wait()
 }
 
-// TestKeysAreInLockedMemory looks where the keys are, and at what the kernel says is locked.
+// TestKeysAreInLockedMemory checks where the keys are stored, and how much memory the kernel reports as locked.
 func TestKeysAreInLockedMemory(t *testing.T) {
 	before := lockedMemory(t)
 	_, _, b := newSet(t, 2, 2)
 	if after := lockedMemory(t); after == before {
 		t.Errorf("VmLck is %s before and after", before)
 	}
-	mem := b.now.keys.Bytes()
+	mem := b.current.keys.Bytes()
 	start := uintptr(unsafe.Pointer(unsafe.SliceData(mem)))
-	for name, key := range map[string][]byte{"root key": b.now.root, "index key": b.now.index, "term 1": b.now.terms[1]} {
+	for name, key := range map[string][]byte{"root key": b.current.root, "index key": b.current.index,
+		"term 1": b.current.terms[1]} {
 		at := uintptr(unsafe.Pointer(unsafe.SliceData(key)))
 		if len(key) != keySize || at < start || at+keySize > start+uintptr(len(mem)) {
 			t.Errorf("%s is not in the locked region", name)
@@ -277,8 +279,8 @@ func lockedMemory(t *testing.T) string {
 	return string(m[1])
 }
 
-// TestFIPSOnly runs a cluster's way from init to open records in a process that refuses everything
-// outside the FIPS 140-3 module.
+// TestFIPSOnly goes from init to decrypting records in a process that refuses all cryptography outside the FIPS 140-3
+// module.
 func TestFIPSOnly(t *testing.T) {
 	if fips140.Enforced() {
 		return

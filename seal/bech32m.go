@@ -5,15 +5,15 @@ import (
 	"errors"
 )
 
-// Bech32m as in BIP-350, with two differences: any length is allowed (the checksum surely finds up
-// to four changed characters only in the first 89, and still finds all but one in 2^30 of other
-// changes; a share is MACed besides), and the characters of secrets are translated without look-ups
-// that depend on them.
+// This is Bech32m as in BIP-350, with two differences. First, any length is allowed. The checksum is guaranteed to
+// detect up to four changed characters only within the first 89, but it still detects all but one in 2^30 of other
+// changes, and a share also has a MAC. Second, characters are translated without table lookups that depend on secret
+// data.
 
 const (
 	bech32mAlphabet = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
 	bech32mConst    = 0x2bc830a3
-	bech32mChecksum = 6 // characters
+	bech32mChecksum = 6 // length of the checksum in characters
 )
 
 var errBech32m = errors.New("seal: not a bech32m string")
@@ -42,8 +42,7 @@ func startChecksum(hrp string) uint32 {
 	return register
 }
 
-// encodeBech32m returns hrp, "1", the characters of the 5-bit values and the checksum. hrp is lower
-// case.
+// encodeBech32m returns hrp, "1", the characters of the 5-bit values and the checksum. hrp must be lower case.
 func encodeBech32m(hrp string, values []byte) []byte {
 	out := make([]byte, 0, len(hrp)+1+len(values)+bech32mChecksum)
 	out = append(append(out, hrp...), '1')
@@ -111,7 +110,7 @@ func toChar(v byte) byte {
 	return c
 }
 
-// fromChar returns the 5-bit value of a character, and 1 when there is one, else 0.
+// fromChar returns the 5-bit value of a character. ok is 1 if the character is in the alphabet, and otherwise 0.
 func fromChar(c byte) (v byte, ok int) {
 	for i := range len(bech32mAlphabet) {
 		eq := subtle.ConstantTimeByteEq(c, bech32mAlphabet[i])
@@ -121,8 +120,8 @@ func fromChar(c byte) (v byte, ok int) {
 	return v, ok
 }
 
-// regroup turns groups of from bits into groups of to bits, most significant first. With pad the
-// last group is filled with zero bits; without, left-over bits must be fewer than from and zero.
+// regroup converts groups of from bits into groups of to bits, most significant first. If pad is true, the last group
+// is filled with zero bits. Otherwise any leftover bits must be zero and fewer than from.
 func regroup(in []byte, from, to uint, pad bool) ([]byte, error) {
 	out := make([]byte, 0, (uint(len(in))*from+to-1)/to)
 	var acc uint32

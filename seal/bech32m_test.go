@@ -58,7 +58,7 @@ func TestBech32mVectors(t *testing.T) {
 }
 
 func TestBech32mHasNoLengthLimit(t *testing.T) {
-	// BIP-350 refuses this one for its length alone.
+	// BIP-350 refuses this string only for its length.
 	const long = "an84characterslonghumanreadablepartthatcontainsthetheexcludedcharactersbioandnumber11d6pts4"
 	if _, _, err := decodeBech32m(long); err != nil {
 		t.Error(err)

@@ -7,14 +7,15 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Open unwraps everything in c with shares of its set that are given together, for a ceremony: a threshold of
-// them, or more, of which each is checked. The caller owns the Barrier. Errors are those of Unsealer.Submit for a share
-// that cannot count, CodeValidation when there are too few, and CodeUnavailable when c does not verify.
+// Open unwraps the keys in c from shares that are all given at once, as in a ceremony. It needs at least a threshold of
+// c's shares, and checks every share given. The caller owns the returned Barrier. Open returns the same errors as
+// Unsealer.Submit for an invalid share, CodeValidation if there are too few shares, and CodeUnavailable if c does not
+// verify.
 func (c Config) Open(shares []string, allowUnlocked bool) (*Barrier, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
-	h, err := newHolding(c, allowUnlocked)
+	h, err := newShareBuffer(c, allowUnlocked)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +42,7 @@ func (c Config) Open(shares []string, allowUnlocked bool) (*Barrier, error) {
 	return h.unseal(c, allowUnlocked)
 }
 
-// ShareNumber returns which share of c's set a text is, from 1. Errors are those of CheckShare.
+// ShareNumber returns the number of a share within c's set, starting at 1. It returns the same errors as CheckShare.
 func (c Config) ShareNumber(text string) (int, error) {
 	s, err := c.checkShare(text)
 	if err != nil {
@@ -51,18 +52,18 @@ func (c Config) ShareNumber(text string) (int, error) {
 	return int(s.x), nil
 }
 
-// BackupMAC authenticates the manifest of a backup that holds the configuration c: whoever opens c with its shares can check it. It
-// refuses a Config that is not of this Barrier's root key.
+// BackupMAC returns the MAC for the manifest of a backup that contains the configuration c. Anyone who opens c with its
+// shares can check the MAC. BackupMAC refuses a Config that does not belong to this Barrier's root key.
 func (b *Barrier) BackupMAC(c Config, manifest []byte) ([32]byte, error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	if b.now == nil {
+	if b.current == nil {
 		return [32]byte{}, errSealed()
 	}
-	if c.verify(b.now.root) != nil {
+	if c.verify(b.current.root) != nil {
 		return [32]byte{}, kms.Errorf(kms.CodeUnavailable, "The cluster's keys were replaced while the backup was made; save again.")
 	}
-	key, err := hkdf.Key(sha256.New, b.now.root, nil, labelBackup, keySize)
+	key, err := hkdf.Key(sha256.New, b.current.root, nil, labelBackup, keySize)
 	if err != nil {
 		return [32]byte{}, err
 	}

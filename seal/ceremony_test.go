@@ -25,7 +25,7 @@ func TestOpenWithShares(t *testing.T) {
 	}
 	for name, tt := range map[string]struct {
 		shares []string
-		code   kms.Code // "" opens
+		code   kms.Code // "" means success
 	}{
 		"a threshold":     {text(5, 1, 3), ""},
 		"all":             {text(1, 2, 3, 4, 5), ""},

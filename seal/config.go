@@ -13,29 +13,29 @@ import (
 
 // Bounds of an encoded Config.
 const (
-	configSchema  = 1
-	maxTerms      = 1024
-	maxConfigSize = 64 << 10
-	wrappedKey    = aead.Overhead + keySize
+	configSchema   = 1
+	maxTerms       = 1024
+	maxConfigSize  = 64 << 10
+	wrappedKeySize = aead.Overhead + keySize
 )
 
-// Config is the seal configuration: the body of the one record that is not sealed, in canonical
-// CBOR. It holds no secret in clear. MAC covers every other field under the root key, so a change
-// is found at unseal; until then a Config is a claim. A Config is immutable; copies share slices.
+// Config is the seal configuration. It is stored, in canonical CBOR, as the body of a record that is not encrypted, and
+// it holds no secret in plaintext. MAC covers every other field under the root key, so tampering is detected at unseal.
+// Until then, a Config cannot be trusted. A Config is immutable, and copies share their slices.
 type Config struct {
-	Schema          uint8      `cbor:"1,keyasint"` // 1
+	Schema          uint8      `cbor:"1,keyasint"` // always 1
 	ClusterID       [16]byte   `cbor:"2,keyasint"`
-	SetID           [8]byte    `cbor:"3,keyasint"` // of the shares that unseal
+	SetID           [8]byte    `cbor:"3,keyasint"` // id of the set of shares that unseals
 	Threshold       uint8      `cbor:"4,keyasint"`
 	Shares          uint8      `cbor:"5,keyasint"`
-	ShareSalt       [32]byte   `cbor:"6,keyasint"`  // the key of ShareMACs
-	ShareMACs       [][32]byte `cbor:"7,keyasint"`  // HMAC of share x at x-1
-	WrappedRoot     []byte     `cbor:"8,keyasint"`  // root key under the unseal key
-	WrappedKeyring  []byte     `cbor:"9,keyasint"`  // keyring under the root key
-	WrappedIndexKey []byte     `cbor:"10,keyasint"` // index key under the root key
-	Activated       bool       `cbor:"11,keyasint"` // the shares unsealed once: init cannot be done again
+	ShareSalt       [32]byte   `cbor:"6,keyasint"`  // the HMAC key for ShareMACs
+	ShareMACs       [][32]byte `cbor:"7,keyasint"`  // the HMAC of share x is at index x-1
+	WrappedRoot     []byte     `cbor:"8,keyasint"`  // the root key, encrypted under the unseal key
+	WrappedKeyring  []byte     `cbor:"9,keyasint"`  // the keyring, encrypted under the root key
+	WrappedIndexKey []byte     `cbor:"10,keyasint"` // the index key, encrypted under the root key
+	Activated       bool       `cbor:"11,keyasint"` // set at the first unseal, after which init cannot be repeated
 	MAC             [32]byte   `cbor:"12,keyasint"`
-	Wrappers        []Wrapper  `cbor:"13,keyasint,omitempty"` // ways beside the shares
+	Wrappers        []Wrapper  `cbor:"13,keyasint,omitempty"` // ways to unseal other than with shares
 }
 
 var (
@@ -51,7 +51,7 @@ var (
 	}.DecMode())
 )
 
-// must is for the codec options above, which are constants.
+// must panics if err is not nil. It is only for the codec options above, which are constant.
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic(err)
@@ -59,7 +59,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// Encode returns the record body.
+// Encode validates c and returns it as a record body.
 func (c Config) Encode() ([]byte, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
@@ -67,8 +67,8 @@ func (c Config) Encode() ([]byte, error) {
 	return configEncoder.Marshal(c)
 }
 
-// DecodeConfig reads a record body. Exactly the bytes that Encode writes are accepted; the MAC is
-// not checked, which needs the root key. The error is CodeUnavailable with reason "seal_config".
+// DecodeConfig decodes a record body. It accepts only the exact bytes that Encode writes. It does not check the MAC,
+// because that needs the root key. The error is CodeUnavailable with reason "seal_config".
 func DecodeConfig(body []byte) (Config, error) {
 	if len(body) > maxConfigSize {
 		return Config{}, errConfig("it is %d bytes long", len(body))
@@ -96,7 +96,7 @@ func (c Config) validate() error {
 		return errConfig("%d of %d shares are not possible", c.Threshold, c.Shares)
 	case len(c.ShareMACs) != int(c.Shares):
 		return errConfig("it knows %d of %d shares", len(c.ShareMACs), c.Shares)
-	case len(c.WrappedRoot) != wrappedKey || len(c.WrappedIndexKey) != wrappedKey:
+	case len(c.WrappedRoot) != wrappedKeySize || len(c.WrappedIndexKey) != wrappedKeySize:
 		return errConfig("a wrapped key has the wrong length")
 	case len(c.Wrappers) > MaxWrappers || slices.ContainsFunc(c.Wrappers, func(w Wrapper) bool { return !w.valid() }):
 		return errConfig("a key that unseals beside the shares is too long, too short or one too many")
@@ -133,7 +133,7 @@ func (c Config) verify(root []byte) error {
 	return nil
 }
 
-// rootInfo is what the wrapped root key is bound to.
+// rootInfo returns the context that the wrapped root key is bound to: the cluster id and the set id.
 func (c Config) rootInfo() []byte {
 	return append(c.ClusterID[:len(c.ClusterID):len(c.ClusterID)], c.SetID[:]...)
 }

@@ -130,8 +130,8 @@ func TestConfigRoundTrip(t *testing.T) {
 	}
 }
 
-// TestConfigTamper flips every bit of an encoded configuration: either it does not decode, or it does
-// not unseal, with the right unseal key.
+// TestConfigTamper flips every bit of an encoded configuration. The result must fail to decode, or fail to unseal with
+// the right unseal key.
 func TestConfigTamper(t *testing.T) {
 	c, texts, _ := newSet(t, 2, 3)
 	key := unsealKeyOf(t, texts[1:])
@@ -160,8 +160,7 @@ func TestConfigTamper(t *testing.T) {
 	}
 }
 
-// TestConfigFieldsUnderMAC changes each field of its own: whatever a later release adds must be
-// covered as well.
+// TestConfigFieldsUnderMAC changes each field separately, so that it also covers fields that a later release adds.
 func TestConfigFieldsUnderMAC(t *testing.T) {
 	c, texts, _ := newSet(t, 2, 3)
 	other, _, _ := newSet(t, 2, 3)
@@ -172,13 +171,13 @@ func TestConfigFieldsUnderMAC(t *testing.T) {
 		name := reflect.TypeFor[Config]().Field(i).Name
 		switch {
 		case name == "Schema":
-			continue // one value only, so that it does not decode
+			continue // Only one value is valid, so a change does not decode.
 		case name == "Threshold":
 			field.SetUint(3)
 		case name == "Shares":
 			changed.Shares, changed.ShareMACs = 2, c.ShareMACs[:2]
 		case name == "Wrappers":
-			changed.Wrappers = []Wrapper{{Name: "file:a", Key: []byte("key"), Root: make([]byte, wrappedKey)}}
+			changed.Wrappers = []Wrapper{{Name: "file:a", Key: []byte("key"), Root: make([]byte, wrappedKeySize)}}
 		case field.Kind() == reflect.Bool:
 			field.SetBool(!field.Bool())
 		default:
@@ -199,7 +198,7 @@ func TestDecodeConfigRefuses(t *testing.T) {
 	variant := func(change func(c *Config)) []byte {
 		v := c
 		change(&v)
-		raw, err := configEncoder.Marshal(v) // not Encode, which would refuse
+		raw, err := configEncoder.Marshal(v) // Encode would refuse the value.
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,21 +14,21 @@ type Params struct {
 	Shares        int  // n, at most MaxShares
 	Threshold     int  // t, 2 <= t <= n
 	AllowSingle   bool // also allow 1 of 1, for development
-	AllowUnlocked bool // go on where memory cannot be locked
+	AllowUnlocked bool // continue even if memory cannot be locked
 }
 
-// Initialize makes a new cluster's identity and keys. The shares are returned here and exist
-// nowhere else; the caller hands them out and wipes them. The Barrier seals the first records. The error
-// is kms.CodeValidation for impossible Params.
+// Initialize creates the id and keys of a new cluster. The returned shares exist nowhere else, and the caller must hand
+// them out and then wipe them. The returned Barrier is for encrypting the first records. The error is
+// kms.CodeValidation if p is invalid.
 func Initialize(p Params) (Config, []secret.Bytes, *Barrier, error) {
 	var clusterID [16]byte
 	rand.Read(clusterID[:])
 	return initialize(clusterID, p)
 }
 
-// ReInitialize makes everything anew except the cluster id, for an init whose answer was lost.
-// Records and shares of the old Config are worthless afterwards. The error is
-// kms.CodeAlreadyInitialized when the old set has unsealed once.
+// ReInitialize is like Initialize, but keeps the cluster id. It is for repeating an init whose response was lost. The
+// records and shares of the old Config become useless. The error is kms.CodeAlreadyInitialized if the old shares have
+// ever been used to unseal.
 func ReInitialize(old Config, p Params) (Config, []secret.Bytes, *Barrier, error) {
 	if old.Activated {
 		return Config{}, nil, nil, kms.Errorf(kms.CodeAlreadyInitialized, "This cluster was initialized and has been unsealed; it cannot be initialized again.")
@@ -40,7 +40,7 @@ func initialize(clusterID [16]byte, p Params) (Config, []secret.Bytes, *Barrier,
 	if err := checkSplit(p.Threshold, p.Shares, p.AllowSingle); err != nil {
 		return Config{}, nil, nil, err
 	}
-	// unseal key | root key | index key | keyring
+	// The memory holds, in order, the unseal key, the root key, the index key and the keyring.
 	mem, err := secret.NewLocked(3*keySize+keyringHeader+keyringEntry, p.AllowUnlocked)
 	if err != nil {
 		return Config{}, nil, nil, errMemory(err)
@@ -82,7 +82,7 @@ func (c *Config) issueShares(unsealKey []byte) []secret.Bytes {
 	return texts
 }
 
-// wrap fills the wrapped keys and the MAC.
+// wrap sets c's wrapped keys and MAC.
 func (c *Config) wrap(unsealKey, root, index, keyring []byte) (err error) {
 	if c.WrappedRoot, err = aead.Seal(nil, unsealKey, labelRoot, c.rootInfo(), nil, root); err != nil {
 		return err

@@ -11,7 +11,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Prove refuses who does not have a threshold of the shares of c, the cluster's configuration. Errors are those of Config.Open.
+// Prove returns an error unless shares contains a threshold of the shares of c, which must be the cluster's
+// configuration. It returns the same errors as Config.Open.
 func (b *Barrier) Prove(c Config, shares []string) error {
 	again, err := c.Open(shares, b.allowUnlocked)
 	if err == nil {
@@ -21,11 +22,13 @@ func (b *Barrier) Prove(c Config, shares []string) error {
 	return err
 }
 
-// Rekey makes the configuration that is to follow c, the Barrier's own, for who has Proven that he may: new shares of a new unseal key, a new root key, and a
-// keyring with one more term, which becomes the active one. Nothing of that is wrapped by a key that c's shares open. With
-// sharesOnly root key and keyring stay, and c's shares go on opening them in any copy of c. The index key always stays, since
-// ids are made with it. c is valid until the new Config takes its place. The caller hands the shares out and wipes them. Errors are
-// those of Initialize.
+// Rekey creates the successor of c, the Barrier's current configuration. The caller must already have been authorized
+// with Prove. The new configuration has new shares of a new unseal key, a new root key, and a keyring with one more
+// term, which becomes the active term. None of the new keys is wrapped by a key that c's shares can recover.
+//
+// If sharesOnly is true, the root key and the keyring are kept, so c's shares can still recover them from any copy of
+// c. The index key is always kept, because record ids are derived from it. c stays valid until the new Config replaces
+// it. The caller must hand out the shares and then wipe them. Rekey returns the same errors as Initialize.
 func (b *Barrier) Rekey(c Config, p Params, sharesOnly bool) (Config, []secret.Bytes, error) {
 	p.AllowUnlocked = b.allowUnlocked
 	if err := checkSplit(p.Threshold, p.Shares, p.AllowSingle); err != nil {
@@ -33,14 +36,14 @@ func (b *Barrier) Rekey(c Config, p Params, sharesOnly bool) (Config, []secret.B
 	}
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	if b.now == nil {
+	if b.current == nil {
 		return Config{}, nil, errSealed()
 	}
-	if err := c.verify(b.now.root); err != nil {
+	if err := c.verify(b.current.root); err != nil {
 		return Config{}, nil, err
 	}
-	keyring := b.now.keyring()
-	if !sharesOnly && len(b.now.terms) == maxTerms {
+	keyring := b.current.keyring()
+	if !sharesOnly && len(b.current.terms) == maxTerms {
 		return Config{}, nil, kms.Errorf(kms.CodeLimitExceeded, "The keyring has %d terms, which is the limit.", maxTerms)
 	}
 	mem, err := secret.NewLocked(2*keySize+len(keyring)+keyringEntry, p.AllowUnlocked) // unseal key | root key | keyring
@@ -57,13 +60,14 @@ func (b *Barrier) Rekey(c Config, p Params, sharesOnly bool) (Config, []secret.B
 	shares := next.issueShares(unsealKey)
 	if sharesOnly {
 		next.WrappedKeyring, next.WrappedIndexKey = c.WrappedKeyring, c.WrappedIndexKey
-		if next.WrappedRoot, err = aead.Seal(nil, unsealKey, labelRoot, next.rootInfo(), nil, b.now.root); err == nil {
-			next.MAC, err = next.mac(b.now.root)
+		if next.WrappedRoot, err = aead.Seal(nil, unsealKey, labelRoot, next.rootInfo(), nil,
+			b.current.root); err == nil {
+			next.MAC, err = next.mac(b.current.root)
 		}
 	} else {
 		rand.Read(root)
 		addTerm(grown, keyring)
-		err = next.wrap(unsealKey, root, b.now.index, grown)
+		err = next.wrap(unsealKey, root, b.current.index, grown)
 	}
 	if err != nil {
 		for _, s := range shares {
@@ -74,7 +78,8 @@ func (b *Barrier) Rekey(c Config, p Params, sharesOnly bool) (Config, []secret.B
 	return next, shares, nil
 }
 
-// addTerm fills grown, which is one entry longer, with keyring and a new term that is the active one.
+// addTerm copies keyring into grown, which must be one entry longer, and appends a new term that becomes the active
+// term.
 func addTerm(grown, keyring []byte) {
 	copy(grown, keyring)
 	entry := grown[len(keyring):]
@@ -84,15 +89,16 @@ func addTerm(grown, keyring []byte) {
 	binary.BigEndian.PutUint32(grown[1:], term)
 }
 
-// Retire returns what follows c, the Barrier's own, when nothing is sealed under the other terms any more: its keyring has the active one alone.
-// Shares, root key and index key stay. A Barrier that follows it has wiped the keys of the others. It is c itself when there are none.
+// Retire returns a successor of c, the Barrier's current configuration, whose keyring has only the active term. It is
+// for use once nothing is encrypted under the other terms. The shares, the root key and the index key stay the same. A
+// Barrier that follows the result wipes the keys of the other terms. If there are no other terms, Retire returns c.
 func (b *Barrier) Retire(c Config) (Config, error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	if b.now == nil {
+	if b.current == nil {
 		return Config{}, errSealed()
 	}
-	if err := c.verify(b.now.root); err != nil || len(b.now.terms) == 1 {
+	if err := c.verify(b.current.root); err != nil || len(b.current.terms) == 1 {
 		return c, err
 	}
 	mem, err := secret.NewLocked(keyringHeader+keyringEntry, b.allowUnlocked)
@@ -101,27 +107,28 @@ func (b *Barrier) Retire(c Config) (Config, error) {
 	}
 	defer mem.Close()
 	keyring := mem.Bytes()
-	copy(keyring, b.now.keyring()[:keyringHeader])
-	binary.BigEndian.PutUint32(keyring[keyringHeader:], b.now.active)
-	copy(keyring[keyringHeader+4:], b.now.terms[b.now.active])
-	if c.WrappedKeyring, err = aead.Seal(nil, b.now.root, labelKeyring, c.ClusterID[:], nil, keyring); err == nil {
-		c.MAC, err = c.mac(b.now.root)
+	copy(keyring, b.current.keyring()[:keyringHeader])
+	binary.BigEndian.PutUint32(keyring[keyringHeader:], b.current.active)
+	copy(keyring[keyringHeader+4:], b.current.terms[b.current.active])
+	if c.WrappedKeyring, err = aead.Seal(nil, b.current.root, labelKeyring, c.ClusterID[:], nil, keyring); err == nil {
+		c.MAC, err = c.mac(b.current.root)
 	}
 	return c, err
 }
 
-// OldestTerm returns the oldest keyring term that the Barrier has a key of; 0 once it is wiped.
+// OldestTerm returns the oldest keyring term for which the Barrier has a key, or 0 after Wipe.
 func (b *Barrier) OldestTerm() uint32 {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	if b.now == nil {
+	if b.current == nil {
 		return 0
 	}
-	return slices.Min(slices.Collect(maps.Keys(b.now.terms)))
+	return slices.Min(slices.Collect(maps.Keys(b.current.terms)))
 }
 
-// Prepare opens c, which is to follow, with a threshold of its shares, and keeps its keys until Follow needs them. What was
-// sealed under them opens from now on. Errors are those of Config.Open, and CodeUnavailable when c lacks a key that is in use.
+// Prepare unwraps the upcoming configuration c with a threshold of its shares, and keeps the keys until Follow needs
+// them. From now on, the Barrier can decrypt data that was encrypted under them. Prepare returns the same errors as
+// Config.Open, and CodeUnavailable if c lacks a key that is in use.
 func (b *Barrier) Prepare(c Config, shares []string) error {
 	opened, err := c.Open(shares, b.allowUnlocked)
 	if err != nil {
@@ -129,10 +136,10 @@ func (b *Barrier) Prepare(c Config, shares []string) error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	r := opened.now
-	if b.now == nil {
+	r := opened.current
+	if b.current == nil {
 		err = errSealed()
-	} else if c.ClusterID != b.clusterID || !r.covers(b.now) {
+	} else if c.ClusterID != b.clusterID || !r.covers(b.current) {
 		err = errConfig("the one that is to follow lacks a key that is in use")
 	}
 	if err != nil {
@@ -144,7 +151,7 @@ func (b *Barrier) Prepare(c Config, shares []string) error {
 	return nil
 }
 
-// covers reports whether r has every key that seals and names records now.
+// covers reports whether r contains all the term keys and the index key of the ring now.
 func (r *ring) covers(now *ring) bool {
 	for term, key := range now.terms {
 		if !secret.Equal(key, r.terms[term]) {
@@ -154,7 +161,7 @@ func (r *ring) covers(now *ring) bool {
 	return secret.Equal(now.index, r.index)
 }
 
-// Forget wipes what Prepare took.
+// Forget wipes the keys that Prepare stored.
 func (b *Barrier) Forget() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -162,25 +169,26 @@ func (b *Barrier) Forget() {
 	b.next = nil
 }
 
-// Follow goes on with the keys of c, which is the cluster's configuration from now on. It has them when c is of the present root
-// key, or of the one that was prepared. Else it is CodeShareSuperseded: only shares of c's set open what is sealed from now on.
+// Follow switches to the keys of c, the cluster's new configuration. This works if c belongs to the current root key or
+// to the root key stored by Prepare. Otherwise the error is CodeShareSuperseded, and only c's own shares can decrypt
+// the data that is written from now on.
 func (b *Barrier) Follow(c Config) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.now == nil {
+	if b.current == nil {
 		return errSealed()
 	}
-	if c.verify(b.now.root) != nil {
+	if c.verify(b.current.root) != nil {
 		if b.next == nil || c.verify(b.next.root) != nil {
 			return kms.Errorf(kms.CodeShareSuperseded, "A newer set of key shares has replaced the one that unsealed this node; unseal it with shares of that set.")
 		}
 		b.use(b.next)
 		b.next = nil
 	}
-	if string(c.WrappedKeyring) == string(b.now.wrapped) {
+	if string(c.WrappedKeyring) == string(b.current.wrapped) {
 		return nil
 	}
-	r, err := openRing(c, b.allowUnlocked, func(root []byte) error { copy(root, b.now.root); return nil })
+	r, err := openRing(c, b.allowUnlocked, func(root []byte) error { copy(root, b.current.root); return nil })
 	if err != nil {
 		return err
 	}

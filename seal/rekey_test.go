@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// sealedBody is a record of a barrier.
+// sealedBody is a record that a barrier encrypted.
 type sealedBody []byte
 
 func sealBody(t *testing.T, b *Barrier) sealedBody {
@@ -45,7 +45,7 @@ func TestRekey(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// Each set opens its own configuration and not the other's.
+	// Each set of shares opens its own configuration and not the other set's.
 	if _, err := next.Open(shares[:3], true); kms.CodeOf(err) != kms.CodeShareSuperseded {
 		t.Errorf("old shares of the new configuration: %v", err)
 	}
@@ -63,12 +63,13 @@ func TestRekey(t *testing.T) {
 	}
 	defer follower.Wipe()
 
-	// Nothing in the new configuration opens with the root key that the old shares give.
-	if _, err := aead.Open(nil, again.now.root, labelKeyring, c.ClusterID[:], nil, marked.WrappedKeyring); err != nil {
+	// Nothing in the new configuration decrypts with the root key that the old shares give.
+	if _, err := aead.Open(nil, again.current.root, labelKeyring, c.ClusterID[:], nil,
+		marked.WrappedKeyring); err != nil {
 		t.Fatal(err)
 	}
 	for label, wrapped := range map[string][]byte{labelKeyring: next.WrappedKeyring, labelIndex: next.WrappedIndexKey, labelRoot: next.WrappedRoot} {
-		if _, err := aead.Open(nil, again.now.root, label, c.ClusterID[:], nil, wrapped); err == nil {
+		if _, err := aead.Open(nil, again.current.root, label, c.ClusterID[:], nil, wrapped); err == nil {
 			t.Errorf("%s opens with the old root key", label)
 		}
 	}
@@ -76,7 +77,7 @@ func TestRekey(t *testing.T) {
 		t.Error("the new configuration has a MAC of the old root key")
 	}
 
-	// The same ids, every old record, and a term of its own.
+	// The IDs are the same, every old record decrypts, and the term is new.
 	newer := sealBody(t, follower)
 	if follower.NameID("label", "x") != name || !old.opens(follower) || follower.Term() != b.Term()+1 {
 		t.Errorf("term %d after %d, or an id or record is lost", follower.Term(), b.Term())
@@ -85,7 +86,7 @@ func TestRekey(t *testing.T) {
 		t.Error("the old keyring opens a record of the new term")
 	}
 
-	// A barrier that was not prepared does not follow and goes on as it is; one that was opens both at once.
+	// An unprepared barrier refuses to follow and stays unchanged. A prepared barrier can decrypt both terms at once.
 	if err := b.Follow(next); kms.CodeOf(err) != kms.CodeShareSuperseded || !old.opens(b) {
 		t.Errorf("following unprepared: %v", err)
 	}
@@ -118,7 +119,8 @@ func TestRekey(t *testing.T) {
 	}
 }
 
-// A keyring whose older terms have retired follows without new shares, also for a Barrier that has missed what was between.
+// A Barrier follows a keyring whose older terms were retired without new shares, even if it missed the configurations
+// in between.
 func TestRetire(t *testing.T) {
 	c, _, b := newSet(t, 2, 3)
 	old := sealBody(t, b)
@@ -171,7 +173,7 @@ func TestRekeySharesOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Wipe()
-	if n.Term() != 1 || !bytes.Equal(n.now.root, b.now.root) || !sealBody(t, n).opens(b) {
+	if n.Term() != 1 || !bytes.Equal(n.current.root, b.current.root) || !sealBody(t, n).opens(b) {
 		t.Error("the root key or the term changed")
 	}
 	if err := b.Follow(next); err != nil {

@@ -18,52 +18,54 @@ const (
 	deliveryTimeout   = 5 * time.Second
 )
 
-// RelayConfig says where a Relay brings shares. The functions end when their context does.
+// RelayConfig tells a Relay how to reach the other members. Its functions must return when their context ends.
 type RelayConfig struct {
-	// Members names the other members of the cluster.
+	// Members returns the names of the other members of the cluster.
 	Members func(ctx context.Context) []string
-	// Sealed asks one member whether it is sealed; the error says that it did not answer.
+	// Sealed asks a member whether it is sealed. An error means that the member did not respond.
 	Sealed func(ctx context.Context, member string) (bool, error)
-	// Deliver submits one share, given to the Relay that long ago, to a member. The member answers a
-	// share that it has already with kms.CodeShareDuplicate, and one that was given before it was
-	// sealed with kms.CodeConflict. Deliver does not keep the share, which is wiped after it returned.
+	// Deliver submits a share to a member. age is the time since the share was given to the Relay. The member responds
+	// with kms.CodeShareDuplicate if it already has the share, and with kms.CodeConflict if the share was given before
+	// the member was sealed. Deliver must not retain the share, which is wiped after it returns.
 	Deliver func(ctx context.Context, member string, share secret.Bytes, age time.Duration) error
 
-	Expiry        time.Duration // of the shares, counted from the first; default DefaultExpiry
-	Every         time.Duration // between two tries at a member; default 500 ms
-	AllowUnlocked bool          // hold shares where memory cannot be locked
-	Logger        *slog.Logger  // default: none
+	Expiry        time.Duration // how long shares are held, counted from the first share; default DefaultExpiry
+	Every         time.Duration // interval between attempts to reach a member; default 500 ms
+	AllowUnlocked bool          // hold shares even if memory cannot be locked
+	Logger        *slog.Logger  // nil discards all output
 }
 
-// Relay holds submitted shares and keeps giving all of them to every sealed member, also to one
-// that restarts midway. The shares are wiped when a whole threshold is held and every member has said, after
-// the last of them came, that it is unsealed; when they expire; when another set takes their place;
-// and by Drop and Close. A share never reaches a member that refused it as older than its seal. A Relay is
-// safe for concurrent use and runs goroutines only while it holds shares.
+// Relay holds submitted key shares and keeps delivering all of them to every sealed member, including a member that
+// restarts midway. A share is never resent to a member that refused it for predating its seal. A Relay is safe for
+// concurrent use, and runs goroutines only while it holds shares.
+//
+// The shares are wiped when the Relay holds a full threshold and every member has reported, since the last share
+// arrived, that it is unsealed. They are also wiped when they expire, when shares of another set arrive, and by Drop
+// and Close.
 type Relay struct {
 	config RelayConfig
 
 	mu     sync.Mutex
-	round  *round // guarded by mu; nil when nothing is held
+	round  *round // nil if no shares are held; guarded by mu
 	closed bool   // guarded by mu
 	tasks  sync.WaitGroup
 }
 
-// round is one set's shares on their way. What is not said to be immutable is guarded by the
-// Relay's mu.
+// round tracks the delivery of the shares of one set. Fields that are not marked immutable are guarded by the Relay's
+// mu.
 type round struct {
 	config Config          // immutable
 	wake   chan struct{}   // immutable
 	ctx    context.Context // immutable; done when the round ended
 	end    context.CancelFunc
 
-	holding  holding              // mem closed once ended
-	given    []time.Time          // when each share of holding was given, last
-	count    uint64               // of times a share was given
-	looking  bool                 // a look is under way
-	busy     map[string]bool      // members a visit is under way to
-	unsealed map[string]uint64    // members found unsealed, with the count when they were asked
-	refused  map[string]time.Time // members sealed since the shares given until then
+	holding   shareBuffer          // the shares, whose memory is closed when the round ends
+	submitted []time.Time          // when each share in holding was last submitted
+	count     uint64               // number of submissions so far
+	checking  bool                 // whether checkMembers is running
+	busy      map[string]bool      // members for which visit is running
+	unsealed  map[string]uint64    // members found unsealed, with the value of count when they were asked
+	refused   map[string]time.Time // for each member, the submission time up to which it refuses shares as too old
 }
 
 // NewRelay returns a Relay that holds nothing.
@@ -80,10 +82,9 @@ func NewRelay(config RelayConfig) *Relay {
 	return &Relay{config: config}
 }
 
-// Add takes one share of the set that c names and delivers it from now on. One that is held already
-// counts as given now; beyond a threshold, a share takes the place of the one given longest ago.
-// Errors are those of Unsealer.Submit for a share that cannot count, and kms.CodeUnavailable when
-// memory cannot be locked or the Relay is closed.
+// Add accepts one share of c's set and starts delivering it. A share that is already held counts as submitted now. Once
+// a threshold is held, a new share replaces the share that was submitted longest ago. Add returns the same errors as
+// Unsealer.Submit for an invalid share, and kms.CodeUnavailable if memory cannot be locked or the Relay is closed.
 func (r *Relay) Add(c Config, text string) error {
 	s, err := c.checkShare(text)
 	if err != nil {
@@ -95,7 +96,7 @@ func (r *Relay) Add(c Config, text string) error {
 	if r.closed {
 		return kms.Errorf(kms.CodeUnavailable, "This node is stopping.")
 	}
-	if r.round != nil && (!r.round.holding.of(c) || r.round.ctx.Err() != nil) {
+	if r.round != nil && (!r.round.holding.belongsTo(c) || r.round.ctx.Err() != nil) {
 		r.drop(r.round)
 	}
 	if r.round == nil {
@@ -103,7 +104,7 @@ func (r *Relay) Add(c Config, text string) error {
 			return err
 		}
 	}
-	r.round.take(s)
+	r.round.addShare(s)
 	r.round.poke()
 	return nil
 }
@@ -118,8 +119,7 @@ func (r *Relay) Held() int {
 	return len(r.round.holding.xs)
 }
 
-// Drop wipes what is held and ends deliveries under way, without waiting for them. The Relay can be
-// used again.
+// Drop wipes the held shares and cancels deliveries in progress, without waiting for them. The Relay can be used again.
 func (r *Relay) Drop() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -128,7 +128,7 @@ func (r *Relay) Drop() {
 	}
 }
 
-// Close wipes what is held, ends deliveries under way and waits for them.
+// Close wipes the held shares, cancels deliveries in progress and waits for them to finish.
 func (r *Relay) Close() {
 	r.mu.Lock()
 	r.closed = true
@@ -139,9 +139,9 @@ func (r *Relay) Close() {
 	r.tasks.Wait()
 }
 
-// begin needs mu.
+// begin starts a round for the shares of c. The caller must hold mu.
 func (r *Relay) begin(c Config) error {
-	h, err := newHolding(c, r.config.AllowUnlocked)
+	h, err := newShareBuffer(c, r.config.AllowUnlocked)
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (r *Relay) begin(c Config) error {
 	return nil
 }
 
-// drop ends a round and wipes its shares; it needs mu and may be called again.
+// drop ends a round and wipes its shares. It is safe to call more than once. The caller must hold mu.
 func (r *Relay) drop(n *round) {
 	n.end()
 	n.holding.close()
@@ -162,8 +162,8 @@ func (r *Relay) drop(n *round) {
 	}
 }
 
-// take needs mu.
-func (n *round) take(s *share) {
+// addShare stores a verified share and records its submission time. The caller must hold mu.
+func (n *round) addShare(s *share) {
 	now := time.Now()
 	n.count++
 	i := slices.Index(n.holding.xs, s.x)
@@ -172,21 +172,21 @@ func (n *round) take(s *share) {
 	case !n.holding.full():
 		i = len(n.holding.xs)
 		n.holding.add(s)
-		n.given = append(n.given, now)
+		n.submitted = append(n.submitted, now)
 	default:
-		i = slices.Index(n.given, slices.MinFunc(n.given, time.Time.Compare))
+		i = slices.Index(n.submitted, slices.MinFunc(n.submitted, time.Time.Compare))
 		n.holding.replace(i, s)
 	}
-	n.given[i] = now
+	n.submitted[i] = now
 }
 
-// replace puts a checked share in the place of the i-th.
-func (h *holding) replace(i int, s *share) {
+// replace overwrites the i-th share with s, which must already be verified.
+func (h *shareBuffer) replace(i int, s *share) {
 	copy(h.slot(i), s.y[:])
 	h.xs[i] = s.x
 }
 
-// poke makes run look now.
+// poke makes run check the members immediately.
 func (n *round) poke() {
 	select {
 	case n.wake <- struct{}{}:
@@ -194,7 +194,7 @@ func (n *round) poke() {
 	}
 }
 
-// run looks after the members until n ends.
+// run checks the members periodically until round n ends.
 func (r *Relay) run(n *round) {
 	ticker := time.NewTicker(r.config.Every)
 	defer ticker.Stop()
@@ -209,23 +209,24 @@ func (r *Relay) run(n *round) {
 		case <-ticker.C:
 		}
 		r.mu.Lock()
-		if !n.looking && n.ctx.Err() == nil {
-			n.looking = true
+		if !n.checking && n.ctx.Err() == nil {
+			n.checking = true
 			count := n.count
-			r.tasks.Go(func() { r.look(n, count) })
+			r.tasks.Go(func() { r.checkMembers(n, count) })
 		}
 		r.mu.Unlock()
 	}
 }
 
-// look ends n when it is full and nobody waits for it, else it has every member visited.
-func (r *Relay) look(n *round, count uint64) {
+// checkMembers ends round n if it holds a full threshold and no member still needs a share. Otherwise it starts a visit
+// to each member.
+func (r *Relay) checkMembers(n *round, count uint64) {
 	ctx, cancel := context.WithTimeout(n.ctx, askTimeout)
 	defer cancel()
 	members := r.config.Members(ctx)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	n.looking = false
+	n.checking = false
 	if n.ctx.Err() != nil {
 		return
 	}
@@ -245,16 +246,17 @@ func (r *Relay) look(n *round, count uint64) {
 	}
 }
 
-// awaitedBy reports whether a member may still need a share: it has not said since the last one came
-// that it is unsealed, and has not refused them all. It needs mu.
+// awaitedBy reports whether a member may still need a share. That is the case unless the member has reported being
+// unsealed since the last share arrived, or has refused all held shares. The caller must hold mu.
 func (n *round) awaitedBy(member string) bool {
 	if count, ok := n.unsealed[member]; ok && count == n.count {
 		return false
 	}
-	return slices.ContainsFunc(n.given, n.refused[member].Before)
+	return slices.ContainsFunc(n.submitted, n.refused[member].Before)
 }
 
-// visit asks one member, and gives it what n holds if it is sealed. count is n's when it begins.
+// visit asks a member whether it is sealed and, if so, delivers n's shares to it. count is the value of n.count when
+// the visit began.
 func (r *Relay) visit(n *round, member string, count uint64) {
 	ctx, cancel := context.WithTimeout(n.ctx, askTimeout)
 	sealed, err := r.config.Sealed(ctx, member)
@@ -263,7 +265,7 @@ func (r *Relay) visit(n *round, member string, count uint64) {
 	case err != nil:
 		r.config.Logger.Debug("member not asked whether it is sealed", "member", member, "error", err)
 	case sealed:
-		r.give(n, member)
+		r.deliverAll(n, member)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -277,12 +279,12 @@ func (r *Relay) visit(n *round, member string, count uint64) {
 	}
 }
 
-// give delivers every share that n holds to one member, once.
-func (r *Relay) give(n *round, member string) {
+// deliverAll makes one attempt to deliver each of n's shares to a member.
+func (r *Relay) deliverAll(n *round, member string) {
 	ctx, cancel := context.WithTimeout(n.ctx, deliveryTimeout)
 	defer cancel()
 	for i := range int(n.config.Threshold) {
-		text, given := r.text(n, member, i)
+		text, given := r.shareText(n, member, i)
 		if text == nil {
 			continue
 		}
@@ -291,7 +293,7 @@ func (r *Relay) give(n *round, member string) {
 		switch code := kms.CodeOf(err); {
 		case err == nil || code == kms.CodeShareDuplicate:
 		case code == kms.CodeConflict:
-			r.refuse(n, member, given)
+			r.noteRefusal(n, member, given)
 		default:
 			r.config.Logger.Debug("key share not delivered", "member", member, "error", err)
 			return
@@ -299,8 +301,8 @@ func (r *Relay) give(n *round, member string) {
 	}
 }
 
-// refuse notes that a member was sealed after the shares that were given until then.
-func (r *Relay) refuse(n *round, member string, given time.Time) {
+// noteRefusal records that a member refuses the shares submitted up to the given time, because it was sealed later.
+func (r *Relay) noteRefusal(n *round, member string, given time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if n.refused[member].Before(given) {
@@ -308,15 +310,15 @@ func (r *Relay) refuse(n *round, member string, given time.Time) {
 	}
 }
 
-// text returns n's i-th share and when it was given, or nil when there is none, when it is not for
-// that member, or when n has ended.
-func (r *Relay) text(n *round, member string, i int) (secret.Bytes, time.Time) {
+// shareText returns the text of n's i-th share and its submission time. It returns nil if there is no such share, if
+// the member has refused it, or if n has ended.
+func (r *Relay) shareText(n *round, member string, i int) (secret.Bytes, time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if n.ctx.Err() != nil || i >= len(n.holding.xs) || !n.refused[member].Before(n.given[i]) {
+	if n.ctx.Err() != nil || i >= len(n.holding.xs) || !n.refused[member].Before(n.submitted[i]) {
 		return nil, time.Time{}
 	}
 	s := n.holding.share(n.config, i)
 	defer s.wipe()
-	return s.text(), n.given[i]
+	return s.text(), n.submitted[i]
 }

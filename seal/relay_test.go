@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// fakeMembers are the other nodes of a cluster, each with an Unsealer of its own.
+// fakeMembers simulates the other nodes of a cluster, each with its own Unsealer.
 type fakeMembers struct {
 	t      *testing.T
 	config Config
@@ -29,13 +29,13 @@ type fakeMembers struct {
 
 type fakeMember struct {
 	unsealer *Unsealer
-	down     bool          // refuses
-	hung     bool          // does not answer until the context ends
+	down     bool          // refuses calls
+	hung     bool          // does not respond until the context ends
 	calls    int           // deliveries begun
-	busy     bool          // one is under way
-	ask      chan struct{} // when set, Sealed answers once it is closed
+	busy     bool          // a delivery is in progress
+	ask      chan struct{} // if set, Sealed responds only after it is closed
 	sealedAt time.Time
-	refused  int // shares given before it was sealed
+	refused  int // shares refused because they were submitted before the member was sealed
 	unsealed bool
 }
 
@@ -88,7 +88,7 @@ func (f *fakeMembers) Sealed(ctx context.Context, name string) (bool, error) {
 	if ask == nil {
 		return sealed, nil
 	}
-	select { // the answer is as old as the question
+	select { // The response reflects the state at the time of the request.
 	case <-ask:
 		return sealed, nil
 	case <-ctx.Done():
@@ -169,7 +169,7 @@ func TestRelayUnsealsEveryMember(t *testing.T) {
 		}
 		add(t, r, c, texts[3])
 		synctest.Wait()
-		f.restart("d") // midway: it lost both shares
+		f.restart("d") // d loses both shares midway.
 		add(t, r, c, texts[4])
 		synctest.Wait()
 		if got := f.Waiting(); !slices.Equal(got, []string{"c", "e"}) {
@@ -191,7 +191,7 @@ func TestRelayUnsealsEveryMember(t *testing.T) {
 	})
 }
 
-// TestRelayEnds shows every way in which held shares are wiped and deliveries stop.
+// TestRelayEnds covers every event that wipes the held shares and stops deliveries.
 func TestRelayEnds(t *testing.T) {
 	c, texts, _ := newSet(t, 2, 3)
 	before := lockedMemory(t)
@@ -213,7 +213,7 @@ func TestRelayEnds(t *testing.T) {
 	for name, run := range map[string]func(t *testing.T, f *fakeMembers, r *Relay){
 		"expiry": func(t *testing.T, f *fakeMembers, r *Relay) {
 			time.Sleep(DefaultExpiry - time.Second)
-			add(t, r, c, texts[1]) // does not prolong
+			add(t, r, c, texts[1]) // This does not extend the expiry.
 			if r.Held() != 2 {
 				t.Errorf("%d held just before the expiry", r.Held())
 			}
@@ -255,7 +255,8 @@ func TestRelayEnds(t *testing.T) {
 	}
 }
 
-// TestRelayKeepsUntilThreshold: who is unsealed now may restart before the threshold is reached.
+// TestRelayKeepsUntilThreshold checks that shares are kept, because a member that is unsealed now may restart before
+// the threshold is reached.
 func TestRelayKeepsUntilThreshold(t *testing.T) {
 	c, texts, _ := newSet(t, 2, 3)
 	synctest.Test(t, func(t *testing.T) {
@@ -339,8 +340,8 @@ func TestRelayLogsNoShare(t *testing.T) {
 	})
 }
 
-// TestRelayDropsOnFreshWordOnly: a member's word that it is unsealed counts if it was asked for after
-// the last share came.
+// TestRelayDropsOnFreshWordOnly checks that a member's report of being unsealed counts only if it was requested after
+// the last share arrived.
 func TestRelayDropsOnFreshWordOnly(t *testing.T) {
 	c, texts, _ := newSet(t, 2, 3)
 	synctest.Test(t, func(t *testing.T) {
@@ -351,11 +352,11 @@ func TestRelayDropsOnFreshWordOnly(t *testing.T) {
 		ask := make(chan struct{})
 		f.set("b", func(m *fakeMember) { m.unsealed, m.ask = true, ask })
 		add(t, r, c, texts[0])
-		synctest.Wait() // b is being asked, and says that it is unsealed
+		synctest.Wait() // b is being asked, and will report that it is unsealed.
 		f.restart("b")
 		f.set("b", func(m *fakeMember) { m.down, m.ask = true, nil })
 		add(t, r, c, texts[1])
-		close(ask) // its answer arrives
+		close(ask) // Its response arrives.
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if r.Held() != 2 {
@@ -370,8 +371,8 @@ func TestRelayDropsOnFreshWordOnly(t *testing.T) {
 	})
 }
 
-// TestRelayKeepsWhileNobodyAnswers: words from before the last share end no round, and a member that
-// hangs keeps no other one waiting.
+// TestRelayKeepsWhileNobodyAnswers checks that reports from before the last share do not end a round, and that a hung
+// member does not delay the others.
 func TestRelayKeepsWhileNobodyAnswers(t *testing.T) {
 	c, texts, _ := newSet(t, 2, 3)
 	synctest.Test(t, func(t *testing.T) {
@@ -382,9 +383,9 @@ func TestRelayKeepsWhileNobodyAnswers(t *testing.T) {
 		f.set("b", func(m *fakeMember) { m.unsealed = true })
 		f.set("d", func(m *fakeMember) { m.unsealed = true })
 		add(t, r, c, texts[0])
-		time.Sleep(time.Minute) // both have said that they are unsealed
+		time.Sleep(time.Minute) // Both have reported that they are unsealed.
 		f.restart("b")
-		f.set("b", func(m *fakeMember) { m.ask = make(chan struct{}) }) // and answers nothing from now on
+		f.set("b", func(m *fakeMember) { m.ask = make(chan struct{}) }) // b does not respond from now on.
 		f.restart("d")
 		add(t, r, c, texts[1])
 		synctest.Wait()
@@ -398,8 +399,9 @@ func TestRelayKeepsWhileNobodyAnswers(t *testing.T) {
 	})
 }
 
-// TestRelaySealedSince: shares given before a member was sealed are refused by it, and are not given to it
-// again, even if it forgets that it was sealed. Given again they count, others beside the first as well.
+// TestRelaySealedSince checks that a member refuses shares submitted before it was sealed. The relay does not deliver
+// them to it again, even if the member forgets that it was sealed. Shares that are submitted again do count, and not
+// only the first of them.
 func TestRelaySealedSince(t *testing.T) {
 	c, texts, _ := newSet(t, 2, 4)
 	synctest.Test(t, func(t *testing.T) {
@@ -433,7 +435,7 @@ func TestRelaySealedSince(t *testing.T) {
 	})
 }
 
-// TestRelayEndsWhenAllRefuse: shares that nobody may have any more are wiped.
+// TestRelayEndsWhenAllRefuse checks that shares are wiped once no member may receive them.
 func TestRelayEndsWhenAllRefuse(t *testing.T) {
 	c, texts, _ := newSet(t, 2, 2)
 	synctest.Test(t, func(t *testing.T) {

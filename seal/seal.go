@@ -1,21 +1,22 @@
-// Package seal turns key shares into the keys that open records, and back into nothing.
+// Package seal derives the keys that decrypt records from key shares, and wipes those keys again.
 //
 //	shares (t of n) -> unseal key -> root key -> keyring (one key a term) -> record bodies
 //	                                         \-> index key -> opaque record ids
 //
-// Initialize makes all of it once per cluster and returns the shares, which exist nowhere else. The replicated seal Config has the wrapped
-// keys, and what is needed to judge a share at once. An Unsealer collects shares on one node until the threshold is reached. Then it
-// returns the Barrier, which seals and opens record bodies until it is wiped. A Relay brings submitted shares to the other members.
+// Initialize creates all of these keys once per cluster and returns the shares, which exist nowhere else. The
+// replicated seal Config holds the wrapped keys, and the data needed to verify a single share immediately. An Unsealer
+// collects shares on one node until the threshold is reached. It then returns the Barrier, which encrypts and decrypts
+// record bodies until it is wiped. A Relay delivers submitted shares to the other members.
 //
-// The package promises that fewer than t shares tell nothing about any key. A share that cannot count is refused with the reason and costs
-// no progress. A Config with any changed bit does not unseal. Root key, keyring, index key and collected shares live in locked memory and
-// are wiped after use. It does not promise that a Config is the newest one, nor that the Go runtime keeps no copy of a derived key
-// schedule. It knows no log, network or disk.
+// Fewer than t shares reveal nothing about any key. An invalid share is refused with the reason, and does not undo any
+// progress. A Config with any changed bit does not unseal. The root key, the keyring, the index key and collected
+// shares live in locked memory and are wiped after use. The package cannot guarantee that a Config is the newest, or
+// that the Go runtime keeps no copy of a derived key schedule. It does not use the Raft log, the network or the disk.
 //
-// The invariant that matters most: a share leaves this package only as the answer of Initialize and Rekey, and through Relay's Deliver. No
-// error, log line, record or file has one.
+// The most important invariant is that a share leaves this package only as a result of Initialize or Rekey, or through
+// the Relay's Deliver function. A share never appears in an error, a log line, a record or a file.
 //
-// DESIGN.md beside this file has the decisions and the formats.
+// DESIGN.md in this directory describes the design decisions and the formats.
 package seal
 
 import (
@@ -27,7 +28,7 @@ import (
 const (
 	keySize = 32
 
-	// RecordID is the id of the one record that is the configuration.
+	// RecordID is the id of the record that holds the seal configuration.
 	RecordID = "seal"
 
 	// MaxShares is the largest number of shares a set can have.
@@ -49,11 +50,11 @@ const (
 	labelBackup    = "lockstep/seal/backup/1"
 )
 
-// Check says whether a set can be split so. Errors are those of Initialize.
+// Check returns an error if p's number of shares and threshold are not allowed. It returns the same errors as
+// Initialize.
 func (p Params) Check() error { return checkSplit(p.Threshold, p.Shares, p.AllowSingle) }
 
-// checkSplit says whether n shares with threshold t are allowed: 2 <= t <= n <= MaxShares, or 1 of 1
-// where a single share is allowed.
+// checkSplit returns an error unless 2 <= t <= n <= MaxShares. If allowSingle is true, 1 of 1 is also allowed.
 func checkSplit(t, n int, allowSingle bool) error {
 	if t == 1 && n == 1 && allowSingle {
 		return nil
@@ -64,7 +65,8 @@ func checkSplit(t, n int, allowSingle bool) error {
 	return nil
 }
 
-// errConfig is the refusal to trust a seal configuration; what exactly is wrong is for the log.
+// errConfig returns the error for a seal configuration that cannot be trusted. The formatted detail is meant for the
+// log.
 func errConfig(format string, args ...any) error {
 	return &kms.Error{
 		Code:    kms.CodeUnavailable,
@@ -73,7 +75,7 @@ func errConfig(format string, args ...any) error {
 	}
 }
 
-// errMemory is the refusal to hold a secret in memory that cannot be protected.
+// errMemory returns the error for refusing to hold a secret in memory that cannot be locked.
 func errMemory(err error) error {
 	e := &kms.Error{
 		Code:    kms.CodeUnavailable,
@@ -83,5 +85,5 @@ func errMemory(err error) error {
 	return e.WithCause(err)
 }
 
-// errSealed is the answer of a wiped Barrier.
+// errSealed returns the error that a wiped Barrier reports.
 func errSealed() error { return kms.Errorf(kms.CodeSealed, "This node is sealed.") }

@@ -5,9 +5,8 @@ import (
 	"errors"
 )
 
-// Shamir's scheme byte by byte over GF(2^8) with the AES polynomial x^8+x^4+x^3+x+1. All arithmetic
-// on secrets runs without branches or table look-ups that depend on them; the points x and the
-// numbers t and n are public.
+// This file implements Shamir's secret sharing, byte by byte, over GF(2^8) with the AES polynomial x^8+x^4+x^3+x+1. No
+// branch or table lookup depends on secret data. The points x and the numbers t and n are public.
 
 // gfMul multiplies in GF(2^8).
 func gfMul(a, b byte) byte {
@@ -20,7 +19,7 @@ func gfMul(a, b byte) byte {
 	return p
 }
 
-// gfInv returns the inverse of a as a^254; of 0, 0.
+// gfInv returns the multiplicative inverse of a, computed as a^254. It returns 0 for 0.
 func gfInv(a byte) byte {
 	r := byte(1)
 	for range 7 { // 254 = 0b11111110
@@ -39,8 +38,8 @@ func evaluate(coefficients []byte, x byte) byte {
 	return y
 }
 
-// split returns n points' values, at x = 1..n, any t of which give key back. The coefficients are
-// uniformly random, zero included: leaving zero out would tell something to t-1 holders.
+// split splits key into n values, for x = 1..n, any t of which recover it. The coefficients are uniformly random and
+// may be zero, because excluding zero would leak information to t-1 holders.
 func split(key []byte, t, n int) [][]byte {
 	coefficients := make([]byte, t)
 	defer clear(coefficients)
@@ -60,8 +59,8 @@ func split(key []byte, t, n int) [][]byte {
 
 var errPoints = errors.New("seal: points of a split are missing, zero or repeated")
 
-// combine writes the secret into key from the points (xs[i], ys[i]): as many as the threshold it
-// was split with, each y as long as key.
+// combine recovers the secret from the points (xs[i], ys[i]) and writes it into key. The number of points must equal
+// the threshold, and each y must be as long as key.
 func combine(key, xs []byte, ys [][]byte) error {
 	if len(xs) == 0 || len(xs) != len(ys) {
 		return errPoints

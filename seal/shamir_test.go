@@ -88,9 +88,8 @@ func TestCombineRefuses(t *testing.T) {
 	}
 }
 
-// TestFewerTellNothing looks at every polynomial there is, for thresholds 2 and 3: for every secret,
-// the values that t-1 holders see take every possible combination equally often, exactly once. So
-// what they see is as likely under any secret as under any other.
+// TestFewerTellNothing enumerates every polynomial for thresholds 2 and 3. For every secret, each possible combination
+// of the values that t-1 holders see occurs exactly once. Their values are therefore equally likely under every secret.
 func TestFewerTellNothing(t *testing.T) {
 	for _, x := range []byte{1, 2, 32} {
 		for secret := range 256 {
@@ -126,7 +125,7 @@ func TestCoefficientsAreUniform(t *testing.T) {
 		count[y]++ // the secret is 0, so at x=1 the value is the coefficient
 	}
 	for v, n := range count {
-		if n < 100 || n > 320 { // 200 expected, 7 and 8 standard deviations away
+		if n < 100 || n > 320 { // 200 is expected; the bounds are 7 and 8 standard deviations away.
 			t.Errorf("coefficient %d came %d times of %d", v, n, rounds)
 		}
 	}

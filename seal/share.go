@@ -9,15 +9,15 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// A share as bytes:
+// A share has this binary layout:
 //
 //	+-----------+-----------------------+----------+-----+-----+-----+------+
 //	| version 1 | cluster fingerprint 8 | set id 8 | t 1 | n 1 | x 1 | y 32 |
 //	+-----------+-----------------------+----------+-----+-----+-----+------+
 //
-// written as one bech32m string with the human-readable part "lockstep": 99 characters. version is
-// 1; x, 1 to n, is the share's number and y its values, one for each byte of the unseal key. The
-// fingerprint is the beginning of SHA-256(label | 0x00 | cluster id).
+// It is written as one bech32m string of 99 characters, with the human-readable part "lockstep". The version is 1. The
+// field x is the share's number, from 1 to n, and y holds its values, one for each byte of the unseal key. The
+// fingerprint is the start of SHA-256(label | 0x00 | cluster id).
 const (
 	shareHRP     = "lockstep"
 	shareVersion = 1
@@ -43,24 +43,25 @@ func (s *share) append(dst []byte) []byte {
 	return append(dst, s.y[:]...)
 }
 
-// text returns the share as its holder gets it.
+// text returns the share in the text form that its holder receives.
 func (s *share) text() secret.Bytes {
 	raw := s.append(make([]byte, 0, shareSize))
 	defer clear(raw)
-	values, _ := regroup(raw, 8, 5, true) // padding cannot fail
+	values, _ := regroup(raw, 8, 5, true) // regroup cannot fail when it pads.
 	defer clear(values)
 	return encodeBech32m(shareHRP, values)
 }
 
-// SharePrefix returns the text that all shares of a set begin with, by which holders tell their sets apart. It is not
-// secret: it spells the version, the cluster's fingerprint and the set id, short of the last bit.
+// SharePrefix returns the prefix that all shares of a set have in common, which lets holders tell sets apart. The
+// prefix is not secret. It encodes the version, the cluster's fingerprint and all but the last bit of the set ID.
 func SharePrefix(clusterID [16]byte, setID [8]byte) string {
 	const public = 1 + 8 + 8
 	s := share{fingerprint: fingerprint(clusterID), set: setID}
 	return string(s.text()[:len(shareHRP)+1+public*8/5])
 }
 
-// mac is what the Config keeps of a share: one-way, since y is uniformly random.
+// mac returns the MAC that the Config stores to verify a share. The MAC cannot be inverted, because y is uniformly
+// random.
 func (s *share) mac(salt []byte) [32]byte {
 	raw := s.append(make([]byte, 0, shareSize))
 	defer clear(raw)
@@ -76,14 +77,14 @@ func computeMAC(key []byte, label string, message []byte) []byte {
 	return h.Sum(nil)
 }
 
-// fingerprint is the public mark of a cluster in its shares.
+// fingerprint returns the public identifier of a cluster that its shares contain.
 func fingerprint(clusterID [16]byte) [8]byte {
 	sum := sha256.Sum256(append([]byte(labelCluster+"\x00"), clusterID[:]...))
 	return [8]byte(sum[:8])
 }
 
-// parseShare reads what a holder typed; blanks around it do not matter. The error is
-// CodeInvalidShare and holds nothing of the text.
+// parseShare parses the text form of a share, ignoring surrounding whitespace. The error is CodeInvalidShare and never
+// quotes the text.
 func parseShare(text string) (*share, error) {
 	malformed := kms.Errorf(kms.CodeInvalidShare, "This is not a key share: a character is missing, added or mistyped. A share is one line of %d characters that begins with %s1. The shares submitted before still count.", shareLength, shareHRP)
 	text = strings.TrimSpace(text)
@@ -114,8 +115,8 @@ func parseShare(text string) (*share, error) {
 	return s, nil
 }
 
-// CheckShare says whether text is a share of the set that c names, with the errors that
-// Unsealer.Submit has for one that is not.
+// CheckShare checks that text is a share of c's set. It returns the same errors as Unsealer.Submit does for an invalid
+// share.
 func (c Config) CheckShare(text string) error {
 	s, err := c.checkShare(text)
 	if err == nil {
@@ -124,8 +125,7 @@ func (c Config) CheckShare(text string) error {
 	return err
 }
 
-// checkShare parses a share and compares it with what was issued for the cluster and set of c. The
-// caller wipes it.
+// checkShare parses a share and verifies that it was issued for c's cluster and set. The caller must wipe the share.
 func (c Config) checkShare(text string) (*share, error) {
 	s, err := parseShare(text)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// newSet makes a cluster for a test.
+// newSet initializes a test cluster and returns its configuration, shares and barrier.
 func newSet(t testing.TB, threshold, shares int) (Config, []string, *Barrier) {
 	t.Helper()
 	c, texts, b, err := Initialize(Params{Shares: shares, Threshold: threshold, AllowSingle: true})
@@ -31,7 +31,7 @@ func plain(texts []secret.Bytes) []string {
 	return out
 }
 
-// readGolden decodes a file of testdata, made by the first release and never made anew.
+// readGolden decodes a file in testdata. The first release made these files, and they are never regenerated.
 func readGolden(t testing.TB, name string, into any) {
 	t.Helper()
 	raw, err := os.ReadFile("testdata/" + name)
@@ -66,7 +66,7 @@ func TestShareText(t *testing.T) {
 	}
 }
 
-// TestEveryTypo changes every character to every other one, removes, doubles and swaps them.
+// TestEveryTypo replaces every character with every other character, and also removes, doubles and swaps characters.
 func TestEveryTypo(t *testing.T) {
 	s := testShare()
 	text := string(s.text())
@@ -95,7 +95,7 @@ func TestEveryTypo(t *testing.T) {
 	refused(strings.Repeat("q", 1<<20))
 }
 
-// TestWellFormedNonsense has the right checksum around bytes that are no share.
+// TestWellFormedNonsense parses bytes that have a valid checksum but are not a share.
 func TestWellFormedNonsense(t *testing.T) {
 	encode := func(hrp string, raw []byte) string {
 		values, _ := regroup(raw, 8, 5, true)

@@ -7,7 +7,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/aead"
 )
 
-// A token, numbers big-endian:
+// A token has this layout, with big-endian numbers:
 //
 //	+-----------+--------+-----------+
 //	| version 1 | term 4 | aead body |
@@ -18,8 +18,8 @@ import (
 //	aead info  = version | term | purpose
 //	aead aad   = version | cluster id 16 | purpose length 4 | purpose | the caller's aad
 //
-// The version and term have a fixed length, so info reads one way only; package aead derives a key of its
-// own from it for every purpose and token.
+// The version and term have a fixed length, so info is unambiguous. Package aead uses it to derive a separate key for
+// every purpose and token.
 const (
 	tokenVersion = 1
 	tokenHeader  = 5
@@ -28,31 +28,33 @@ const (
 	TokenOverhead = tokenHeader + aead.Overhead
 )
 
-// SealToken encrypts what a client carries and brings back, so that no node has to remember it. purpose
-// names what kind of token it is; aad is what the opener has to know again. A token can be brought any
-// number of times and does not age: both are for what is inside. The error is kms.CodeSealed after Wipe.
+// SealToken encrypts data that a client holds and presents later, so that no node has to store it. The purpose names
+// the kind of token, and the same purpose and aad must be passed to OpenToken. A token never expires and can be
+// presented any number of times, so any such limits must be part of its plaintext. After Wipe, the error is
+// kms.CodeSealed.
 func (b *Barrier) SealToken(purpose string, aad, plaintext []byte) ([]byte, error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	if b.now == nil {
+	if b.current == nil {
 		return nil, errSealed()
 	}
 	token := make([]byte, 0, TokenOverhead+len(plaintext))
-	token = binary.BigEndian.AppendUint32(append(token, tokenVersion), b.now.active)
+	token = binary.BigEndian.AppendUint32(append(token, tokenVersion), b.current.active)
 	info := tokenInfo(token, purpose)
-	token, err := aead.Seal(token, b.now.terms[b.now.active], labelToken, info, b.tokenAAD(purpose, aad), plaintext)
+	token, err := aead.Seal(token, b.current.terms[b.current.active], labelToken, info, b.tokenAAD(purpose, aad),
+		plaintext)
 	if err != nil {
 		return nil, fmt.Errorf("seal: token: %w", err)
 	}
 	return token, nil
 }
 
-// OpenToken decrypts a token that SealToken made for the same purpose and aad in this cluster. Any other
-// gives ErrOpen; after Wipe the error is kms.CodeSealed.
+// OpenToken decrypts a token that SealToken created in this cluster with the same purpose and aad. It returns ErrOpen
+// for any other token, and kms.CodeSealed after Wipe.
 func (b *Barrier) OpenToken(purpose string, aad, token []byte) ([]byte, error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	if b.now == nil {
+	if b.current == nil {
 		return nil, errSealed()
 	}
 	if len(token) < TokenOverhead || token[0] != tokenVersion {
@@ -69,7 +71,7 @@ func (b *Barrier) OpenToken(purpose string, aad, token []byte) ([]byte, error) {
 	return plaintext, nil
 }
 
-// TokenTerm returns the keyring term of a token that opens.
+// TokenTerm returns the keyring term of a token that OpenToken has accepted.
 func TokenTerm(token []byte) uint32 { return binary.BigEndian.Uint32(token[1:]) }
 
 func tokenInfo(header []byte, purpose string) []byte {

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// goldenToken is a token of the golden cluster. It opens for as long as the cluster's term is there.
+// goldenToken is a token of the golden cluster. It decrypts as long as the cluster's term exists.
 type goldenToken struct{ Purpose, AAD, Plaintext, Token string } // hexadecimal, except Purpose
 
 func goldenTokens(t testing.TB) []goldenToken {
@@ -49,7 +49,7 @@ func TestTokenRoundTrip(t *testing.T) {
 		if err != nil || !bytes.Equal(got, plaintext) {
 			t.Fatalf("%x, %v", got, err)
 		}
-		// Moving a byte between purpose and aad is another token.
+		// Moving a byte between purpose and aad makes the token invalid.
 		if len(purpose) > 0 {
 			if _, err := b.OpenToken(purpose[:len(purpose)-1], append([]byte{purpose[len(purpose)-1]}, aad...), token); err != ErrOpen {
 				t.Fatalf("the purpose is not bound: %v", err)
@@ -58,8 +58,8 @@ func TestTokenRoundTrip(t *testing.T) {
 	})
 }
 
-// TestChangedTokens shows that a token opens for nothing but what it was sealed for, and that every
-// refusal is the same.
+// TestChangedTokens checks that a token decrypts only with the purpose and data for which it was encrypted, and that
+// every failure gives the same error.
 func TestChangedTokens(t *testing.T) {
 	_, _, b := newSet(t, 2, 2)
 	_, _, stranger := newSet(t, 2, 2)

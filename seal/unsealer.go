@@ -14,39 +14,38 @@ import (
 // DefaultExpiry is how long an unseal attempt and a relay hold shares.
 const DefaultExpiry = 15 * time.Minute
 
-// Progress tells how far unsealing is. Sealed speaks of the Unsealer alone: it is false only in
-// the answer to the share that reached the threshold.
+// Progress reports the progress of unsealing. Sealed describes only the Unsealer: it is false only in the result for
+// the share that reached the threshold.
 type Progress struct {
 	Sealed       bool
-	Threshold    int       // t
-	Shares       int       // n
+	Threshold    int       // number of shares needed
+	Shares       int       // number of shares in the set
 	Progress     int       // shares collected
-	AttemptID    string    // only in answers of Submit; names the attempt for Cancel
-	AttemptLabel string    // 4 characters that tell attempts apart; "" without one
-	ExpiresAt    time.Time // when the collected shares are wiped; zero without an attempt
+	AttemptID    string    // identifies the attempt for Cancel; set only by Submit
+	AttemptLabel string    // 4 characters that tell attempts apart; "" if no attempt is running
+	ExpiresAt    time.Time // when the collected shares are wiped; zero if no attempt is running
 }
 
-// Unsealer collects shares on one node, one attempt at a time. A share that is refused never
-// changes the attempt. The attempt ends when the threshold is reached, when it expires (counted
-// from its first share), when it is cancelled, or when the cluster's set of shares changes. It is
-// safe for concurrent use.
+// Unsealer collects shares on one node, one attempt at a time. A rejected share never changes the attempt. An attempt
+// ends when the threshold is reached, when it expires (counted from its first share), when it is cancelled, or when the
+// cluster's set of shares changes. An Unsealer is safe for concurrent use.
 type Unsealer struct {
 	expiry        time.Duration
 	allowUnlocked bool
 
 	mu      sync.Mutex
-	attempt *attempt // guarded by mu; nil without one
+	attempt *attempt // guarded by mu; nil if no attempt is running
 }
 
-// attempt is guarded by the Unsealer's mu.
+// attempt is one unseal attempt. It is guarded by the Unsealer's mu.
 type attempt struct {
 	id, label string
-	holding   holding
+	shares    shareBuffer
 	expiresAt time.Time
 	timer     *time.Timer
 }
 
-// NewUnsealer returns an Unsealer whose attempts last expiry, by default DefaultExpiry.
+// NewUnsealer returns an Unsealer whose attempts expire after expiry, or after DefaultExpiry if expiry is not positive.
 func NewUnsealer(expiry time.Duration, allowUnlocked bool) *Unsealer {
 	if expiry <= 0 {
 		expiry = DefaultExpiry
@@ -54,12 +53,13 @@ func NewUnsealer(expiry time.Duration, allowUnlocked bool) *Unsealer {
 	return &Unsealer{expiry: expiry, allowUnlocked: allowUnlocked}
 }
 
-// Submit gives the attempt one share of the set that c names. attempt, when not "", must be the id
-// of the running attempt; with "" the share joins it or begins one. When the threshold is reached the
-// attempt ends and the Barrier is returned; the caller owns it. Errors are *kms.Error:
-// CodeInvalidShare, CodeShareOtherCluster, CodeShareSuperseded, CodeShareWrong, CodeShareDuplicate
-// and CodeConflict (another attempt id) leave the attempt as it was; CodeUnavailable says that the
-// configuration does not verify (the attempt is over) or that memory cannot be locked.
+// Submit adds one share of c's set to the current attempt. If attemptID is not "", it must be the ID of the running
+// attempt; otherwise the share joins the running attempt or starts a new one. When the threshold is reached, the
+// attempt ends and Submit returns the Barrier, which the caller then owns.
+//
+// Errors are of type *kms.Error. CodeInvalidShare, CodeShareOtherCluster, CodeShareSuperseded, CodeShareWrong,
+// CodeShareDuplicate and CodeConflict (wrong attempt ID) leave the attempt unchanged. CodeUnavailable means that the
+// configuration failed verification, which ends the attempt, or that memory cannot be locked.
 func (u *Unsealer) Submit(c Config, text, attemptID string) (Progress, *Barrier, error) {
 	s, err := c.checkShare(text)
 	if err != nil {
@@ -72,7 +72,7 @@ func (u *Unsealer) Submit(c Config, text, attemptID string) (Progress, *Barrier,
 	if attemptID != "" && (u.attempt == nil || !secret.Equal([]byte(attemptID), []byte(u.attempt.id))) {
 		return u.progress(c), nil, kms.Errorf(kms.CodeConflict, "The unseal attempt that was named is over; begin again without an attempt id.")
 	}
-	if u.attempt != nil && u.attempt.holding.has(s.x) {
+	if u.attempt != nil && u.attempt.shares.has(s.x) {
 		return u.progress(c), nil, kms.Errorf(kms.CodeShareDuplicate, "This key share was already submitted in this attempt. The shares submitted before still count.")
 	}
 	if u.attempt == nil {
@@ -81,13 +81,13 @@ func (u *Unsealer) Submit(c Config, text, attemptID string) (Progress, *Barrier,
 		}
 	}
 	a := u.attempt
-	a.holding.add(s)
+	a.shares.add(s)
 	p := u.progress(c)
 	p.AttemptID = a.id
-	if len(a.holding.xs) < int(c.Threshold) {
+	if len(a.shares.xs) < int(c.Threshold) {
 		return p, nil, nil
 	}
-	b, err := a.holding.unseal(c, u.allowUnlocked)
+	b, err := a.shares.unseal(c, u.allowUnlocked)
 	u.drop()
 	if err != nil {
 		return u.progress(c), nil, err
@@ -104,7 +104,7 @@ func (u *Unsealer) Status(c Config) Progress {
 	return u.progress(c)
 }
 
-// Cancel ends the attempt with that id and wipes its shares. Another id is kms.CodeNotFound.
+// Cancel ends the attempt with the given ID and wipes its shares. It returns kms.CodeNotFound for any other ID.
 func (u *Unsealer) Cancel(attemptID string) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -115,20 +115,21 @@ func (u *Unsealer) Cancel(attemptID string) error {
 	return nil
 }
 
-// Close wipes what was collected. The Unsealer can be used again.
+// Close wipes the collected shares. The Unsealer remains usable.
 func (u *Unsealer) Close() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.drop()
 }
 
-// begin needs mu.
+// begin starts a new attempt. The caller must hold mu.
 func (u *Unsealer) begin(c Config) error {
-	h, err := newHolding(c, u.allowUnlocked)
+	h, err := newShareBuffer(c, u.allowUnlocked)
 	if err != nil {
 		return err
 	}
-	a := &attempt{id: rand.Text(), label: strings.ToLower(rand.Text()[:4]), holding: h, expiresAt: time.Now().Add(u.expiry)}
+	a := &attempt{id: rand.Text(), label: strings.ToLower(rand.Text()[:4]), shares: h,
+		expiresAt: time.Now().Add(u.expiry)}
 	a.timer = time.AfterFunc(u.expiry, func() {
 		u.mu.Lock()
 		defer u.mu.Unlock()
@@ -140,74 +141,74 @@ func (u *Unsealer) begin(c Config) error {
 	return nil
 }
 
-// dropStale ends an attempt that is not for the set that c names; it needs mu.
+// dropStale ends the attempt if it is for a different set than c's. The caller must hold mu.
 func (u *Unsealer) dropStale(c Config) {
-	if u.attempt != nil && !u.attempt.holding.of(c) {
+	if u.attempt != nil && !u.attempt.shares.belongsTo(c) {
 		u.drop()
 	}
 }
 
-// drop needs mu.
+// drop ends the attempt and wipes its shares. The caller must hold mu.
 func (u *Unsealer) drop() {
 	if u.attempt == nil {
 		return
 	}
 	u.attempt.timer.Stop()
-	u.attempt.holding.close()
+	u.attempt.shares.close()
 	u.attempt = nil
 }
 
-// progress needs mu.
+// progress returns the state of the attempt. The caller must hold mu.
 func (u *Unsealer) progress(c Config) Progress {
 	p := Progress{Sealed: true, Threshold: int(c.Threshold), Shares: int(c.Shares)}
 	if a := u.attempt; a != nil {
-		p.Progress, p.AttemptLabel, p.ExpiresAt = len(a.holding.xs), a.label, a.expiresAt
+		p.Progress, p.AttemptLabel, p.ExpiresAt = len(a.shares.xs), a.label, a.expiresAt
 	}
 	return p
 }
 
-// holding is up to a threshold of shares of one set, in locked memory. Its owner synchronizes it.
-type holding struct {
+// shareBuffer holds up to a threshold of shares of one set in locked memory. It is not safe for concurrent use.
+type shareBuffer struct {
 	cluster   [16]byte
 	set       [8]byte
 	threshold int
-	xs        []byte         // numbers of the shares held; public
-	mem       *secret.Locked // threshold values, and room for the unseal key
+	xs        []byte         // numbers of the shares held; not secret
+	mem       *secret.Locked // one slot per share value, and one for the unseal key
 }
 
-func newHolding(c Config, allowUnlocked bool) (holding, error) {
+func newShareBuffer(c Config, allowUnlocked bool) (shareBuffer, error) {
 	mem, err := secret.NewLocked((int(c.Threshold)+1)*keySize, allowUnlocked)
 	if err != nil {
-		return holding{}, errMemory(err)
+		return shareBuffer{}, errMemory(err)
 	}
-	return holding{cluster: c.ClusterID, set: c.SetID, threshold: int(c.Threshold), mem: mem}, nil
+	return shareBuffer{cluster: c.ClusterID, set: c.SetID, threshold: int(c.Threshold), mem: mem}, nil
 }
 
-func (h *holding) of(c Config) bool { return h.cluster == c.ClusterID && h.set == c.SetID }
+func (h *shareBuffer) belongsTo(c Config) bool { return h.cluster == c.ClusterID && h.set == c.SetID }
 
-func (h *holding) has(x byte) bool { return slices.Contains(h.xs, x) }
+func (h *shareBuffer) has(x byte) bool { return slices.Contains(h.xs, x) }
 
-func (h *holding) full() bool { return len(h.xs) == h.threshold }
+func (h *shareBuffer) full() bool { return len(h.xs) == h.threshold }
 
-// slot returns the place of the i-th value.
-func (h *holding) slot(i int) []byte { return h.mem.Bytes()[i*keySize : (i+1)*keySize] }
+// slot returns the memory for the i-th value.
+func (h *shareBuffer) slot(i int) []byte { return h.mem.Bytes()[i*keySize : (i+1)*keySize] }
 
-// add takes a copy of a checked share that it does not have; it must not be full.
-func (h *holding) add(s *share) {
+// add stores a copy of a verified share. The share must be new, and the buffer must not be full.
+func (h *shareBuffer) add(s *share) {
 	copy(h.slot(len(h.xs)), s.y[:])
 	h.xs = append(h.xs, s.x)
 }
 
-// share returns a copy of the i-th share of c's set; the caller wipes it.
-func (h *holding) share(c Config, i int) *share {
+// share returns a copy of the i-th stored share, which belongs to c's set. The caller must wipe it.
+func (h *shareBuffer) share(c Config, i int) *share {
 	return &share{
 		fingerprint: fingerprint(h.cluster), set: h.set, t: c.Threshold, n: c.Shares, x: h.xs[i],
 		y: [keySize]byte(h.slot(i)),
 	}
 }
 
-// unseal combines a full holding and opens c with the result.
-func (h *holding) unseal(c Config, allowUnlocked bool) (*Barrier, error) {
+// unseal combines the shares of a full buffer into the unseal key and uses it to decrypt c's keys.
+func (h *shareBuffer) unseal(c Config, allowUnlocked bool) (*Barrier, error) {
 	ys := make([][]byte, len(h.xs))
 	for i := range ys {
 		ys[i] = h.slot(i)
@@ -219,6 +220,6 @@ func (h *holding) unseal(c Config, allowUnlocked bool) (*Barrier, error) {
 	return openBarrier(c, key, allowUnlocked)
 }
 
-func (h *holding) close() {
-	_ = h.mem.Close() // wipes first; what fails can only be giving the page back
+func (h *shareBuffer) close() {
+	_ = h.mem.Close() // Close wipes first, so only releasing the page can fail.
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// submit fails the test when the share is refused.
+// submit submits a share and fails the test if it is refused.
 func submit(t *testing.T, u *Unsealer, c Config, text, attempt string) (Progress, *Barrier) {
 	t.Helper()
 	p, b, err := u.Submit(c, text, attempt)
@@ -73,7 +73,7 @@ func TestOneOfOne(t *testing.T) {
 	b.Wipe()
 }
 
-// TestRefusalsKeepProgress submits everything that cannot count between two good shares.
+// TestRefusalsKeepProgress submits every kind of invalid share between two good shares.
 func TestRefusalsKeepProgress(t *testing.T) {
 	old, oldTexts, _ := newSet(t, 3, 5)
 	c, secrets, b, err := ReInitialize(old, Params{Shares: 5, Threshold: 3})
@@ -199,7 +199,7 @@ func TestExpiry(t *testing.T) {
 		if p := u.Status(c); p.Progress != 0 || !p.ExpiresAt.IsZero() {
 			t.Errorf("after the expiry: %+v", p)
 		}
-		// The timer of an attempt that is over must not end the next one.
+		// The timer of a finished attempt must not end the next attempt.
 		p, _ = submit(t, u, c, texts[0], "")
 		time.Sleep(5 * time.Minute)
 		if err := u.Cancel(p.AttemptID); err != nil {

@@ -5,45 +5,50 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Bounds of wrappers.
+// Limits on wrappers.
 const (
 	MaxWrappers    = 8
 	maxWrapperName = 1024 // bytes
 	maxWrapperKey  = 1024
 )
 
-// Wrapper is a way to the root key beside the shares, for nodes that unseal themselves: the root key under a key that a provider keeps, which stands
-// here as the provider encrypted it. Neither the provider nor who has a copy of the configuration opens anything alone.
+// Wrapper gives auto-unsealing nodes access to the root key without key shares. It holds the root key encrypted under a
+// wrapping key, and the wrapping key encrypted by a provider. Neither the provider nor a copy of the configuration is
+// enough on its own to decrypt anything.
 type Wrapper struct {
-	Name  string `cbor:"1,keyasint"` // of the provider's key
-	Made  int64  `cbor:"2,keyasint"` // log time, ms
-	Epoch uint64 `cbor:"3,keyasint"` // of the state that it was made for: in one that was restored or recovered since, shares have the first word
-	Key   []byte `cbor:"4,keyasint"` // encrypted by the provider
-	Root  []byte `cbor:"5,keyasint"` // root key under it
+	Name string `cbor:"1,keyasint"` // name of the provider's key
+	Made int64  `cbor:"2,keyasint"` // log time, ms
+	// Epoch is the epoch in which the wrapper was created. After a restore or recovery, the cluster must be unsealed
+	// with shares first.
+	Epoch uint64 `cbor:"3,keyasint"`
+	Key   []byte `cbor:"4,keyasint"` // the wrapping key, encrypted by the provider
+	Root  []byte `cbor:"5,keyasint"` // the root key, encrypted under the wrapping key
 }
 
 func (w *Wrapper) valid() bool {
-	return w.Name != "" && len(w.Name) <= maxWrapperName && len(w.Key) > 0 && len(w.Key) <= maxWrapperKey && len(w.Root) == wrappedKey
+	return w.Name != "" && len(w.Name) <= maxWrapperName && len(w.Key) > 0 && len(w.Key) <= maxWrapperKey &&
+		len(w.Root) == wrappedKeySize
 }
 
-// Wrap returns the root key under a key, for a Wrapper. Who may have that made has been Proven.
+// Wrap encrypts the root key under key, for use in a Wrapper. The requester must already have proven possession of the
+// key shares.
 func (b *Barrier) Wrap(key []byte) ([]byte, error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	if b.now == nil {
+	if b.current == nil {
 		return nil, errSealed()
 	}
-	return aead.Seal(nil, key, labelWrapper, b.clusterID[:], nil, b.now.root)
+	return aead.Seal(nil, key, labelWrapper, b.clusterID[:], nil, b.current.root)
 }
 
-// WithWrappers returns c, the Barrier's own, with these wrappers and no others.
+// WithWrappers returns c with its wrappers replaced by all. The configuration c must belong to this Barrier.
 func (b *Barrier) WithWrappers(c Config, all []Wrapper) (Config, error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	if b.now == nil {
+	if b.current == nil {
 		return Config{}, errSealed()
 	}
-	if c.verify(b.now.root) != nil { // a provider was asked, which takes a while
+	if c.verify(b.current.root) != nil { // The keys may have been replaced during the slow call to the provider.
 		return Config{}, kms.Errorf(kms.CodeConflict, "The cluster's keys were replaced meanwhile; nothing was changed.")
 	}
 	if len(all) > MaxWrappers {
@@ -51,12 +56,12 @@ func (b *Barrier) WithWrappers(c Config, all []Wrapper) (Config, error) {
 	}
 	c.Wrappers = all
 	var err error
-	c.MAC, err = c.mac(b.now.root)
+	c.MAC, err = c.mac(b.current.root)
 	return c, err
 }
 
-// Unwrap opens everything in c by one of its wrappers, whose key the provider has decrypted. The caller owns the Barrier. The error is CodeUnavailable
-// when that is not the key, or c does not verify.
+// Unwrap decrypts c's keys through wrapper w, given the wrapping key that the provider has decrypted. The caller owns
+// the Barrier. The error is CodeUnavailable if key is wrong or c fails verification.
 func (c Config) Unwrap(w Wrapper, key []byte, allowUnlocked bool) (*Barrier, error) {
 	return newBarrier(c, allowUnlocked, func(root []byte) error {
 		if _, err := aead.Open(root[:0], key, labelWrapper, c.ClusterID[:], nil, w.Root); err != nil {

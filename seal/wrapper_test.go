@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// wrapped is a configuration that a key opens beside the shares.
+// wrapped returns a configuration that key can open in addition to the shares.
 func wrapped(t *testing.T, b *Barrier, c Config, key []byte) Config {
 	t.Helper()
 	root, err := b.Wrap(key)
@@ -53,7 +53,7 @@ func TestWrapper(t *testing.T) {
 	if _, err := c.Unwrap(c.Wrappers[0], bytes.Repeat([]byte{8}, keySize), false); !isConfigError(err) {
 		t.Errorf("another key: %v", err)
 	}
-	// Who can write the log can change a wrapper's epoch, and nothing opens then.
+	// An attacker who can write the log can change a wrapper's epoch, but unwrapping then fails.
 	changed := c
 	changed.Wrappers = []Wrapper{c.Wrappers[0]}
 	changed.Wrappers[0].Epoch = 2
@@ -62,7 +62,7 @@ func TestWrapper(t *testing.T) {
 	}
 }
 
-// A rekey ends every way that a provider opened, also when the root key stays.
+// A rekey removes the wrappers of all providers, even if the root key stays the same.
 func TestRekeyDropsWrappers(t *testing.T) {
 	for _, sharesOnly := range []bool{false, true} {
 		c, _, b := newSet(t, 2, 3)

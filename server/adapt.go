@@ -11,19 +11,19 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// replicaOf is the replica as the service sees it: the same methods, with the product's one error type.
+// gateNode adapts a cluster.Node for the service. It has the same methods, but converts their errors to *kms.Error.
 type gateNode struct{ *cluster.Node }
 
-// Propose implements gate.Replica.
+// Propose implements gate.Node.
 func (r gateNode) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
 	out, err := r.Node.Propose(ctx, t)
 	return out, kmsError(err)
 }
 
-// Confirm implements gate.Replica.
+// Confirm implements gate.Node.
 func (r gateNode) Confirm(ctx context.Context) error { return kmsError(r.Node.Confirm(ctx)) }
 
-// Lease implements gate.Replica.
+// Lease implements gate.Node.
 func (r gateNode) Lease() error {
 	if err := r.Node.Lease(); err != nil {
 		return kmsError(err)
@@ -31,15 +31,15 @@ func (r gateNode) Lease() error {
 	return nil
 }
 
-// AwaitAll implements gate.Replica.
+// AwaitAll implements gate.Node.
 func (r gateNode) AwaitAll(ctx context.Context, index uint64) ([]string, error) {
 	awaiting, err := r.Node.AwaitAll(ctx, index)
 	return awaiting, kmsError(err)
 }
 
-// kinds says which code each kind of the replica's errors has outside, and when a retry makes sense.
-// A test reads the kinds from the replica's source.
-var kinds = map[rpc.Kind]struct {
+// rpcErrorCodes maps each kind of cluster error to its public error code and retry delay. A test reads the list of
+// kinds from the source code that defines them.
+var rpcErrorCodes = map[rpc.Kind]struct {
 	code  kms.Code
 	retry time.Duration
 }{
@@ -60,7 +60,7 @@ var kinds = map[rpc.Kind]struct {
 	rpc.KindNotLeader:      {kms.CodeNoQuorum, time.Second},
 }
 
-// kmsError turns an error of the replica into the product's one error type. nil stays nil.
+// kmsError converts an error of package cluster to a *kms.Error. It returns nil if err is nil.
 func kmsError(err error) error {
 	if err == nil {
 		return nil
@@ -70,7 +70,7 @@ func kmsError(err error) error {
 		return already
 	}
 	kind := rpc.KindOf(err)
-	k, ok := kinds[kind]
+	k, ok := rpcErrorCodes[kind]
 	if !ok {
 		return kms.AsError(err)
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// TestEveryReplicaErrorHasACode reads the replica's kinds from its source: each has a code outside,
-// and only the unknown outcome is unknown.
+// TestEveryReplicaErrorHasACode reads the error kinds of package rpc from its source. Each kind must map to an API
+// error code, and only the unknown-outcome kind may map to an unknown outcome.
 func TestEveryReplicaErrorHasACode(t *testing.T) {
 	file, err := parser.ParseFile(token.NewFileSet(), "cluster/rpc/errors.go", nil, 0)
 	if err != nil {
@@ -32,7 +32,7 @@ func TestEveryReplicaErrorHasACode(t *testing.T) {
 		kind := rpc.Kind(text)
 		found++
 		got := kms.AsError(kmsError(&rpc.Error{Kind: kind, Msg: "what happened"}))
-		if _, ok := kinds[kind]; !ok || got.Code == kms.CodeInternal {
+		if _, ok := rpcErrorCodes[kind]; !ok || got.Code == kms.CodeInternal {
 			t.Errorf("%s has no code outside", kind)
 		}
 		if unknown := got.Code == kms.CodeOutcomeUnknown; unknown != (kind == rpc.KindOutcomeUnknown) {
@@ -43,8 +43,8 @@ func TestEveryReplicaErrorHasACode(t *testing.T) {
 		}
 		return true
 	})
-	if found != len(kinds) {
-		t.Errorf("%d kinds in the source, %d in the table", found, len(kinds))
+	if found != len(rpcErrorCodes) {
+		t.Errorf("%d kinds in the source, %d in the table", found, len(rpcErrorCodes))
 	}
 	if got := kmsError(errors.New("inside")); kms.CodeOf(got) != kms.CodeInternal {
 		t.Errorf("a foreign error becomes %v", got)

@@ -46,7 +46,7 @@ func TestReopenAudit(t *testing.T) {
 	}
 }
 
-// TestEverySinkHasTheRecords writes to a second file and to a collector that asks for a certificate.
+// TestEverySinkHasTheRecords writes to a second file and to a syslog collector that requires a client certificate.
 func TestEverySinkHasTheRecords(t *testing.T) {
 	dir := t.TempDir()
 	ca, err := transport.NewCA("CA", transport.Validity{})

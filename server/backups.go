@@ -12,8 +12,9 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
-// spare is how much of a disk backups never take: the log or the audit trail may be on it, and the node lives by them.
-const spare = 256 << 20
+// backupDiskReserve is the free space that backups always leave on a disk. The Raft log or the audit trail may be on
+// the same disk, and the node cannot run without them.
+const backupDiskReserve = 256 << 20
 
 func (c *Config) validateBackup(bad func(string, ...any)) {
 	b := &c.Backup
@@ -32,15 +33,15 @@ func (c *Config) validateBackup(bad func(string, ...any)) {
 		bad("backup.to: %w", err)
 	case b.To == "-":
 		bad("backup.to: scheduled backups go to a directory or s3://BUCKET/PREFIX, not to standard output")
-	case directory && b.To != "" && c.DataDir != "" && inside(c.DataDir, b.To):
+	case directory && b.To != "" && c.DataDir != "" && isInsideDir(c.DataDir, b.To):
 		bad("backup.to: a backup in data_dir is lost with it; name a directory elsewhere, best on another machine")
 	}
 }
 
-// backupPlace returns the directory or bucket, without touching it.
-func backupPlace(to string) (store.Place, error) {
+// backupStore returns the directory or bucket that to names, without accessing it.
+func backupStore(to string) (store.Store, error) {
 	if !strings.HasPrefix(to, store.Scheme) {
-		return store.Directory{Path: to, Spare: spare}, nil
+		return store.Directory{Path: to, Spare: backupDiskReserve}, nil
 	}
 	b, err := store.NewBucket(to, os.Getenv)
 	if err != nil {
@@ -49,18 +50,20 @@ func backupPlace(to string) (store.Place, error) {
 	return b, nil
 }
 
-// openBackups makes backups by schedule, if the node is to.
+// openBackups starts scheduled backups, if they are configured.
 func (s *Server) openBackups(cfg Config) error {
 	if cfg.Backup.Schedule == 0 {
 		return nil
 	}
 	n := s.node
-	to, err := backupPlace(cfg.Backup.To)
+	to, err := backupStore(cfg.Backup.To)
 	if err != nil {
 		return err
 	}
 	n.Backups = &backup.Schedule{Keeper: n.Keeper, Place: to, Every: cfg.Backup.Schedule, Retain: cfg.Backup.Retain,
-		Turn: n.mayBackUp, Tell: func(event, file string) { n.tell(event, audit.Pair{Key: "file", Value: file}) }, Logger: s.logs.Of("service")}
+		Turn: n.mayBackUp, Tell: func(event, file string) {
+			n.recordEvent(event, audit.Pair{Key: "file", Value: file})
+		}, Logger: s.logs.Of("service")}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); n.Backups.Run(ctx) }()
@@ -68,14 +71,15 @@ func (s *Server) openBackups(cfg Config) error {
 		cancel()
 		select {
 		case <-done:
-		case <-time.After(lastLook): // they may go where nothing answers any more
+		case <-time.After(shutdownWait): // The backup may be stuck on a destination that does not respond.
 		}
 		return nil
 	})
 	return nil
 }
 
-// mayBackUp reports whether this node's state is the cluster's, as far as it can know, and whether it leads.
+// mayBackUp reports whether this node's state is up to date with the cluster, as far as the node can tell, and whether
+// the node is the leader.
 func (n *node) mayBackUp() (may, leads bool) {
 	st := n.cluster.Status()
 	return !n.catalog.Sealed() && st.Lease > 0 && st.Quarantined == "" && !st.Split && st.ClockOK, st.Leader

@@ -17,13 +17,14 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// methodCollect is a call between the collectors of two nodes.
+// methodCollect is the RPC method between the share collectors of two nodes.
 const methodCollect = "seal.collect"
 
-// eventCollectionEnded records that a node has wiped collected shares.
+// eventCollectionEnded is the audit event for a node wiping the shares that it collected.
 const eventCollectionEnded = "CollectionEnded"
 
-// openCollector lets this node hold the shares of ceremonies, while it is unsealed or the cluster has no keys.
+// openCollector creates the collector, which holds the key shares submitted for ceremonies. The collector accepts
+// shares while the node is unsealed or the cluster has no keys.
 func (s *Server) openCollector() {
 	n := s.node
 	n.collector = collect.New(collect.Config{
@@ -36,7 +37,7 @@ func (s *Server) openCollector() {
 			return n.transport.CallPeer(ctx, node, methodCollect, payload, n.cluster.Trusted)
 		},
 		Ended: func(c ceremony.Collection, why string) {
-			n.tell(eventCollectionEnded, append(collectionElements(&c), audit.Pair{Key: "reason", Value: why})...)
+			n.recordEvent(eventCollectionEnded, append(collectionAudit(&c), audit.Pair{Key: "reason", Value: why})...)
 		},
 	})
 	s.closeLater("collected shares", func() error { n.collector.Wipe("the node stopped"); return nil })
@@ -61,13 +62,13 @@ func (n *node) otherCollectors(ctx context.Context) []string {
 	return n.otherMembers(ctx)
 }
 
-// keyless reports whether the cluster is still to be initialized or restored.
+// keyless reports whether the cluster has no keys yet, because it has been neither initialized nor restored.
 func (n *node) keyless() bool {
 	_, revision, _ := n.sealConfig()
 	return !n.initialized(revision)
 }
 
-func collectionElements(c *ceremony.Collection) []audit.Pair {
+func collectionAudit(c *ceremony.Collection) []audit.Pair {
 	numbers := make([]string, len(c.Submitted))
 	for i, number := range c.Submitted {
 		numbers[i] = strconv.Itoa(number)
@@ -84,14 +85,15 @@ func (n *node) Collect(ctx context.Context, who sys.Caller, q *ceremony.CollectR
 	if err := n.audit.Healthy(); err != nil {
 		return nil, err
 	}
-	rec := n.called(ctx, who, eventCollect, audit.Pair{Key: "ceremony", Value: kms.Printable(string(q.Ceremony))},
+	rec := n.newCallRecord(ctx, who, eventCollect,
+		audit.Pair{Key: "ceremony", Value: kms.Printable(string(q.Ceremony))},
 		audit.Int("keyShares", int64(len(q.KeyShares))), audit.Bool("preview", q.Preview))
 	rec.ReadOnly = q.Preview
 	answer, err := n.collect(ctx, who, q)
 	if err == nil {
-		rec.Response = collectionElements(&answer.Collection)
+		rec.Response = collectionAudit(&answer.Collection)
 	}
-	if err := n.recorded(ctx, rec, err); err != nil {
+	if err := n.finishRecord(ctx, rec, err); err != nil {
 		return nil, err
 	}
 	return answer, nil
@@ -124,19 +126,19 @@ func (n *node) CancelCollect(ctx context.Context, who sys.Caller, id string) (*c
 	if err := n.audit.Healthy(); err != nil {
 		return nil, err
 	}
-	rec := n.called(ctx, who, eventCancelCollect)
+	rec := n.newCallRecord(ctx, who, eventCancelCollect)
 	c, err := n.collector.Cancel(ctx, strings.TrimSpace(id))
 	if err == nil {
-		rec.Response = collectionElements(c)
+		rec.Response = collectionAudit(c)
 	}
-	if err := n.recorded(ctx, rec, err); err != nil {
+	if err := n.finishRecord(ctx, rec, err); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
-// redeem is gate.Request.KeyShares for ceremonies that are no transaction of the gate. The caller calls spend once the
-// ceremony has succeeded.
+// redeem is the equivalent of gate.Request.KeyShares for ceremonies that do not run as a gate transaction. The caller
+// calls spend once the ceremony has succeeded.
 func (n *node) redeem(ctx context.Context, given []kms.SensitiveString, t ceremony.Terms) (
 	shares []kms.SensitiveString, spend func(), err error) {
 	ticket := gate.Ticket(given)

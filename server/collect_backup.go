@@ -7,7 +7,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// RestoreSnapshot implements gate.Cluster. It is the Keeper's, and also takes a ticket for the key shares.
+// RestoreSnapshot implements gate.Cluster. It wraps Keeper.RestoreSnapshot, and also accepts a ticket in place of the
+// key shares.
 func (n *node) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest) (
 	*ceremony.RestoreSnapshotAnswer, uint64, error) {
 	shares, spend, err := n.redeemBackup(ctx, q.KeyShares,
@@ -18,13 +19,14 @@ func (n *node) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotR
 	redeemed := *q
 	redeemed.KeyShares = shares
 	answer, index, err := n.Keeper.RestoreSnapshot(ctx, &redeemed)
-	if err == nil && (answer.Restored || q.Drill) { // Otherwise the caller may come back to agree.
+	// Otherwise the caller may need the ticket again, to confirm the restore.
+	if err == nil && (answer.Restored || q.Drill) {
 		spend()
 	}
 	return answer, index, err
 }
 
-// ReadStaged implements gate.Cluster. It is the Keeper's, and also takes a ticket for the key shares.
+// ReadStaged implements gate.Cluster. It wraps Keeper.ReadStaged, and also accepts a ticket in place of the key shares.
 func (n *node) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
 	read func(*catalog.View) (keep bool, err error)) (uint64, error) {
 	shares, spend, err := n.redeemBackup(ctx, q.KeyShares, ceremony.CollectRequest{

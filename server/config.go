@@ -24,9 +24,9 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// Config is one node's configuration. It is read from a YAML file, in which an unknown name is an
-// error; every setting can also be given as a LOCKSTEP_* variable and as a flag, which win in that
-// order (see Settings). The zero value of a setting means its default.
+// Config is one node's configuration. It is read from a YAML file, in which an unknown name is an error. Every setting
+// can also be given as a LOCKSTEP_* variable, which overrides the file, or as a flag, which overrides both (see
+// Settings). The zero value of a setting means its default.
 type Config struct {
 	Name    string `yaml:"name" help:"this node's name, unique in the cluster and equal to the name in its certificate"`
 	DataDir string `yaml:"data_dir" help:"directory for the log, snapshots and node identity (created with mode 0700)"`
@@ -79,7 +79,7 @@ type Config struct {
 	Dev bool `yaml:"dev" help:"development node: plain HTTP on loopback"`
 }
 
-// TLSFiles names PEM files.
+// TLSFiles holds the paths of the PEM files for one TLS endpoint.
 type TLSFiles struct {
 	CAFile   string `yaml:"ca_file" help:"PEM file of the CA of the nodes (peer_tls) or of operators (api_tls)"`
 	CertFile string `yaml:"cert_file" help:"PEM file of the certificate chain"`
@@ -92,7 +92,7 @@ type Peer struct {
 	Addr string `yaml:"addr"`
 }
 
-// UnmarshalText reads name=host:port.
+// UnmarshalText parses a peer in the form name=host:port.
 func (p *Peer) UnmarshalText(text []byte) error {
 	name, addr, ok := strings.Cut(string(text), "=")
 	if !ok {
@@ -117,17 +117,17 @@ type AuditConfig struct {
 	RetainSize int64         `yaml:"retain_size" help:"bytes that the files may take together; beyond that the oldest rotated ones are removed. 0 is no limit"`
 }
 
-// BackupConfig says when the node makes backups by itself, and where they go.
+// BackupConfig sets the schedule and the destination of automatic backups.
 type BackupConfig struct {
 	Schedule time.Duration `yaml:"schedule" help:"how often a backup is made, counted from midnight UTC; 0 is never"`
 	To       string        `yaml:"to" help:"directory or s3://BUCKET/PREFIX where backups are stored"`
 	Retain   time.Duration `yaml:"retain" help:"how long scheduled backups are kept; the newest one always stays. 0 is for ever"`
 }
 
-// LogConfig shapes the node's log on standard error.
+// LogConfig configures the node's log on standard error.
 type LogConfig = logs.Config
 
-// LimitsConfig bounds what requests can take.
+// LimitsConfig limits the resources that requests may use.
 type LimitsConfig struct {
 	MaxBodyBytes      int64 `yaml:"max_body_bytes" help:"largest request body"`
 	MaxConcurrent     int   `yaml:"max_concurrent" help:"requests served at once; further ones get status 429"`
@@ -152,8 +152,9 @@ type RaftConfig struct {
 }
 
 const (
-	unset            = time.Duration(-1) // the default depends on other settings
-	defaultStopDelay = 5 * time.Second   // two checks of a load balancer that fail, 2 s apart, and their time-out
+	unset = time.Duration(-1) // marks a setting whose default depends on other settings
+	// The delay covers two failed load balancer checks, 2 s apart, and their timeout.
+	defaultStopDelay = 5 * time.Second
 )
 
 func defaultConfig() Config {
@@ -172,11 +173,12 @@ func defaultConfig() Config {
 	}
 }
 
-// Settings lists every setting there is, in the order of the Config struct.
+// Settings lists all settings, in the order of the Config struct.
 func Settings() []settings.Setting { return settings.Of(reflect.TypeFor[Config]()) }
 
-// LoadConfig reads the file at path (none when path is empty), then lookupEnv, then flags (by flag
-// name), fills in defaults and validates. Every problem is reported, each with what to do.
+// LoadConfig reads the file at path (unless path is empty), then the environment through lookupEnv, then flags (keyed
+// by flag name). It fills in defaults and validates the result. The error reports every problem, each with advice on
+// how to fix it.
 func LoadConfig(path string, lookupEnv func(string) (string, bool), flags map[string]string) (Config, error) {
 	cfg := defaultConfig()
 	if err := settings.Load(&cfg, path, lookupEnv, flags); err != nil {
@@ -221,17 +223,17 @@ func (c *Config) peerAddrFromPeers() string {
 }
 
 var (
-	nodeName  = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
-	accountID = regexp.MustCompile(`^[0-9]{12}$`)
-	region    = regexp.MustCompile(`^[a-z]{2}(-[a-z]+)+-[0-9]+$`)
-	partition = regexp.MustCompile(`^[a-z][a-z-]{0,31}$`)
+	nodeNamePattern  = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
+	accountIDPattern = regexp.MustCompile(`^[0-9]{12}$`)
+	regionPattern    = regexp.MustCompile(`^[a-z]{2}(-[a-z]+)+-[0-9]+$`)
+	partitionPattern = regexp.MustCompile(`^[a-z][a-z-]{0,31}$`)
 )
 
-// Validate reports everything that is wrong with c, joined.
+// Validate checks c and returns all problems as one joined error.
 func (c *Config) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
-	if !nodeName.MatchString(c.Name) {
+	if !nodeNamePattern.MatchString(c.Name) {
 		bad("name: give this node a name of 1 to 63 characters a-z, 0-9, '-' and '.'")
 	}
 	if c.DataDir == "" {
@@ -240,17 +242,17 @@ func (c *Config) Validate() error {
 	c.validateAPI(bad)
 	c.validateVault(bad)
 	c.validatePeers(bad)
-	if !partition.MatchString(c.Partition) {
+	if !partitionPattern.MatchString(c.Partition) {
 		bad("partition: %q is not an ARN partition such as aws", c.Partition)
 	}
-	if !accountID.MatchString(c.OperatorAccountID) {
+	if !accountIDPattern.MatchString(c.OperatorAccountID) {
 		bad("operator_account_id: an account id has 12 digits")
 	}
 	if len(c.Regions) == 0 {
 		bad("regions: name at least one region")
 	}
 	for i, r := range c.Regions {
-		if !region.MatchString(r) {
+		if !regionPattern.MatchString(r) {
 			bad("regions: %q is not a region such as us-east-1", r)
 		}
 		if slices.Contains(c.Regions[:i], r) {
@@ -294,7 +296,8 @@ func (c *Config) Validate() error {
 	if c.Raft.SnapshotInterval != 0 && c.Raft.SnapshotInterval < 5*time.Millisecond || c.Raft.CheckpointInterval < 0 {
 		bad("raft: snapshot_interval is at least 5ms, checkpoint_interval not negative")
 	}
-	if c.Raft.SnapshotBytes < 0 || c.Raft.TrailingBytes != 0 && c.Raft.TrailingBytes < 4<<20 { // more than can be in flight
+	// The minimum is more than can be in flight to a follower.
+	if c.Raft.SnapshotBytes < 0 || c.Raft.TrailingBytes != 0 && c.Raft.TrailingBytes < 4<<20 {
 		bad("raft: trailing_bytes is 0 or at least 4194304, snapshot_bytes not negative")
 	}
 	if c.LevelSoak < time.Second {
@@ -307,13 +310,13 @@ func (c *Config) validateAudit(bad func(string, ...any)) {
 	a := &c.Audit
 	if a.File == "" {
 		bad("audit.file: name the file that takes the audit records; nothing is answered unaudited")
-	} else if c.DataDir != "" && inside(c.DataDir, a.File) {
+	} else if c.DataDir != "" && isInsideDir(c.DataDir, a.File) {
 		bad("audit.file: audit records are readable and may not be kept in data_dir, which holds ciphertext only")
 	}
 	if !utf8.ValidString(a.File) {
 		bad("audit.file: %q is not UTF-8", a.File)
 	}
-	oneOf(bad, "audit.durability", a.Durability, "write", "fsync")
+	validateOneOf(bad, "audit.durability", a.Durability, "write", "fsync")
 	if a.Timeout < 10*time.Millisecond || a.Timeout > time.Minute {
 		bad("audit.timeout: between 10ms and 1m")
 	}
@@ -335,9 +338,9 @@ func (c *Config) validateAudit(bad func(string, ...any)) {
 	}
 }
 
-// validateSinks holds the further sinks to their form, and to being different ones.
+// validateSinks checks that the additional audit sinks are well-formed and distinct.
 func (c *Config) validateSinks(bad func(string, ...any)) {
-	files := []string{resolve(c.Audit.File)}
+	files := []string{resolvePath(c.Audit.File)}
 	names := map[string]bool{"file:" + files[0]: true}
 	for _, text := range c.Audit.Sinks {
 		u, err := sink.Parse(text)
@@ -347,13 +350,17 @@ func (c *Config) validateSinks(bad func(string, ...any)) {
 		}
 		name := u.String()
 		if u.Kind == sink.File {
-			path := resolve(u.Path)
+			path := resolvePath(u.Path)
 			name = "file:" + path
-			if other := slices.IndexFunc(files, func(f string) bool { return rotates(f, path) || rotates(path, f) }); other >= 0 {
-				bad("audit.sinks: %q: one of this and %s is named as the other is once it is rotated", text, files[other])
+			if other := slices.IndexFunc(files, func(f string) bool {
+				return isRotatedName(f, path) ||
+					isRotatedName(path, f)
+			}); other >= 0 {
+				bad("audit.sinks: %q: this file and %s collide: one has the name that the other gets when it is "+
+					"rotated", text, files[other])
 			}
 			files = append(files, path)
-			if c.DataDir != "" && inside(c.DataDir, u.Path) {
+			if c.DataDir != "" && isInsideDir(c.DataDir, u.Path) {
 				bad("audit.sinks: %q: audit records are readable and may not be kept in data_dir, which holds ciphertext only", text)
 			}
 		}
@@ -364,13 +371,13 @@ func (c *Config) validateSinks(bad func(string, ...any)) {
 	}
 }
 
-// rotates reports whether the file at path is called as the one at of is once it is rotated.
-func rotates(of, path string) bool {
-	_, _, ok := chain.Rotated(of, filepath.Base(path))
-	return ok && filepath.Dir(of) == filepath.Dir(path)
+// isRotatedName reports whether path is a name that the file original gets when it is rotated.
+func isRotatedName(original, path string) bool {
+	_, _, ok := chain.Rotated(original, filepath.Base(path))
+	return ok && filepath.Dir(original) == filepath.Dir(path)
 }
 
-// parseProxy reads an address or a CIDR.
+// parseProxy parses an IP address or a CIDR.
 func parseProxy(text string) (netip.Prefix, error) {
 	if addr, err := netip.ParseAddr(text); err == nil {
 		addr = addr.Unmap().WithZone("")
@@ -383,25 +390,26 @@ func parseProxy(text string) (netip.Prefix, error) {
 	return p.Masked(), err
 }
 
-// inside reports whether path leads to dir or below it, however both are written and linked.
-func inside(dir, path string) bool {
-	rel, err := filepath.Rel(resolve(dir), resolve(path))
+// isInsideDir reports whether path is dir or lies below it, after both are made absolute and their symbolic links are
+// resolved.
+func isInsideDir(dir, path string) bool {
+	rel, err := filepath.Rel(resolvePath(dir), resolvePath(path))
 	return err != nil || rel != ".." && !strings.HasPrefix(rel, "../")
 }
 
 const (
-	maxLinks    = 40
-	resolveWait = time.Second // for a file system, which may hang
+	maxSymlinks    = 40
+	resolveTimeout = time.Second // limits the wait for a file system that hangs
 )
 
-// resolve returns path absolute and without symbolic links. What does not exist yet is taken as
-// written, at the place where it would come to be; so is what lies on a mount that does not answer.
-func resolve(path string) string {
-	return within(resolveWait, func() string { return follow(path, maxLinks) }, path)
+// resolvePath makes path absolute and resolves its symbolic links. Components that do not exist yet are kept as
+// written, below the resolved parent. If the file system does not respond in time, path is returned unchanged.
+func resolvePath(path string) string {
+	return callWithTimeout(resolveTimeout, func() string { return followSymlinks(path, maxSymlinks) }, path)
 }
 
-// within returns what f does, or otherwise when that takes too long.
-func within(limit time.Duration, f func() string, otherwise string) string {
+// callWithTimeout returns the result of f, or fallback if f takes longer than limit.
+func callWithTimeout(limit time.Duration, f func() string, fallback string) string {
 	done := make(chan string, 1)
 	go func() { done <- f() }()
 	late := time.NewTimer(limit)
@@ -410,14 +418,14 @@ func within(limit time.Duration, f func() string, otherwise string) string {
 	case s := <-done:
 		return s
 	case <-late.C:
-		return otherwise
+		return fallback
 	}
 }
 
-func follow(path string, links int) string {
+func followSymlinks(path string, links int) string {
 	abs, err := filepath.Abs(path)
 	if err != nil {
-		return filepath.Clean(path) // there is no working directory
+		return filepath.Clean(path) // There is no working directory.
 	}
 	if real, err := filepath.EvalSymlinks(abs); err == nil {
 		return real
@@ -426,19 +434,19 @@ func follow(path string, links int) string {
 	if name == "" {
 		return abs
 	}
-	parent = follow(parent, links)
-	target, err := os.Readlink(filepath.Join(parent, name)) // a link to what does not exist yet
+	parent = followSymlinks(parent, links)
+	target, err := os.Readlink(filepath.Join(parent, name)) // The name may be a link whose target does not exist yet.
 	switch {
 	case err != nil || links == 0:
 		return filepath.Join(parent, name)
 	case filepath.IsAbs(target):
-		return follow(target, links-1)
+		return followSymlinks(target, links-1)
 	default:
-		return follow(filepath.Join(parent, target), links-1)
+		return followSymlinks(filepath.Join(parent, target), links-1)
 	}
 }
 
-func oneOf(bad func(string, ...any), name, value string, allowed ...string) {
+func validateOneOf(bad func(string, ...any), name, value string, allowed ...string) {
 	if !slices.Contains(allowed, value) {
 		bad("%s: %q is not one of %s", name, value, strings.Join(allowed, ", "))
 	}
@@ -512,7 +520,7 @@ func (c *Config) validatePeers(bad func(string, ...any)) {
 	}
 	self := false
 	for i, p := range c.Peers {
-		if !nodeName.MatchString(p.Name) {
+		if !nodeNamePattern.MatchString(p.Name) {
 			bad("peers: %q is not a node name", p.Name)
 		}
 		if _, _, err := net.SplitHostPort(p.Addr); err != nil {
@@ -532,10 +540,10 @@ func (c *Config) validatePeers(bad func(string, ...any)) {
 
 var logLevels = []string{"debug", "info", "warn", "error"}
 
-// validateLog refuses unknown levels, components and formats.
+// validateLog rejects unknown log levels, components and formats.
 func validateLog(c LogConfig, bad func(string, ...any)) {
-	oneOf(bad, "log.level", c.Level, logLevels...)
-	oneOf(bad, "log.format", c.Format, "text", "json")
+	validateOneOf(bad, "log.level", c.Level, logLevels...)
+	validateOneOf(bad, "log.format", c.Format, "text", "json")
 	seen := map[string]bool{}
 	for i, one := range c.Levels {
 		at := fmt.Sprintf("log.levels[%d]", i)
@@ -546,7 +554,7 @@ func validateLog(c LogConfig, bad func(string, ...any)) {
 		case seen[component]:
 			bad("%s: %s has a level already", at, component)
 		default:
-			oneOf(bad, at, level, logLevels...)
+			validateOneOf(bad, at, level, logLevels...)
 		}
 		seen[component] = true
 	}

@@ -104,7 +104,7 @@ func TestConfigNamesEveryProblem(t *testing.T) {
 	}
 }
 
-// TestPeersAsPeopleWriteThem reads every form of a list that YAML has, and that variables and flags have.
+// TestPeersAsPeopleWriteThem parses the list of peers in every form that YAML, environment variables and flags allow.
 func TestPeersAsPeopleWriteThem(t *testing.T) {
 	want, err := LoadConfig(writeConfig(t, goodConfig), noEnv, nil)
 	if err != nil {
@@ -125,7 +125,7 @@ func TestPeersAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
-// TestFileOfSettings reads what YAML allows, and names the setting and its line where the value is none.
+// TestFileOfSettings accepts any valid YAML, and reports an invalid value with its setting and line.
 func TestFileOfSettings(t *testing.T) {
 	const shared = `
 api_tls: &tls {cert_file: a.pem, key_file: ak.pem}
@@ -162,7 +162,7 @@ client_certificates: yes
 		"peers: node-0":                   `line 1: peers: "node-0" is not name=host:port`,
 		"peers: [{name: a, address: b}]":  "line 1: peers: a needs name and addr, and has nothing else",
 		"peers: {a: {addr: b}}":           "line 1: peers: a has one value, not a list or a group",
-		"nmae: a\ndev: perhaps":           "line 2: dev:", // beside the other
+		"nmae: a\ndev: perhaps":           "line 2: dev:", // reported along with the other error
 		"name: a\n\tdata_dir: b":          "line 2: ",
 		"raft: {trailing_logs: -1}":       `line 1: raft.trailing_logs: "-1" is not a whole number`,
 		"# nothing but this\n":            "",
@@ -179,8 +179,8 @@ client_certificates: yes
 	}
 }
 
-// TestEverySettingHasAFlagAVariableAndHelp walks the struct: a setting without one of the three
-// would exist for users of the file alone. One that nothing reads would be a promise.
+// TestEverySettingHasAFlagAVariableAndHelp walks the Config struct. A setting that lacks one of the three would be
+// available only in the file, and a setting that nothing reads would mislead users.
 func TestEverySettingHasAFlagAVariableAndHelp(t *testing.T) {
 	var cfg Config
 	v := reflect.ValueOf(&cfg).Elem()
@@ -222,7 +222,7 @@ func TestEverySettingHasAFlagAVariableAndHelp(t *testing.T) {
 	}
 }
 
-// TestDevDiffersOnlyInHTTP holds what 'lockstep dev' may turn off to the one thing it says.
+// TestDevDiffersOnlyInHTTP checks that dev mode relaxes only one requirement, TLS on the API.
 func TestDevDiffersOnlyInHTTP(t *testing.T) {
 	withoutTLS := strings.Replace(goodConfig, "api_tls: {cert_file: a.pem, key_file: ak.pem}", "", 1)
 	if _, err := LoadConfig(writeConfig(t, withoutTLS+"dev: true\n"), noEnv, nil); err != nil {
@@ -244,7 +244,7 @@ func TestDevDiffersOnlyInHTTP(t *testing.T) {
 	}
 }
 
-// TestAuditSinks holds further sinks to their form, to being different ones, and to what audit.require asks for.
+// TestAuditSinks checks that additional sinks are well formed, distinct, and numerous enough for audit.require.
 func TestAuditSinks(t *testing.T) {
 	load := func(sinks string) error {
 		_, err := LoadConfig(writeConfig(t, strings.Replace(goodConfig, "audit.jsonl}", "audit.jsonl, "+sinks+"}", 1)), noEnv, nil)
@@ -270,7 +270,7 @@ func TestAuditSinks(t *testing.T) {
 	}
 }
 
-// The path of the audit file is a label of metrics, where only UTF-8 can stand.
+// The path of the audit file is used as a metric label, which must be UTF-8.
 func TestAuditFileIsUTF8(t *testing.T) {
 	for name, says := range map[string]string{"/mnt/\xff.jsonl": "audit.file", "/mnt/ä.jsonl": ""} {
 		_, err := LoadConfig(writeConfig(t, goodConfig), noEnv, map[string]string{"audit-file": name})
@@ -280,8 +280,8 @@ func TestAuditFileIsUTF8(t *testing.T) {
 	}
 }
 
-// TestAuditFileStaysOutOfTheData tries every way to write a path that leads into the data directory,
-// and those that only look so.
+// TestAuditFileStaysOutOfTheData tries every kind of path that leads into the data directory, and paths that only
+// appear to.
 func TestAuditFileStaysOutOfTheData(t *testing.T) {
 	root := t.TempDir()
 	t.Chdir(root)
@@ -300,7 +300,7 @@ func TestAuditFileStaysOutOfTheData(t *testing.T) {
 	link("../data", "log/data")                      // relative, below another directory
 	link("../data/new.jsonl", "log/later.jsonl")     // to a file that does not exist yet
 	link("later.jsonl", "log/twice.jsonl")           // in two steps
-	link(filepath.Join(root, "log"), "data/outward") // leads out again
+	link(filepath.Join(root, "log"), "data/outward") // leads out of the data directory again
 	link("loop", "log/loop")
 	link("missing", "dangling")
 	for _, c := range []struct {
@@ -332,7 +332,7 @@ func TestAuditFileStaysOutOfTheData(t *testing.T) {
 		{"data", "log/loop", false},
 		{"new", "new2/audit.jsonl", false},
 	} {
-		if got := inside(c.dir, c.file); got != c.inside {
+		if got := isInsideDir(c.dir, c.file); got != c.inside {
 			t.Errorf("%s inside %s: %v", c.file, c.dir, got)
 		}
 		text := strings.NewReplacer("/var/lib/lockstep", c.dir, "/var/log/lockstep/audit.jsonl", c.file).Replace(goodConfig)

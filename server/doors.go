@@ -23,10 +23,12 @@ import (
 	"github.com/lockstep-kms/lockstep/service"
 )
 
-// openAPI mounts the doors, the system door first: on a sealed node it answers what both know.
+// openAPI mounts the doors and opens the API listener. The system door is mounted first, so that on a sealed node it
+// handles the routes that it shares with another door.
 func (s *Server) openAPI(cfg Config, hooks TestHooks, svc *service.Service) error {
 	index := func() (uint64, uint64) { v := s.node.fsm.View(); return v.Epoch(), v.Index() }
-	d := door.New(door.Config{Index: index, Logger: s.logs.Of("api"), BodyLimit: cfg.Limits.MaxBodyBytes, Source: sourceOf(cfg.TrustedProxies),
+	d := door.New(door.Config{Index: index, Logger: s.logs.Of("api"), BodyLimit: cfg.Limits.MaxBodyBytes,
+		Source:      sourceResolver(cfg.TrustedProxies),
 		Concurrency: cfg.Limits.MaxConcurrent, Refused: s.node.metrics.DoorRefused})
 	router := d.Router()
 	scrapes := s.node.metrics.Handler(s.logs.Of("api"))
@@ -35,8 +37,9 @@ func (s *Server) openAPI(cfg Config, hooks TestHooks, svc *service.Service) erro
 	if cfg.Console {
 		console.New(console.Config{Service: svc, Door: d, System: system, Node: s.node, Partition: cfg.Partition, Regions: cfg.Regions, Operator: cfg.OperatorAccountID}).Mount(router)
 	}
-	operations := mount(router, d, cfg, hooks.Version, svc, s.node.named)
-	s.node.gates = map[string]*door.Limiter{"serving": d.Serving, "waiting": operations.Waiting(), "system": system.Gate()}
+	operations := mount(router, d, cfg, hooks.Version, svc, s.node.isOwnHost)
+	s.node.limiters = map[string]*door.Limiter{"serving": d.Serving, "waiting": operations.Waiting(),
+		"system": system.Limiter()}
 	s.http = door.Server(d.Handler(door.Routed(router)), s.logs.Of("api"))
 
 	s.api = hooks.APIListener
@@ -47,12 +50,12 @@ func (s *Server) openAPI(cfg Config, hooks TestHooks, svc *service.Service) erro
 		}
 	}
 	s.closeLater("API listener", func() error { return ignoreClosed(s.api.Close()) })
-	if err := s.openScrapes(cfg, scrapes); err != nil {
+	if err := s.openMetricsListener(cfg, scrapes); err != nil {
 		return err
 	}
 	if files := s.node.files.api.Load(); files != nil {
 		s.node.apiTLS.Store(apiTLS(files, cfg.ClientCertificates))
-		s.api = renewable{s.api, &s.node.apiTLS}
+		s.api = renewableListener{s.api, &s.node.apiTLS}
 	}
 	return s.openVault(cfg, d, svc)
 }
@@ -71,15 +74,16 @@ func (s *Server) apiListener() (_ net.Listener, drain func(context.Context)) {
 func mount(router *mux.Router, d *door.Door, cfg Config, version string, svc rest.Service, named func(host string) bool) *rest.Door {
 	operations := rest.New(rest.Config{Service: svc, Door: d, Version: version, MaxPlaintext: cfg.Limits.MaxPlaintextBytes})
 	edge := aws.New(aws.Config{Service: svc, Door: d, Named: named})
-	router.MatcherFunc(door.Path("/")).Handler(d.Methods(map[string]http.HandlerFunc{http.MethodPost: forAWS(awskms.New(edge), awsquery.New(edge, cfg.Regions))}))
-	operations.Mount(router) // after that one route: they are tried in turn
+	router.MatcherFunc(door.Path("/")).Handler(d.Methods(
+		map[string]http.HandlerFunc{http.MethodPost: awsDispatcher(awskms.New(edge), awsquery.New(edge, cfg.Regions))}))
+	operations.Mount(router) // Routes are tried in order, so these come after the single AWS route.
 	xks.New(xks.Config{Edge: edge, Regions: cfg.Regions, Version: version}).Mount(router)
 	return operations
 }
 
-// forAWS is POST /, where AWS's clients look for every service: AWS JSON names the operation in a header, the query
-// protocol in its form.
-func forAWS(kms, query http.Handler) http.HandlerFunc {
+// awsDispatcher returns the handler for POST /, where AWS clients send the requests of every service. The AWS JSON
+// protocol names the operation in a header, and the query protocol names it in the form.
+func awsDispatcher(kms, query http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, q *http.Request) {
 		if len(q.Header["X-Amz-Target"]) > 0 {
 			kms.ServeHTTP(w, q)
@@ -89,14 +93,15 @@ func forAWS(kms, query http.Handler) http.HandlerFunc {
 	}
 }
 
-// sourceOf returns what tells where a request comes from behind trusted proxies; nil when there are none.
-func sourceOf(proxies []string) func(peer string, forwarded []string) string {
+// sourceResolver returns a function that finds a request's source address behind trusted proxies. It returns nil if no
+// proxies are configured.
+func sourceResolver(proxies []string) func(peer string, forwarded []string) string {
 	if len(proxies) == 0 {
 		return nil
 	}
 	trusted := make([]netip.Prefix, len(proxies))
 	for i, p := range proxies {
-		trusted[i], _ = parseProxy(p) // validated
+		trusted[i], _ = parseProxy(p) // The configuration has been validated.
 	}
 	return func(peer string, forwarded []string) string { return limit.Source(peer, forwarded, trusted) }
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// failing is a service that fails every call in the same way, or answers what no door can render.
+// failing is a service that fails every call with err. If err is nil, it returns a response that no door can encode.
 type failing struct{ err error }
 
 func (f failing) Do(context.Context, *gate.Call) (*gate.Result, error) {
@@ -31,7 +31,7 @@ func (f failing) Do(context.Context, *gate.Call) (*gate.Result, error) {
 	return nil, f.err
 }
 
-// requests has one for each door for operations.
+// requests holds one request for each door that serves operations.
 var requests = map[string]struct {
 	path, body, target string
 	json               bool
@@ -44,7 +44,8 @@ var requests = map[string]struct {
 	"xks":    {path: "/xks/us-east-1/kms/xks/v1/health", body: `{"requestMetadata":{"awsPrincipalArn":"p","kmsOperation":"o","kmsRequestId":"r"}}`},
 }
 
-// ask asks a door once and returns what the log says from debug on, each line with the id of the request that was answered.
+// ask sends one request through a door. It returns the log lines at debug level and above, and the request ID from the
+// response.
 func ask(t *testing.T, name string, svc failing) (lines []map[string]any, id string) {
 	t.Helper()
 	var log bytes.Buffer
@@ -84,7 +85,8 @@ func TestEveryDoorIsAsked(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range door.Names {
-		if requests[name].path == "" && name != kms.ConsoleDoor { // which needs a node; TestFailuresAreLogged in api/console asks it
+		// The console needs a node, so TestFailuresAreLogged in api/console covers it.
+		if requests[name].path == "" && name != kms.ConsoleDoor {
 			t.Errorf("the door %s has no row in requests", name)
 		}
 		if !strings.Contains(string(page), "`"+name+"`") {
@@ -93,7 +95,7 @@ func TestEveryDoorIsAsked(t *testing.T) {
 	}
 }
 
-// What a door refuses by itself is counted as that door's, whatever the request says of itself.
+// A request that a door rejects by itself is counted for that door, whatever the request claims to be.
 func TestDoorsCountWhatTheyRefuse(t *testing.T) {
 	for name, tt := range map[string]struct {
 		method, path, target, body, want string
@@ -127,8 +129,8 @@ func TestDoorsCountWhatTheyRefuse(t *testing.T) {
 	}
 }
 
-// What an answer's request id is to find in the log is there, once, whichever door answered; what is unavailable for everybody is
-// no error of each request.
+// Every door logs a failure once, under the request ID from the response. A node-wide outage is not logged as an error
+// for each request.
 func TestEveryDoorLogsWhyItFailed(t *testing.T) {
 	for name, r := range requests {
 		for what, tt := range map[string]struct {
@@ -143,7 +145,7 @@ func TestEveryDoorLogsWhyItFailed(t *testing.T) {
 			"an answer that has no UTF-8": {failing{}, slog.LevelError, "UTF-8"},
 		} {
 			if tt.svc.err == nil && !r.json {
-				continue // whose answers are of other types
+				continue // This door's responses have other types.
 			}
 			lines, id := ask(t, name, tt.svc)
 			if len(lines) != 1 || lines[0]["level"] != tt.level.String() || lines[0]["request_id"] != id || !strings.Contains(lines[0]["cause"].(string), tt.cause) {

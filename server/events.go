@@ -10,7 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster"
 )
 
-// The names of what this node tells of itself, beside the replica's.
+// These are the names of the audit events that the server emits about this node. Package cluster defines further
+// events.
 const (
 	eventStarted  = "NodeStarted"
 	eventStopping = "NodeStopping"
@@ -20,34 +21,35 @@ const (
 )
 
 const (
-	eventQueue = 256             // events that wait to be recorded
-	eventRetry = time.Second     // between attempts to record one
-	eventGrace = 2 * time.Second // for those that wait when the node stops
+	eventQueueSize = 256             // events that may wait to be recorded
+	eventRetry     = time.Second     // pause between attempts to record an event
+	eventGrace     = 2 * time.Second // time allowed for queued events when the node stops
 )
 
-// events are what nobody called for, on their way to the audit trail: they are recorded after the fact, in order. What
-// happens never waits for its record and is never refused for want of one: while records cannot be written they wait, and
-// those beyond the queue are counted.
-type events struct {
-	write func(*audit.Record) error
-	queue chan *audit.Record
-	end   context.CancelFunc
-	done  chan struct{}
+// eventRecorder writes events that no request caused to the audit trail, in order and after the fact. The action behind
+// an event never waits for its record, and never fails because the record cannot be written. While writes fail, events
+// wait in the queue. Events that do not fit in the queue are dropped and counted.
+type eventRecorder struct {
+	write  func(*audit.Record) error
+	queue  chan *audit.Record
+	cancel context.CancelFunc
+	done   chan struct{}
 
 	mu      sync.Mutex
 	dropped int64 // guarded by mu
 }
 
-// newEvents begins to record with write.
-func newEvents(write func(*audit.Record) error) *events {
+// newEventRecorder starts a goroutine that records events by calling write.
+func newEventRecorder(write func(*audit.Record) error) *eventRecorder {
 	ctx, end := context.WithCancel(context.Background())
-	e := &events{write: write, queue: make(chan *audit.Record, eventQueue), end: end, done: make(chan struct{})}
+	e := &eventRecorder{write: write, queue: make(chan *audit.Record, eventQueueSize), cancel: end,
+		done: make(chan struct{})}
 	go e.run(ctx)
 	return e
 }
 
-// tell hands an event over and never blocks.
-func (e *events) tell(rec *audit.Record) {
+// enqueue queues an event without blocking. If the queue is full, it counts the event as dropped.
+func (e *eventRecorder) enqueue(rec *audit.Record) {
 	select {
 	case e.queue <- rec:
 	default:
@@ -57,8 +59,8 @@ func (e *events) tell(rec *audit.Record) {
 	}
 }
 
-// run records until ctx ends, and then what waits still.
-func (e *events) run(ctx context.Context) {
+// run records events until ctx ends, and then drains the queue.
+func (e *eventRecorder) run(ctx context.Context) {
 	defer close(e.done)
 	for {
 		select {
@@ -77,8 +79,9 @@ func (e *events) run(ctx context.Context) {
 	}
 }
 
-// record writes one event, again and again until ctx ends. Those that were dropped meanwhile are told after it.
-func (e *events) record(ctx context.Context, rec *audit.Record) {
+// record writes one event, retrying until it succeeds or ctx ends. If events were dropped in the meantime, it then
+// records their number.
+func (e *eventRecorder) record(ctx context.Context, rec *audit.Record) {
 	for e.write(rec) != nil {
 		select {
 		case <-ctx.Done():
@@ -97,28 +100,28 @@ func (e *events) record(ctx context.Context, rec *audit.Record) {
 	}
 }
 
-// close gives what waits a grace.
-func (e *events) close() error {
-	e.end()
+// close stops the recorder, and waits up to eventGrace for queued events to be written.
+func (e *eventRecorder) close() error {
+	e.cancel()
 	select {
 	case <-e.done:
-	case <-time.After(eventGrace): // a sink that hangs
+	case <-time.After(eventGrace): // A sink may hang.
 	}
 	return nil
 }
 
-// tell records an event of this node, as soon as records can be written.
-func (n *node) tell(name string, details ...audit.Pair) {
+// recordEvent queues an audit event about this node. The event is written as soon as the audit trail accepts records.
+func (n *node) recordEvent(name string, details ...audit.Pair) {
 	if details == nil {
 		details = []audit.Pair{}
 	}
-	rec := n.event(name)
+	rec := n.newEventRecord(name)
 	rec.Details = details
-	n.events.tell(rec)
+	n.events.enqueue(rec)
 }
 
-// event begins the record of an event.
-func (n *node) event(name string) *audit.Record {
+// newEventRecord returns an audit record for an event, with the common fields filled in.
+func (n *node) newEventRecord(name string) *audit.Record {
 	rec := &audit.Record{Time: time.Now(), Source: kms.OpSeal.Source, Name: name, Region: n.cfg.Regions[0], SourceIP: "lockstep", UserAgent: "lockstep",
 		Identity: audit.Identity{Type: "Service", PrincipalID: n.cfg.Name}, Node: n.cfg.Name, Service: true}
 	if n.fsm != nil {
@@ -128,8 +131,8 @@ func (n *node) event(name string) *audit.Record {
 	return rec
 }
 
-// heard records an event of the replica, and seals a node that was removed.
-func (n *node) heard(e cluster.Event) {
+// onClusterEvent records an event from package cluster. It also seals this node if the cluster has removed it.
+func (n *node) onClusterEvent(e cluster.Event) {
 	if e.Name == cluster.EventRemoved {
 		defer func() { go n.sealOnPurpose(context.Background(), "the cluster, which has removed this node", false) }()
 	}
@@ -146,5 +149,5 @@ func (n *node) heard(e cluster.Event) {
 	if e.Reason != "" {
 		details = append(details, audit.Pair{Key: "reason", Value: e.Reason})
 	}
-	n.tell(e.Name, details...)
+	n.recordEvent(e.Name, details...)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 )
 
-// recorder is an audit log that can be blocked, or hang.
+// recorder is an audit log that can be made to fail or hang.
 type recorder struct {
 	mu    sync.Mutex
 	names []string // guarded by mu
@@ -51,15 +51,16 @@ func (r *recorder) told() string {
 
 func event(name string) *audit.Record { return &audit.Record{Name: name, Details: []audit.Pair{}} }
 
-// While records cannot be written events wait, in order; telling one never waits, and those that are too many are counted.
+// While records cannot be written, events are queued in order. Reporting an event never blocks, and events that
+// overflow the queue are counted.
 func TestEventsWaitForTheTrail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &recorder{fail: true}
-		e := newEvents(r.append)
-		for i := range eventQueue + 10 {
-			e.tell(event(fmt.Sprint(i)))
+		e := newEventRecorder(r.append)
+		for i := range eventQueueSize + 10 {
+			e.enqueue(event(fmt.Sprint(i)))
 			if i == 0 {
-				synctest.Wait() // the first is being recorded; the queue is empty
+				synctest.Wait() // The first event is now being recorded, and the queue is empty.
 			}
 		}
 		time.Sleep(10 * eventRetry)
@@ -68,10 +69,10 @@ func TestEventsWaitForTheTrail(t *testing.T) {
 		}
 		r.set(false)
 		time.Sleep(2 * eventRetry)
-		e.tell(event("later"))
+		e.enqueue(event("later"))
 		synctest.Wait()
 		want := "0,EventsDropped 9"
-		for i := range eventQueue {
+		for i := range eventQueueSize {
 			want += fmt.Sprintf(",%d", i+1)
 		}
 		if want += ",later"; r.told() != want {
@@ -81,21 +82,21 @@ func TestEventsWaitForTheTrail(t *testing.T) {
 	})
 }
 
-// A node that stops records what waits, and does not wait for a sink that hangs.
+// A stopping node records its queued events, but does not wait for a hung sink.
 func TestEventsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &recorder{}
-		e := newEvents(r.append)
-		e.tell(event("a"))
-		e.tell(event("b"))
+		e := newEventRecorder(r.append)
+		e.enqueue(event("a"))
+		e.enqueue(event("b"))
 		e.close()
 		if r.told() != "a,b" {
 			t.Errorf("recorded %s", r.told())
 		}
 
 		hung := &recorder{hang: make(chan struct{})}
-		e = newEvents(hung.append)
-		e.tell(event("a"))
+		e = newEventRecorder(hung.append)
+		e.enqueue(event("a"))
 		began := time.Now()
 		e.close()
 		if waited := time.Since(began); waited != eventGrace {
@@ -104,8 +105,8 @@ func TestEventsEnd(t *testing.T) {
 		close(hung.hang)
 
 		blocked := &recorder{fail: true}
-		e = newEvents(blocked.append)
-		e.tell(event("a"))
+		e = newEventRecorder(blocked.append)
+		e.enqueue(event("a"))
 		synctest.Wait()
 		e.close()
 		if blocked.told() != "" {

@@ -21,26 +21,28 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// files is what a node reads of the files that its configuration names, before it opens or writes anything.
-type files struct {
-	// What is in use; replaced when it was renewed. api is nil on a development node without TLS.
+// configFiles holds the contents of the files that the configuration names. A node reads them before it opens or writes
+// anything else.
+type configFiles struct {
+	// api and peer are the credentials in use, and are replaced when the files are renewed. api is nil on a development
+	// node without TLS.
 	api, peer atomic.Pointer[credentials]
-	sinks     atomic.Pointer[[]*credentials] // of audit.sinks, in their order
+	sinks     atomic.Pointer[[]*credentials] // credentials of audit.sinks, in the same order
 }
 
-// credentials is what the files of a TLSFiles hold. It is never changed.
+// credentials holds the parsed contents of the files in a TLSFiles. It is immutable.
 type credentials struct {
-	cert tls.Certificate // none, when no file is named
-	pool *x509.CertPool  // of ca_file; nil when none is named
-	cas  [][]byte        // what pool holds
-	cut  error           // a file has a block that is not whole, as while it is being written
+	cert          tls.Certificate // zero if no cert_file is set
+	pool          *x509.CertPool  // certificates of ca_file; nil if no ca_file is set
+	cas           [][]byte        // the certificates in pool, as DER
+	incompleteErr error           // set if a file has an incomplete PEM block, as happens while it is being written
 }
 
-// readFiles is the start's own look at everything that can be judged without opening the data directory, an audit sink or
-// a port. New begins with it, and Check is nothing else.
-func readFiles(cfg Config) (*files, error) {
+// readFiles runs all startup checks that do not need to open the data directory, an audit sink or a port. New calls it
+// first, and Check is built on it.
+func readFiles(cfg Config) (*configFiles, error) {
 	var errs []error
-	f, sinks := &files{}, []*credentials{}
+	f, sinks := &configFiles{}, []*credentials{}
 	read := func(what string, from TLSFiles) *credentials {
 		c, err := readCredentials(from)
 		if err != nil {
@@ -62,21 +64,22 @@ func readFiles(cfg Config) (*files, error) {
 		if u, err := sink.Parse(text); err != nil {
 			errs = append(errs, fmt.Errorf("audit.sinks: %s: %w", text, err))
 		} else {
-			sinks = append(sinks, read("audit.sinks: "+text, filesOf(u)))
+			sinks = append(sinks, read("audit.sinks: "+text, sinkTLSFiles(u)))
 		}
 	}
 	f.sinks.Store(&sinks)
 	_, unsealing := autounseal.Provider(cfg.AutoUnseal, cfg.Name, func(tpm.Key) provider.Provider { return nil })
-	_, backups := backupPlace(cfg.Backup.To)
-	errs = append(errs, unsealing, backups) // these two depend on the environment
+	_, backups := backupStore(cfg.Backup.To)
+	errs = append(errs, unsealing, backups) // These two checks depend on the environment.
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
 	return f, nil
 }
 
-// Check says what New refuses of cfg and of the files that it names, and of what the node would only warn. It opens no data directory, no
-// audit sink and no port, and writes nothing, so it can be asked beside the running node.
+// Check returns the errors that would make New reject cfg or the files that cfg names, and the warnings that the node
+// would give. It opens no data directory, audit sink or port, and writes nothing, so it is safe to call while the node
+// is running.
 func Check(cfg Config) (warnings []string, err error) {
 	f, err := readFiles(cfg)
 	if err != nil {
@@ -88,7 +91,7 @@ func Check(cfg Config) (warnings []string, err error) {
 	}
 	now := time.Now()
 	warnings = f.warnings(cfg, now)
-	for _, n := range endNotes(f.ends(), now) {
+	for _, n := range expiryNotes(f.expiries(), now) {
 		warnings = append(warnings, n.text)
 	}
 	if err := secret.Harden(cfg.AllowUnlockedMemory); err != nil {
@@ -97,12 +100,12 @@ func Check(cfg Config) (warnings []string, err error) {
 	return warnings, nil
 }
 
-// filesOf names the files of a syslog collector.
-func filesOf(u sink.URL) TLSFiles {
+// sinkTLSFiles returns the TLS files of a syslog sink.
+func sinkTLSFiles(u sink.URL) TLSFiles {
 	return TLSFiles{CAFile: u.CAFile, CertFile: u.CertFile, KeyFile: u.KeyFile}
 }
 
-// readCredentials reads the files that are named.
+// readCredentials reads and parses the files that are set in f.
 func readCredentials(f TLSFiles) (*credentials, error) {
 	c := &credentials{}
 	if f.CertFile != "" {
@@ -118,7 +121,7 @@ func readCredentials(f TLSFiles) (*credentials, error) {
 		if c.cert, err = tls.X509KeyPair(certs, key); err != nil {
 			return nil, fmt.Errorf("certificate %s with key %s: %w", f.CertFile, f.KeyFile, err)
 		}
-		c.cut = whole(f.CertFile, certs)
+		c.incompleteErr = checkPEMComplete(f.CertFile, certs)
 	}
 	if f.CAFile != "" {
 		cas, err := text.ReadPEM(f.CAFile)
@@ -131,13 +134,13 @@ func readCredentials(f TLSFiles) (*credentials, error) {
 		for block, rest := pem.Decode(cas); block != nil; block, rest = pem.Decode(rest) {
 			c.cas = append(c.cas, block.Bytes)
 		}
-		c.cut = errors.Join(c.cut, whole(f.CAFile, cas))
+		c.incompleteErr = errors.Join(c.incompleteErr, checkPEMComplete(f.CAFile, cas))
 	}
 	return c, nil
 }
 
-// whole reports a file that begins more PEM blocks than it has.
-func whole(file string, pems []byte) error {
+// checkPEMComplete returns an error if the file has more BEGIN lines than complete PEM blocks.
+func checkPEMComplete(file string, pems []byte) error {
 	blocks := 0
 	for block, rest := pem.Decode(pems); block != nil; block, rest = pem.Decode(rest) {
 		blocks++
@@ -148,14 +151,15 @@ func whole(file string, pems []byte) error {
 	return nil
 }
 
-// warnings is what is wrong with files and lets the node start all the same. Ends of certificates are told apart, see watch.
-func (f *files) warnings(cfg Config, now time.Time) (all []string) {
+// warnings returns the problems with the files that do not prevent the node from starting. Certificate expiry is
+// reported separately (see expiryNotes).
+func (f *configFiles) warnings(cfg Config, now time.Time) (all []string) {
 	for _, one := range []struct {
 		name string
 		*credentials
 	}{{"peer_tls", f.peer.Load()}, {"api_tls", f.api.Load()}} {
-		if one.credentials != nil && one.cut != nil {
-			all = append(all, fmt.Sprintf("%s: %v", one.name, one.cut))
+		if one.credentials != nil && one.incompleteErr != nil {
+			all = append(all, fmt.Sprintf("%s: %v", one.name, one.incompleteErr))
 		}
 	}
 	if api := f.api.Load(); api != nil {
@@ -169,7 +173,7 @@ func (f *files) warnings(cfg Config, now time.Time) (all []string) {
 	return all
 }
 
-// hostOf is the host of a URL that is validated.
+// hostOf returns the host name of an already validated URL.
 func hostOf(addr string) string {
 	u, err := url.Parse(addr)
 	if err != nil {
@@ -180,17 +184,19 @@ func hostOf(addr string) string {
 
 const day = 24 * time.Hour
 
-// endNotes warns of certificates that end, 30, 14 and 3 days before.
-func endNotes(certificates []metrics.Certificate, now time.Time) (all []note) {
+// expiryNotes returns warnings for certificates that have expired, or that expire within 30, 14 or 3 days.
+func expiryNotes(certificates []metrics.Certificate, now time.Time) (all []warning) {
 	for _, c := range certificates {
 		left, on := c.NotAfter.Sub(now), c.NotAfter.UTC().Format(time.DateOnly)
 		if left <= 0 {
-			all = append(all, note{text: fmt.Sprintf("the %s certificate has expired on %s", c.Name, on), urgent: true})
+			all = append(all, warning{text: fmt.Sprintf("the %s certificate has expired on %s", c.Name, on),
+				urgent: true})
 			continue
 		}
 		for _, days := range []int{3, 14, 30} {
 			if left < time.Duration(days)*day {
-				all = append(all, note{text: fmt.Sprintf("the %s certificate ends in less than %d days, on %s", c.Name, days, on), urgent: days == 3})
+				all = append(all, warning{text: fmt.Sprintf("the %s certificate ends in less than %d days, on %s",
+					c.Name, days, on), urgent: days == 3})
 				break
 			}
 		}
@@ -198,8 +204,9 @@ func endNotes(certificates []metrics.Certificate, now time.Time) (all []note) {
 	return all
 }
 
-// ends says when the certificates end that the node uses; of several for one use, the first that does.
-func (f *files) ends() (all []metrics.Certificate) {
+// expiries returns the expiry times of the certificates that the node uses. If several certificates have the same
+// purpose, it reports the earliest expiry.
+func (f *configFiles) expiries() (all []metrics.Certificate) {
 	if f == nil {
 		return nil
 	}

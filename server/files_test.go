@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// nodeFiles makes a CA and the files of a node, and returns the configuration that names them.
+// nodeFiles creates a CA and a node's files, and returns a configuration that refers to them.
 func nodeFiles(t *testing.T) (*transport.CA, Config) {
 	t.Helper()
 	dir := t.TempDir()
@@ -87,7 +87,7 @@ func filesBelow(t *testing.T, dir string) map[string]time.Time {
 
 var past = transport.Validity{From: time.Now().Add(-48 * time.Hour), For: 24 * time.Hour}
 
-// What --check says is what the start says, and neither has opened or written anything by then.
+// The --check flag reports the same errors as a real start, and both do so before opening or writing anything.
 func TestCheckIsTheStart(t *testing.T) {
 	t.Setenv("AWS_ENDPOINT_URL_KMS", "127.0.0.1:1")
 	t.Setenv("AWS_ENDPOINT_URL_S3", "http://127.0.0.1:1")
@@ -128,20 +128,21 @@ func TestCheckIsTheStart(t *testing.T) {
 	}
 }
 
-// A node whose audit trail cannot be opened ends with what is wrong with it, and has closed what was open.
+// A node that cannot open its audit trail exits with the cause, after closing everything that it had opened.
 func TestStartWithoutAuditFile(t *testing.T) {
 	_, cfg := nodeFiles(t)
 	cfg.Audit.File = filepath.Join(t.TempDir(), "audit.jsonl")
 	damaged := cfg.Audit.File + ".1.gz"
 	writeFile(t, damaged, []byte{0x1f, 0x8b, 8})
-	for range 2 { // the second finds no lock of the first
-		if _, err := New(cfg, TestHooks{Logger: slog.New(slog.DiscardHandler)}); err == nil || !strings.Contains(err.Error(), "audit.file: ") || !strings.Contains(err.Error(), damaged) {
+	for range 2 { // The second attempt must not find the lock still held.
+		if _, err := New(cfg, TestHooks{Logger: slog.New(slog.DiscardHandler)}); err == nil ||
+			!strings.Contains(err.Error(), "audit.file: ") || !strings.Contains(err.Error(), damaged) {
 			t.Fatalf("the error is %v", err)
 		}
 	}
 }
 
-// The check works beside the running node, changes no file, and names what the node would start with all the same.
+// The check works while the node is running, modifies no file, and warns of problems that would not prevent a start.
 func TestCheckBesideTheNode(t *testing.T) {
 	ca, cfg := nodeFiles(t)
 	dir, err := storage.Open(cfg.DataDir)

@@ -15,18 +15,21 @@ import (
 // Health implements sys.Node.
 func (n *node) Health() sys.Health { return n.health(n.cluster.Status()) }
 
-// health is Health by what the replica says.
+// health computes the result of Health from the given cluster status.
 func (n *node) health(st cluster.Status) sys.Health {
 	_, revision, configErr := n.sealConfig()
 	h := sys.Health{Name: n.cfg.Name, Version: n.version, Initialized: n.initialized(revision), Sealed: n.catalog.Sealed(),
-		Leader: st.Leader, LeaderName: st.LeaderName, CanWrite: st.CanWrite, AppliedIndex: st.Applied, LagSeconds: st.Lag.Seconds(), FIPS: fips140.Enabled(), Level: levelAnswer(n.cluster.LevelsSeen()), Backup: n.Backups.State(), AutoUnseal: n.unattended.State(),
-		Warning: strings.Join(slices.DeleteFunc([]string{st.Advice, n.awaitsRelease(), n.watch.text()},
+		Leader: st.Leader, LeaderName: st.LeaderName, CanWrite: st.CanWrite, AppliedIndex: st.Applied,
+		LagSeconds: st.Lag.Seconds(), FIPS: fips140.Enabled(), Level: levelAnswer(n.cluster.LevelsSeen()),
+		Backup: n.Backups.State(), AutoUnseal: n.autoUnsealer.State(),
+		Warning: strings.Join(slices.DeleteFunc([]string{st.Advice, n.releaseWarning(), n.watch.text()},
 			func(s string) bool { return s == "" }), "; ")}
-	if !h.Initialized && h.Warning == "" && st.LeaderName == "" { // the cluster has not formed yet: say what it waits for
+	// The cluster has not formed yet, so report why it is waiting.
+	if !h.Initialized && h.Warning == "" && st.LeaderName == "" {
 		h.Warning = st.Reason
 	}
 	if id := n.dir.ClusterID(); id != "" {
-		all := append([]string{id}, n.unattended.Clusters()...)
+		all := append([]string{id}, n.autoUnsealer.Clusters()...)
 		h.UnsealClusters = &all
 	}
 	lease := n.cluster.Lease()
@@ -36,7 +39,8 @@ func (n *node) health(st cluster.Status) sys.Health {
 	switch {
 	case stopping:
 		h.Reason = "stopping"
-	case !h.Initialized && st.Quarantined == "" && st.DiskTrouble == "": // either may be why a new node does not get the cluster's state
+	case !h.Initialized && st.Quarantined == "" && st.DiskTrouble == "":
+		// Quarantine or disk trouble may be the reason why a new node lacks the cluster's state.
 		h.Reason = string(kms.CodeNotInitialized)
 	case configErr != nil:
 		h.Reason = "seal_config"
@@ -61,8 +65,9 @@ func (n *node) health(st cluster.Status) sys.Health {
 	return h
 }
 
-// named reports whether a Host header has a name of this node: that of api_addr, one that its certificate has, or loopback.
-func (n *node) named(host string) bool {
+// isOwnHost reports whether a Host header names this node: the host of api_addr, a name in the node's certificate, or a
+// loopback address.
+func (n *node) isOwnHost(host string) bool {
 	at := url.URL{Host: host}
 	if u, err := url.Parse(n.cfg.APIAddr); err == nil && strings.EqualFold(u.Hostname(), at.Hostname()) || isLoopback(at.Hostname()) {
 		return true

@@ -9,20 +9,23 @@ import (
 )
 
 const (
-	heldLooked     = 1000 // keys that a health check looks at; a held key is among them once its date has passed
+	// A health check scans this many keys. A held key is among them once its deletion date has passed.
+	heldScanLimit  = 1000
 	releaseCommand = "'lockstep operator snapshot release'"
 )
 
-// heldDeletions counts the deletions that wait for a release. A sealed node knows of none.
+// heldDeletions counts the key deletions that are on hold until an operator releases them. It returns 0 on a sealed
+// node.
 func (n *node) heldDeletions() int {
 	if n.service == nil {
 		return 0
 	}
-	return n.service.Held(heldLooked)
+	return n.service.Held(heldScanLimit)
 }
 
-// awaitsRelease says what waits for a release, and why.
-func (n *node) awaitsRelease() string {
+// releaseWarning describes the work that is on hold until an operator runs releaseCommand, and the reason. It returns
+// "" if nothing is on hold.
+func (n *node) releaseWarning() string {
 	v := n.fsm.View()
 	var says []string
 	switch held := n.heldDeletions(); {
@@ -43,13 +46,13 @@ func (n *node) awaitsRelease() string {
 			when += " and level 3 is taken"
 		}
 		says = append(says, fmt.Sprintf("the cluster's time is %s ahead of the nodes' clocks, which were ahead or are "+
-			"behind: %s, %s sets it back", roughly(ahead), when, releaseCommand))
+			"behind: %s, %s sets it back", roughDuration(ahead), when, releaseCommand))
 	}
 	return strings.Join(says, "; ")
 }
 
-// roughly names a duration of a minute or more in the unit that fits it.
-func roughly(d time.Duration) string {
+// roughDuration formats a duration of a minute or more as whole days, hours or minutes.
+func roughDuration(d time.Duration) string {
 	switch {
 	case d >= 48*time.Hour:
 		return fmt.Sprintf("%.0f days", d.Hours()/24)

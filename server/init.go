@@ -18,19 +18,22 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// How often and after which pause an init is proposed while the nodes learn the time of the log: 5 s.
+// An init is proposed up to initAttempts times, initPause apart, while the nodes learn the log time. That is 5 s in
+// total.
 const (
 	initAttempts = 50
 	initPause    = 100 * time.Millisecond
 )
 
-// Init implements sys.Node: it makes the keys, the operator account and its first access key in one
-// transaction that is guarded by what it replaces, so of two racing calls one wins.
+// Init implements sys.Node. It creates the keys, the operator account and the account's first access key in one
+// transaction. The transaction guards the seal configuration that it replaces, so only one of two concurrent calls
+// succeeds.
 func (n *node) Init(ctx context.Context, who sys.Caller, r *sys.InitRequest) (*sys.InitAnswer, error) {
-	rec := n.called(ctx, who, eventInit, audit.Int("shares", int64(r.Shares)), audit.Int("threshold", int64(r.Threshold)), audit.Bool("again", r.Again))
+	rec := n.newCallRecord(ctx, who, eventInit, audit.Int("shares", int64(r.Shares)),
+		audit.Int("threshold", int64(r.Threshold)), audit.Bool("again", r.Again))
 	m, err := n.initialize(ctx, who, r, *rec)
 	defer m.wipe()
-	if blocked := n.recorded(ctx, rec, err); blocked != nil {
+	if blocked := n.finishRecord(ctx, rec, err); blocked != nil {
 		if err == nil {
 			blocked = kms.Errorf(kms.CodeAuditBlocked, "The cluster was initialized, but the audit record could not be written, so shares and access key are withheld. Once records can be written, --again with the init token replaces them.").WithCause(blocked)
 		}
@@ -46,14 +49,14 @@ func (n *node) Init(ctx context.Context, who sys.Caller, r *sys.InitRequest) (*s
 	return answer, nil
 }
 
-// made is what an init made and nobody else has.
-type made struct {
+// initSecrets holds the secrets that an init generated. No other copy of them exists.
+type initSecrets struct {
 	shares    []secret.Bytes
-	encrypted []string   // the shares as files of age, when there are recipients
-	first     *iam.First // nil when it was not made
+	encrypted []string       // the shares as age files, if there are recipients
+	first     *iam.Bootstrap // nil if the first records were not created
 }
 
-func (m made) wipe() {
+func (m initSecrets) wipe() {
 	for _, s := range m.shares {
 		s.Wipe()
 	}
@@ -62,9 +65,10 @@ func (m made) wipe() {
 	}
 }
 
-// initialize makes the first records and proposes them. Before that it writes a record of its own: what
-// cannot be audited is not begun. The caller wipes what was made, also with an error.
-func (n *node) initialize(ctx context.Context, who sys.Caller, r *sys.InitRequest, rec audit.Record) (m made, err error) {
+// initialize creates the first records and proposes them. It writes an audit record beforehand, so that an init that
+// cannot be audited never starts. The caller must wipe the returned secrets, even after an error.
+func (n *node) initialize(ctx context.Context, who sys.Caller, r *sys.InitRequest, rec audit.Record) (
+	m initSecrets, err error) {
 	if err := n.mayInit(who, r); err != nil {
 		return m, err
 	}
@@ -80,7 +84,9 @@ func (n *node) initialize(ctx context.Context, who sys.Caller, r *sys.InitReques
 			return m, kmsError(err)
 		}
 	}
-	bound := n.initialized(0) // asked before the state is: the directory is bound after the state has the cluster's id
+	// Check this before reading the state, because the data directory is bound to the cluster only after the state has
+	// the cluster's id.
+	bound := n.initialized(0)
 	old, revision, err := n.sealConfig()
 	if err != nil {
 		return m, err
@@ -108,7 +114,7 @@ func (n *node) initialize(ctx context.Context, who sys.Caller, r *sys.InitReques
 		}
 	}
 	rec.Parameters = append(rec.Parameters, audit.Pair{Key: "phase", Value: "begin"})
-	if err := n.write(ctx, &rec, nil); err != nil {
+	if err := n.writeRecord(ctx, &rec, nil); err != nil {
 		return m, err
 	}
 	if m.first, err = n.proposeFirst(ctx, c, barrier, revision); err != nil {
@@ -118,9 +124,11 @@ func (n *node) initialize(ctx context.Context, who sys.Caller, r *sys.InitReques
 	return m, nil
 }
 
-// proposeFirst has the first records written in place of those of revision. A refusal says that another init was first only when the
-// state does: in a cluster that has just formed, nodes do not know the log's time yet, and what they propose is refused as stale.
-func (n *node) proposeFirst(ctx context.Context, c seal.Config, b *seal.Barrier, revision uint64) (*iam.First, error) {
+// proposeFirst proposes the first records, replacing the seal configuration at revision. A refusal means that another
+// init won only if the seal configuration has changed. Otherwise proposeFirst retries: in a newly formed cluster the
+// nodes do not know the log time yet, so their proposals are refused as stale.
+func (n *node) proposeFirst(ctx context.Context, c seal.Config, b *seal.Barrier, revision uint64) (
+	*iam.Bootstrap, error) {
 	for range initAttempts {
 		txn, first, err := n.firstTransaction(c, b, revision)
 		if err != nil {
@@ -134,7 +142,8 @@ func (n *node) proposeFirst(ctx context.Context, c seal.Config, b *seal.Barrier,
 		if err != nil {
 			return nil, kmsError(err)
 		}
-		if now, at, err := n.sealConfig(); err != nil || at != revision { // Propose returned when the refusal's index was reached here
+		// Propose returns only after this node has applied the index of the refusal, so this read is current.
+		if now, at, err := n.sealConfig(); err != nil || at != revision {
 			return nil, cmp.Or(err, errAlreadyInitialized(now.Activated))
 		}
 		n.log.DebugContext(ctx, "the first records are proposed again", "refusal", out.Detail)
@@ -152,7 +161,8 @@ func errAlreadyInitialized(activated bool) error {
 	return kms.Errorf(kms.CodeAlreadyInitialized, "The cluster is initialized. If the answer was lost, --again with the init token replaces everything until the first unseal.")
 }
 
-// mayInit asks for the init token off loopback, and for replacing an earlier init wherever a token is configured.
+// mayInit checks the init token. The token is required for a caller that is not on loopback. If a token is configured,
+// it is also required to replace an earlier init.
 func (n *node) mayInit(who sys.Caller, r *sys.InitRequest) error {
 	if who.Loopback && (!r.Again || n.cfg.InitToken == "") {
 		return nil
@@ -166,9 +176,9 @@ func (n *node) mayInit(who sys.Caller, r *sys.InitRequest) error {
 	return nil
 }
 
-// firstTransaction seals the first records. When it replaces an earlier init (revision > 0) it also
-// deletes that one's records, which nobody can read any more.
-func (n *node) firstTransaction(c seal.Config, b *seal.Barrier, revision uint64) (*fsm.Txn, *iam.First, error) {
+// firstTransaction builds the transaction that writes the encrypted first records. If it replaces an earlier init
+// (revision > 0), it also deletes that init's records, which can no longer be decrypted.
+func (n *node) firstTransaction(c seal.Config, b *seal.Barrier, revision uint64) (*fsm.Txn, *iam.Bootstrap, error) {
 	view := n.fsm.View()
 	next := max(view.Index(), revision) + 1
 	first, err := iam.FirstRecords(b, n.cfg.OperatorAccountID, n.cluster.LogNow(), view.Index())

@@ -13,20 +13,23 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster"
 )
 
-// issuers returns where OpenID Connect issuers are asked for their documents.
-func (n *node) issuers() (oidc.Reach, error) {
+// issuerReach returns the rules for the addresses from which the node may fetch the documents of OpenID Connect
+// issuers.
+func (n *node) issuerReach() (oidc.Reach, error) {
 	reach, err := oidc.ParseReach(n.cfg.IssuerHosts)
 	reach.Node = func(ctx context.Context, at netip.AddrPort) bool {
-		brief, cancel := context.WithTimeout(ctx, 250*time.Millisecond) // without a leader this runs out, and what is known here counts
+		// Without a leader the call times out, and the locally known members are used.
+		brief, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
 		defer cancel()
 		members, _ := n.cluster.Members(brief)
-		// Names are looked up in the time of the fetch: if that runs out, nothing is fetched either.
-		return n.cfg.serves(at) || slices.ContainsFunc(members, func(m cluster.Member) bool { return n.cfg.servedBy(ctx, m, at) })
+		// DNS lookups use the deadline of the fetch. If the deadline passes, the fetch fails too.
+		return n.cfg.serves(at) ||
+			slices.ContainsFunc(members, func(m cluster.Member) bool { return n.cfg.servedBy(ctx, m, at) })
 	}
 	return reach, err
 }
 
-// serves reports whether this node serves at an address.
+// serves reports whether this node listens on the address at.
 func (c *Config) serves(at netip.AddrPort) bool {
 	if !slices.ContainsFunc([]string{c.APIListen, c.PeerListen, c.MetricsListen, c.VaultListen}, func(listen string) bool { return portOf(listen) == at.Port() }) {
 		return false
@@ -38,34 +41,35 @@ func (c *Config) serves(at netip.AddrPort) bool {
 	})
 }
 
-// servedBy reports whether another node serves at an address: the other nodes, or the API at the port that this node has for it. What
-// clients are told counts where this node's own is no proxy's: that one may serve issuers, too.
+// servedBy reports whether member m listens on the address at. It checks m's peer host with m's peer port and with this
+// node's API port. It also checks m's advertised API address, but only if this node's own api_addr is not a proxy,
+// because a proxy may serve issuers too.
 func (c *Config) servedBy(ctx context.Context, m cluster.Member, at netip.AddrPort) bool {
 	host, _, _ := net.SplitHostPort(m.PeerAddr)
 	api := portOf(c.APIListen)
-	if (at.Port() == portOf(m.PeerAddr) || at.Port() == api) && leadsTo(ctx, host, at.Addr()) {
+	if (at.Port() == portOf(m.PeerAddr) || at.Port() == api) && resolvesTo(ctx, host, at.Addr()) {
 		return true
 	}
-	_, own := addressOf(c.APIAddr)
-	host, port := addressOf(m.APIAddr)
-	return own == api && port == at.Port() && leadsTo(ctx, host, at.Addr())
+	_, own := urlHostPort(c.APIAddr)
+	host, port := urlHostPort(m.APIAddr)
+	return own == api && port == at.Port() && resolvesTo(ctx, host, at.Addr())
 }
 
-// leadsTo reports whether an address is one of a host's.
-func leadsTo(ctx context.Context, host string, to netip.Addr) bool {
+// resolvesTo reports whether host resolves to the address to.
+func resolvesTo(ctx context.Context, host string, to netip.Addr) bool {
 	all, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	return slices.ContainsFunc(all, func(a netip.Addr) bool { return a.Unmap() == to || a.IsLoopback() && to.IsLoopback() })
 }
 
-// portOf returns the port of host:port, 0 when there is none.
+// portOf returns the port of a host:port address, or 0 if there is none.
 func portOf(address string) uint16 {
 	_, text, _ := net.SplitHostPort(address)
 	port, _ := strconv.ParseUint(text, 10, 16)
 	return uint16(port)
 }
 
-// addressOf returns the host and port of the API's URL.
-func addressOf(api string) (host string, port uint16) {
+// urlHostPort returns the host and port of the API's URL.
+func urlHostPort(api string) (host string, port uint16) {
 	u, err := url.Parse(api)
 	if err != nil {
 		return "", 0

@@ -7,14 +7,14 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster"
 )
 
-// TestNodesPorts: no issuer is looked for where a node serves. Nothing is dialled.
+// TestNodesPorts checks that an issuer is never fetched from an address where a node serves. The test dials nothing.
 func TestNodesPorts(t *testing.T) {
 	direct := Config{APIListen: ":8200", PeerListen: "0.0.0.0:8300", MetricsListen: "127.0.0.1:9100", APIAddr: "https://192.0.2.1:8200"}
 	proxied := direct
-	proxied.APIAddr = "https://198.51.100.1" // and so are the others'
+	proxied.APIAddr = "https://198.51.100.1" // The other nodes are behind a proxy too.
 	for _, c := range []struct {
 		config Config
-		api    string // of the other node
+		api    string // the other node's API address
 		at     string
 		want   bool
 	}{

@@ -21,13 +21,14 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// dueLooked is how many keys with work that is due a scrape looks at.
-const dueLooked = 10_000
+// maxDueKeysScanned limits how many keys with due work one metrics scrape examines.
+const maxDueKeysScanned = 10_000
 
-// newMetrics returns the metrics of the node, which may still be put together: it is asked how it is at the first scrape.
+// newMetrics creates the node's metrics. It may be called before the node is fully assembled, because the node's state
+// is not read until the first scrape.
 func (n *node) newMetrics(lostLines func() uint64) *metrics.Metrics {
-	logSize := &disk.Look[int64]{Read: func() (int64, error) { return storage.LogSize(n.cfg.DataDir) }}
-	n.disks = disk.New(writtenTo(n.cfg))
+	logSize := &disk.Probe[int64]{Read: func() (int64, error) { return storage.LogSize(n.cfg.DataDir) }}
+	n.disks = disk.New(writtenPaths(n.cfg))
 	started := time.Now()
 	return metrics.New(metrics.Options{
 		Node: n.cfg.Name, Version: n.version, Commit: commit(), FIPS: fips140.Enabled(), Keys: n.cfg.MetricsKeys,
@@ -35,8 +36,8 @@ func (n *node) newMetrics(lostLines func() uint64) *metrics.Metrics {
 		LostLines:   lostLines,
 		ToBeDeleted: n.toBeDeleted,
 		State: func() metrics.State {
-			s := n.state()
-			s.Certificates, s.Audit = n.files.ends(), n.trail(started)
+			s := n.metricsState()
+			s.Certificates, s.Audit = n.files.expiries(), n.auditMetrics(started)
 			if size := logSize.Now(); size != nil {
 				s.Bolt.FileBytes = *size
 			}
@@ -46,7 +47,7 @@ func (n *node) newMetrics(lostLines func() uint64) *metrics.Metrics {
 	})
 }
 
-// commit is what the binary was built from, as far as it knows.
+// commit returns the VCS revision that the binary was built from, or "unknown".
 func commit() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {
@@ -58,15 +59,16 @@ func commit() string {
 	return "unknown"
 }
 
-// state is how the node is now, as metrics have it.
-func (n *node) state() metrics.State {
+// metricsState returns the node's current state for the metrics.
+func (n *node) metricsState() metrics.State {
 	st, seals, stats := n.cluster.Status(), n.SealStatus(), n.cluster.Stats()
 	health, log := n.health(st), stats.Log
 	s := metrics.State{
 		Initialized: health.Initialized, Sealed: health.Sealed, UnsealProgress: seals.Progress, UnsealThreshold: seals.Threshold,
 		CanServeCrypto: health.CanServeCrypto, CanWrite: health.CanWrite, AuditBlocked: n.audit.Blocked(),
 		Quarantined: st.Quarantined != "", DigestSplit: st.Split, LogTrouble: st.DiskTrouble != "", ClockOK: st.ClockOK, ClockOffset: st.ClockOffset,
-		LeaseLeft: st.Lease, RevocationBound: n.bound(), Lag: st.Lag, Applied: st.Applied, Opened: st.Opened, Unreadable: -1, OldKeys: -1, Backup: n.Backups.State(), AutoUnseal: health.AutoUnseal,
+		LeaseLeft: st.Lease, RevocationBound: n.revocationBound(), Lag: st.Lag, Applied: st.Applied, Opened: st.Opened,
+		Unreadable: -1, OldKeys: -1, Backup: n.Backups.State(), AutoUnseal: health.AutoUnseal,
 		Cluster: metrics.Cluster{Leader: st.Leader, LeaderKnown: st.LeaderName != "", Members: stats.Members, Voters: stats.Voters,
 			Healthy: stats.Healthy, HealthyVoters: stats.HealthyVoters, Sealed: stats.Sealed},
 		Raft: metrics.Raft{State: stats.State, Term: stats.Term, LeaderChanges: stats.LeaderChanges, LastContact: stats.LastContact,
@@ -77,22 +79,22 @@ func (n *node) state() metrics.State {
 		Gossip: metrics.Gossip{Members: len(n.gossip.Members()), Score: n.gossip.Score()},
 	}
 	if s.Sealed {
-		s.LeaseLeft = 0 // there is nothing that it would serve
+		s.LeaseLeft = 0 // A sealed node serves nothing, whatever its lease.
 	}
-	for _, name := range slices.Sorted(maps.Keys(n.gates)) {
-		g := n.gates[name]
-		s.Queues = append(s.Queues, metrics.Queue{Name: name, Depth: g.Inside(), Limit: g.Limit(), Refused: g.Refused()})
+	for _, name := range slices.Sorted(maps.Keys(n.limiters)) {
+		g := n.limiters[name]
+		s.Queues = append(s.Queues, metrics.Queue{Name: name, Depth: g.InUse(), Limit: g.Limit(), Refused: g.Refused()})
 	}
 	for _, q := range stats.Queues {
 		s.Queues = append(s.Queues, metrics.Queue{Name: q.Name, Depth: q.Depth, Limit: q.Limit, Refused: q.Refused})
 	}
-	n.addKeys(&s)
+	n.addKeyMetrics(&s)
 	return s
 }
 
-// trail is how the audit trail is now. What has not been signed or anchored yet counts as old as the node's start, so that a trail
-// which never is does not go unseen.
-func (n *node) trail(started time.Time) metrics.Audit {
+// auditMetrics returns the current state of the audit trail. If the trail has not been signed or anchored yet, the
+// node's start time is reported instead, so that a trail that never gets signed or anchored shows a growing age.
+func (n *node) auditMetrics(started time.Time) metrics.Audit {
 	stats := n.audit.Stats()
 	a := metrics.Audit{Sequence: stats.Seq, Folded: stats.Folded, Head: stats.HeadTime, Anchor: started}
 	if a.Head.IsZero() {
@@ -107,7 +109,8 @@ func (n *node) trail(started time.Time) metrics.Audit {
 	return a
 }
 
-// toBeDeleted reports whether a key is still to be deleted, as far as this node knows: a sealed one believes what it saw last.
+// toBeDeleted reports whether a key is still pending deletion. A sealed node cannot check and returns true, so the
+// metrics keep their last known state.
 func (n *node) toBeDeleted(arn string) bool {
 	view := n.catalog.View()
 	if view == nil {
@@ -117,13 +120,13 @@ func (n *node) toBeDeleted(arn string) bool {
 	if err != nil {
 		return false
 	}
-	raw, _ := kms.KeyIDBytes(ref.ID) // it was parsed
+	raw, _ := kms.KeyIDBytes(ref.ID) // ParseKeyRef has validated the ID.
 	k, err := view.Key(ref.Scope, raw)
 	return err == nil && (k.State == kms.StatePendingDeletion || k.State == kms.StatePendingReplicaDeletion)
 }
 
-// addKeys adds what the opened catalog knows; a sealed node knows nothing of it.
-func (n *node) addKeys(s *metrics.State) {
+// addKeyMetrics adds the metrics that come from the catalog. It adds nothing while the node is sealed.
+func (n *node) addKeyMetrics(s *metrics.State) {
 	view := n.catalog.View()
 	if view == nil {
 		return
@@ -140,7 +143,7 @@ func (n *node) addKeys(s *metrics.State) {
 	for i, event := range kms.ScheduledEvents {
 		s.Scheduler[i].Event = event
 	}
-	for _, k := range view.Due(now, dueLooked) {
+	for _, k := range view.Due(now, maxDueKeysScanned) {
 		at, event := k.DueEvent()
 		due := &s.Scheduler[slices.Index(kms.ScheduledEvents, event)]
 		due.Keys++
@@ -148,7 +151,7 @@ func (n *node) addKeys(s *metrics.State) {
 	}
 }
 
-// mayScrape refuses who may not have the metrics on the API's address.
+// mayScrape checks that the bearer token allows the caller to read the metrics on the API address.
 func (n *node) mayScrape(bearer string) error {
 	switch {
 	case n.cfg.MetricsToken == "" && n.cfg.Dev:
@@ -161,8 +164,8 @@ func (n *node) mayScrape(bearer string) error {
 	return nil
 }
 
-// openScrapes listens for scrapes on an address of their own, if there is to be one.
-func (s *Server) openScrapes(cfg Config, scrapes http.Handler) error {
+// openMetricsListener opens the separate listener for metrics, if metrics_listen is set.
+func (s *Server) openMetricsListener(cfg Config, scrapes http.Handler) error {
 	if cfg.MetricsListen == "" {
 		return nil
 	}
@@ -170,18 +173,18 @@ func (s *Server) openScrapes(cfg Config, scrapes http.Handler) error {
 	if err != nil {
 		return fmt.Errorf("metrics_listen: %w", err)
 	}
-	s.scrapes = l
+	s.metricsListener = l
 	s.closeLater("metrics listener", func() error { return ignoreClosed(l.Close()) })
 	rt := wire.SystemRoute(wire.Metrics)
 	mux := http.NewServeMux()
 	mux.Handle(rt.Method+" "+rt.Path, scrapes)
-	s.scraped = door.Server(mux, s.logs.Of("api"))
+	s.metricsHTTP = door.Server(mux, s.logs.Of("api"))
 	return nil
 }
 
-// writtenTo returns the directories that cfg has the node write to, each once: data, audit with audit.file in it, and those of further
-// files of records; and these files.
-func writtenTo(cfg Config) (directories []disk.Directory, trails []disk.Trail) {
+// writtenPaths returns the directories that the node writes to, and the audit trail files in them. The directories are
+// the data directory and, once each, the directories of audit.file and of any further file sinks.
+func writtenPaths(cfg Config) (directories []disk.Directory, trails []disk.Trail) {
 	directories, seen := []disk.Directory{{Name: "data", Path: cfg.DataDir}}, map[string]bool{}
 	add := func(name, file string) {
 		if dir := filepath.Dir(file); !seen[dir] {

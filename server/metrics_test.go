@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// What metrics tell of the node's state the node fills in.
+// The node fills in every field of the state that the metrics report.
 func TestStateOfMetricsIsWhole(t *testing.T) {
 	source, err := os.ReadFile("metrics.go")
 	if err != nil {
@@ -58,7 +58,7 @@ func TestMayScrape(t *testing.T) {
 	}
 }
 
-// Of several certificates in a file the one that ends first counts.
+// If a file has several certificates, the earliest expiry is reported.
 func TestEndsOfCertificates(t *testing.T) {
 	dir := t.TempDir()
 	now := time.Now().Truncate(time.Second)
@@ -85,7 +85,7 @@ func TestEndsOfCertificates(t *testing.T) {
 		t.Fatal(err)
 	}
 	late := filepath.Join(dir, "late", transport.CACertFile)
-	f, sinks := &files{}, []*credentials{}
+	f, sinks := &configFiles{}, []*credentials{}
 	for _, from := range []TLSFiles{{CAFile: late}, {CAFile: file, CertFile: late, KeyFile: filepath.Join(dir, "late", transport.CAKeyFile)}, {}} {
 		c, err := readCredentials(from)
 		if err != nil {
@@ -96,7 +96,7 @@ func TestEndsOfCertificates(t *testing.T) {
 	f.sinks.Store(&sinks)
 	f.peer.Store(&credentials{cas: sinks[1].cas})
 	got := map[string]time.Time{}
-	for _, c := range f.ends() {
+	for _, c := range f.expiries() {
 		if _, twice := got[c.Name]; twice {
 			t.Errorf("%s is told twice", c.Name)
 		}
@@ -113,13 +113,13 @@ func TestEndsOfCertificates(t *testing.T) {
 	}
 }
 
-// Every directory with records has its space told, once.
+// The disk space of every directory that holds records is reported exactly once.
 func TestWrittenTo(t *testing.T) {
 	dir := t.TempDir()
 	other := t.TempDir()
 	cfg := Config{DataDir: dir, Audit: AuditConfig{File: filepath.Join(dir, "audit.jsonl"), Compress: true, RetainSize: 5, Sinks: []string{
 		"stdout:", "file:" + dir + "/second.jsonl", "file:" + other + "/third.jsonl", "file:" + other + "/fourth.jsonl"}}}
-	directories, trails := writtenTo(cfg)
+	directories, trails := writtenPaths(cfg)
 	if want := []disk.Directory{{Name: "data", Path: dir}, {Name: "audit", Path: dir}, {Name: "audit:" + other, Path: other}}; !slices.Equal(directories, want) {
 		t.Errorf("%q, want %q", directories, want)
 	}

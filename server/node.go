@@ -36,54 +36,55 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// node is what the system door and the cluster operations act on: this node's seal, its place in
-// the cluster, and the relay of shares to the others.
+// node implements the system door and the cluster operations. It manages this node's seal, its cluster membership, and
+// the relay of key shares to other nodes.
 type node struct {
 	*backup.Keeper
 
-	cfg        Config
-	version    string
-	log        *slog.Logger
-	files      *files // nil in tests of parts
-	dir        *storage.Dir
-	fsm        *fsm.FSM
-	catalog    *catalog.Catalog
-	cluster    *cluster.Node
-	transport  *transport.Transport
-	unsealer   *seal.Unsealer
-	relay      *seal.Relay
-	collector  *collect.Collector
-	audit      *audit.Log
-	events     *events
-	service    *service.Service
-	anchors    *anchor.Keeper
-	watch      *watch
-	gossip     *transport.Gossip
-	metrics    *metrics.Metrics
-	disks      *disk.Disks
-	unattended *autounseal.Unsealer // nil when the node has no provider
-	sponsor    *peerunseal.Sponsor
-	gates      map[string]*door.Limiter // by the name of their queue in the metrics; immutable once the API is open
-	apiTLS     atomic.Pointer[tls.Config]
+	cfg          Config
+	version      string
+	log          *slog.Logger
+	files        *configFiles // nil in unit tests
+	dir          *storage.Dir
+	fsm          *fsm.FSM
+	catalog      *catalog.Catalog
+	cluster      *cluster.Node
+	transport    *transport.Transport
+	unsealer     *seal.Unsealer
+	relay        *seal.Relay
+	collector    *collect.Collector
+	audit        *audit.Log
+	events       *eventRecorder
+	service      *service.Service
+	anchors      *anchor.Keeper
+	watch        *watch
+	gossip       *transport.Gossip
+	metrics      *metrics.Metrics
+	disks        *disk.Disks
+	autoUnsealer *autounseal.Unsealer // nil unless the node has an auto-unseal provider
+	sponsor      *peerunseal.Sponsor
+	limiters     map[string]*door.Limiter // by queue name in the metrics; not modified once the API is open
+	apiTLS       atomic.Pointer[tls.Config]
 
-	refusals *limit.Quota // lines about operators that were refused while the node was sealed
+	refusalLogLimit *limit.Quota // rate limit for logging operators who are rejected while the node is sealed
 
-	stopping atomic.Bool // the API is served for those who have not seen it yet
-	closed   atomic.Bool // the catalog was sealed for the last time
+	stopping atomic.Bool // shutdown has begun; the API is still served for clients that have not noticed
+	closed   atomic.Bool // the catalog has been sealed for shutdown
 
-	opening    chan struct{} // full while a barrier is being put to use or taken away
-	decrypting atomic.Bool   // the records, which takes a while when there are millions
-	sealed     atomic.Pointer[sealRecord]
-	sealing    sealings
+	barrierLock     chan struct{} // capacity 1; held while a barrier is being installed or removed
+	decrypting      atomic.Bool   // unsealing is decrypting the records, which is slow if there are millions
+	sealConfigCache atomic.Pointer[sealRecord]
+	sealHistory     sealHistory
 }
 
-// lockBarrier uses no mutex, since its holder waits for other nodes, and simulated time stands still behind a mutex.
+// lockBarrier acquires the lock for installing or removing the barrier. The lock is a channel, not a mutex, because its
+// holder waits for other nodes and simulated time in tests does not advance while a goroutine is blocked on a mutex.
 func (n *node) lockBarrier() (unlock func()) {
-	n.opening <- struct{}{}
-	return func() { <-n.opening }
+	n.barrierLock <- struct{}{}
+	return func() { <-n.barrierLock }
 }
 
-// sealRecord is the decoded seal configuration of one revision.
+// sealRecord caches the decoded seal configuration of one revision.
 type sealRecord struct {
 	revision uint64
 	config   seal.Config
@@ -96,19 +97,19 @@ func (n *node) sealConfig() (seal.Config, uint64, error) {
 	if !ok {
 		return seal.Config{}, 0, nil
 	}
-	if got := n.sealed.Load(); got != nil && got.revision == rec.Revision {
+	if got := n.sealConfigCache.Load(); got != nil && got.revision == rec.Revision {
 		return got.config, got.revision, got.err
 	}
 	c, err := seal.DecodeConfig(rec.Body)
-	n.sealed.Store(&sealRecord{revision: rec.Revision, config: c, err: err})
+	n.sealConfigCache.Store(&sealRecord{revision: rec.Revision, config: c, err: err})
 	return c, rec.Revision, err
 }
 
-// initialized reports whether the cluster has keys, also on a node that has just been started and
-// knows it only from its data directory.
+// initialized reports whether the cluster has keys. It also works on a freshly started node, which knows this only from
+// its data directory.
 func (n *node) initialized(revision uint64) bool { return revision > 0 || n.dir.ClusterID() != "" }
 
-// errNoSealConfig says why there is nothing to unseal.
+// errNoSealConfig returns the error that explains why the node has no seal configuration.
 func (n *node) errNoSealConfig() error {
 	if n.initialized(0) {
 		return kms.Errorf(kms.CodeUnavailable, "This node has not heard from the cluster since it was started; it can be unsealed once a leader is in contact.")
@@ -116,8 +117,8 @@ func (n *node) errNoSealConfig() error {
 	return kms.Errorf(kms.CodeNotInitialized, "The cluster is not initialized yet; run 'lockstep operator init'.")
 }
 
-// bindDirectory writes the cluster's id into the data directory as soon as the log tells it, so that
-// this directory is never used for another cluster, after the epoch that goes with it. It ends then, or with ctx.
+// bindDirectory writes the cluster ID to the data directory as soon as the log provides it, so that the directory is
+// never used for another cluster. The epoch is written before the ID. It returns when both are written or ctx ends.
 func (n *node) bindDirectory(ctx context.Context) {
 	feed := n.fsm.Subscribe(1)
 	defer feed.Close()
@@ -148,11 +149,11 @@ func (n *node) SealStatus() sys.SealStatus {
 	if revision == 0 || err != nil {
 		return sys.SealStatus{Initialized: n.initialized(revision), Sealed: true}
 	}
-	return n.status(c, n.unsealer.Status(c))
+	return n.sealStatusFor(c, n.unsealer.Status(c))
 }
 
-func (n *node) status(c seal.Config, p seal.Progress) sys.SealStatus {
-	decrypting := n.decrypting.Load() // read first: it ends after the node is unsealed
+func (n *node) sealStatusFor(c seal.Config, p seal.Progress) sys.SealStatus {
+	decrypting := n.decrypting.Load() // Read this flag first, because it is cleared only after the node is unsealed.
 	s := sys.SealStatus{Initialized: true, Sealed: n.catalog.Sealed(), Threshold: int(c.Threshold), Shares: int(c.Shares),
 		Progress: p.Progress, AttemptLabel: p.AttemptLabel}
 	s.Opening = s.Sealed && decrypting
@@ -168,14 +169,14 @@ func (n *node) Unseal(ctx context.Context, who sys.Caller, share string, cluster
 	if err := n.audit.Healthy(); err != nil {
 		return nil, err
 	}
-	rec := n.called(ctx, who, eventUnseal, audit.Bool("cluster", cluster))
+	rec := n.newCallRecord(ctx, who, eventUnseal, audit.Bool("cluster", cluster))
 	answer, err := n.unseal(ctx, share, cluster, attempt)
 	if err != nil {
-		noteSeal(rec, n.SealStatus())
+		addSealStatus(rec, n.SealStatus())
 	} else {
-		noteSeal(rec, answer.SealStatus)
+		addSealStatus(rec, answer.SealStatus)
 	}
-	if err := n.recorded(ctx, rec, err); err != nil {
+	if err := n.finishRecord(ctx, rec, err); err != nil {
 		return nil, err
 	}
 	return answer, nil
@@ -189,12 +190,12 @@ func (n *node) unseal(ctx context.Context, share string, cluster bool, attempt s
 	}
 	p, open, err := n.submit(ctx, c, share, attempt, time.Since(given))
 	if cluster && (err == nil || kms.CodeOf(err) == kms.CodeShareDuplicate) {
-		// A share that this node has already may still be missing elsewhere.
+		// Relay a duplicate share too, because other nodes may still lack it.
 		if relayErr := n.relay.Add(c, share); relayErr != nil && err == nil {
 			err = relayErr
 		}
 	}
-	if open != nil { // after the relay has the share, so that all nodes decrypt at the same time
+	if open != nil { // Unseal only after the relay has the share, so that all nodes decrypt at the same time.
 		err = cmp.Or(open(), err)
 	}
 	if err != nil {
@@ -203,13 +204,14 @@ func (n *node) unseal(ctx context.Context, share string, cluster bool, attempt s
 	if !n.catalog.Sealed() && cluster {
 		p.Progress = n.relay.Held()
 	}
-	return &sys.UnsealAnswer{SealStatus: n.status(c, p), AttemptID: p.AttemptID}, nil
+	return &sys.UnsealAnswer{SealStatus: n.sealStatusFor(c, p), AttemptID: p.AttemptID}, nil
 }
 
-// configToUnseal returns the configuration that judges a share. A node that is still catching up after its start waits first: it would refuse
-// the shares of a later rekey, or unseal only to be sealed by a later restore. Without a leader it goes by what it has.
+// configToUnseal returns the seal configuration against which a share is checked. A node that is still catching up
+// after a start waits first; otherwise it might reject the shares of a later rekey, or unseal only to be sealed by a
+// later restore. If there is no leader, the node uses its local state.
 func (n *node) configToUnseal(ctx context.Context) (seal.Config, error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // clients wait 15
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // clients wait 15 seconds
 	defer cancel()
 	for n.cluster.CatchingUp() && n.cluster.Confirm(ctx) != nil {
 		if !transport.Pause(ctx, 50*time.Millisecond) {
@@ -223,14 +225,15 @@ func (n *node) configToUnseal(ctx context.Context) (seal.Config, error) {
 	return c, err
 }
 
-// submit gives this node one share, which was given to the cluster that long ago; on a node that has
-// enough the share is checked and changes nothing. With the last share it returns open, which the caller must call.
+// submit passes one share to this node's unsealer. The age is the time since the share was given to the cluster. If the
+// node needs no more shares, the share is only validated. When the share completes the threshold, submit returns a
+// function, open, that the caller must call.
 func (n *node) submit(ctx context.Context, c seal.Config, share, attempt string, age time.Duration) (p seal.Progress, open func() error, err error) {
 	if n.decrypting.Load() || !n.catalog.Sealed() {
 		return seal.Progress{Threshold: int(c.Threshold), Shares: int(c.Shares)}, nil, c.CheckShare(share)
 	}
 	var barrier *seal.Barrier
-	seals, err := n.sealing.since(age, func() (err error) {
+	seals, err := n.sealHistory.unlessSealedWithin(age, func() (err error) {
 		p, barrier, err = n.unsealer.Submit(c, share, attempt)
 		return err
 	})
@@ -241,21 +244,21 @@ func (n *node) submit(ctx context.Context, c seal.Config, share, attempt string,
 	if barrier == nil {
 		return p, nil, nil
 	}
-	return p, func() error { return n.open(ctx, c, barrier, seals) }, nil
+	return p, func() error { return n.completeUnseal(ctx, c, barrier, seals) }, nil
 }
 
-// sealings is when this node was last sealed on purpose, so that shares given before then do not unseal
-// it again: neither those that another node still relays, nor those on their way inside this one.
-type sealings struct {
+// sealHistory tracks when this node was last sealed on purpose, so that shares given before then cannot unseal it
+// again. This covers both shares that another node is still relaying and shares that this node is still processing.
+type sealHistory struct {
 	mu    sync.Mutex
 	count int       // guarded by mu
-	last  time.Time // guarded by mu; with a monotonic reading
-	abort func()    // guarded by mu: ends the context of the latest opening
+	last  time.Time // guarded by mu; has a monotonic clock reading
+	abort func()    // guarded by mu; cancels the most recent unseal
 }
 
-// since runs f, beside no sealing, and returns how often this node was sealed; it refuses when the
-// last time was less than age ago.
-func (s *sealings) since(age time.Duration, f func() error) (count int, err error) {
+// unlessSealedWithin runs f, excluding concurrent seals, and returns the number of times the node has been sealed. If
+// the node was sealed within the last age, it returns an error instead of running f.
+func (s *sealHistory) unlessSealedWithin(age time.Duration, f func() error) (count int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.count > 0 && time.Since(s.last) <= age {
@@ -264,8 +267,9 @@ func (s *sealings) since(age time.Duration, f func() error) (count int, err erro
 	return s.count, f()
 }
 
-// add notes that the node is sealed now and runs f, which forgets shares.
-func (s *sealings) add(f func()) {
+// record notes that the node is being sealed, cancels any unseal in progress, and runs f, which discards the collected
+// shares.
+func (s *sealHistory) record(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.count, s.last = s.count+1, time.Now()
@@ -275,16 +279,16 @@ func (s *sealings) add(f func()) {
 	f()
 }
 
-// untilNext returns a context that ends when the node is sealed the next time, and not with ctx.
-func (s *sealings) untilNext(ctx context.Context) context.Context {
+// untilNextSeal returns a context that is cancelled when the node is next sealed, but not when ctx is cancelled.
+func (s *sealHistory) untilNextSeal(ctx context.Context) context.Context {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	ctx, s.abort = context.WithCancel(context.WithoutCancel(ctx))
 	return ctx
 }
 
-// same reports whether the node was not sealed since it had been that often.
-func (s *sealings) same(count int) bool {
+// notSealedSince reports whether the node's seal count still equals count.
+func (s *sealHistory) notSealedSince(count int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.count == count
@@ -294,17 +298,19 @@ func errSealedSince() error {
 	return kms.Errorf(kms.CodeConflict, "The node was sealed after this key share was given; give the shares again to unseal it.")
 }
 
-// open puts a barrier to use that c's shares gave when the node had been sealed so often. The first
-// unseal of a cluster is recorded before anything is opened: from then on init cannot replace the keys. by is what to record when no shares gave it.
-func (n *node) open(ctx context.Context, c seal.Config, b *seal.Barrier, seals int, by ...audit.Pair) error {
+// completeUnseal unseals the node with barrier b, which belongs to configuration c. The argument seals is the node's
+// seal count when b was obtained; a seal since then makes the unseal fail. The cluster's first unseal is recorded in
+// the log before anything is decrypted, and from then on init cannot replace the keys. If b did not come from key
+// shares, by describes its source for the audit trail.
+func (n *node) completeUnseal(ctx context.Context, c seal.Config, b *seal.Barrier, seals int, by ...audit.Pair) error {
 	defer n.lockBarrier()()
 	if !n.catalog.Sealed() {
 		b.Wipe()
 		return nil
 	}
-	wanted := n.sealing.untilNext(ctx) // also by a caller who stopped waiting
+	unsealCtx := n.sealHistory.untilNextSeal(ctx) // The unseal continues even if the caller stops waiting.
 	err := n.activate(ctx, c, b)
-	if err == nil && !n.sealing.same(seals) {
+	if err == nil && !n.sealHistory.notSealedSince(seals) {
 		err = errSealedSince()
 	}
 	if err != nil {
@@ -313,14 +319,16 @@ func (n *node) open(ctx context.Context, c seal.Config, b *seal.Barrier, seals i
 	}
 	n.decrypting.Store(true)
 	defer n.decrypting.Store(false)
-	defer context.AfterFunc(wanted, func() { n.decrypting.Store(false) })() // once it is called off, shares count again
+	// Accept shares again as soon as the unseal is cancelled.
+	defer context.AfterFunc(unsealCtx, func() { n.decrypting.Store(false) })()
 	n.log.InfoContext(ctx, "decrypting the records")
-	n.sponsor.LookAround(wanted, b, c.Wrappers)  // once this node serves, the next one may be restarted
-	switch err := n.catalog.Unseal(wanted, b); { // which wipes b when it fails
-	case n.closed.Load(): // nobody else would wipe the keys
+	// Look for peers now, because the next node may be restarted as soon as this node serves.
+	n.sponsor.ProbeAll(unsealCtx, b, c.Wrappers)
+	switch err := n.catalog.Unseal(unsealCtx, b); { // Unseal wipes b on failure.
+	case n.closed.Load(): // The server has shut down, so nothing else would wipe the keys.
 		n.catalog.Seal()
 		return errSealedSince()
-	case wanted.Err() != nil:
+	case unsealCtx.Err() != nil:
 		return errSealedSince()
 	case err != nil:
 		return kms.AsError(err)
@@ -328,16 +336,16 @@ func (n *node) open(ctx context.Context, c seal.Config, b *seal.Barrier, seals i
 	n.cluster.Unsealed()
 	n.log.InfoContext(ctx, "the node is unsealed")
 	if len(by) == 0 {
-		n.hold(autounseal.Unseal(n.cluster.LogNow()))
+		n.updateHeld(autounseal.Unseal(n.cluster.LogNow()))
 	}
-	n.tell(eventUnsealed, by...)
+	n.recordEvent(eventUnsealed, by...)
 	n.anchors.Wake()
 	n.watch.wake()
 	return nil
 }
 
-// activate records that shares of the set that was unsealed; on success b has the keys of the
-// cluster, which nothing replaces any more.
+// activate records in the seal configuration that its set of shares has unsealed a node. After it succeeds, b holds the
+// cluster's keys, and init can no longer replace them.
 func (n *node) activate(ctx context.Context, was seal.Config, b *seal.Barrier) error {
 	for {
 		c, revision, err := n.sealConfig()
@@ -370,7 +378,7 @@ func (n *node) activate(ctx context.Context, was seal.Config, b *seal.Barrier) e
 		if out.Status == fsm.Applied || out.Status == fsm.Repeated {
 			return nil
 		}
-		// Somebody else changed the configuration; once that is applied here the loop sees it.
+		// The configuration was changed concurrently. Wait until that change is applied here, then retry.
 		if err := n.fsm.Wait(ctx, out.Index); err != nil {
 			return kms.Errorf(kms.CodeUnavailable, "The node did not catch up in time; give the shares again.").WithCause(err)
 		}
@@ -382,25 +390,26 @@ func (n *node) CancelUnseal(ctx context.Context, who sys.Caller, attempt string)
 	if err := n.audit.Healthy(); err != nil {
 		return err
 	}
-	rec := n.called(ctx, who, eventCancel)
-	noteSeal(rec, n.SealStatus())
-	return n.recorded(ctx, rec, n.unsealer.Cancel(attempt))
+	rec := n.newCallRecord(ctx, who, eventCancel)
+	addSealStatus(rec, n.SealStatus())
+	return n.finishRecord(ctx, rec, n.unsealer.Cancel(attempt))
 }
 
 // SealedMembers implements sys.Node.
 func (n *node) SealedMembers(ctx context.Context, who sys.Caller, chain []*x509.Certificate) (*kms.MembersAnswer, error) {
-	rec := n.called(ctx, who, kms.OpReadMembers.Name)
+	rec := n.newCallRecord(ctx, who, kms.OpReadMembers.Name)
 	rec.ReadOnly = true
 	answer, err := n.sealedMembers(ctx, chain, &rec.Identity)
-	if err := n.recorded(ctx, rec, err); err != nil {
+	if err := n.finishRecord(ctx, rec, err); err != nil {
 		return nil, err
 	}
 	return answer, nil
 }
 
-// sealedMembers fills who with the operator that a certificate of the configured client CA names.
+// sealedMembers lists the members for a caller who presents an operator certificate from the configured client CA. It
+// stores the operator's identity in who.
 func (n *node) sealedMembers(ctx context.Context, chain []*x509.Certificate, who *audit.Identity) (*kms.MembersAnswer, error) {
-	roots := x509.NewCertPool() // trusts no authority
+	roots := x509.NewCertPool() // an empty pool trusts no CA
 	if api := n.files.api.Load(); api != nil && api.pool != nil {
 		roots = api.pool
 	}
@@ -413,7 +422,7 @@ func (n *node) sealedMembers(ctx context.Context, chain []*x509.Certificate, who
 		err = fmt.Errorf("the certificate names %s, not an operator", id)
 	}
 	if err != nil {
-		if ok, _ := n.refusals.Take(""); ok {
+		if ok, _ := n.refusalLogLimit.Take(""); ok {
 			n.log.InfoContext(ctx, "an identity was refused", "reason", kms.Printable(err.Error()))
 		}
 		return nil, kms.Errorf(kms.CodeUnauthenticated, "While the node is sealed, it shows the members only to callers with an operator's client certificate ('lockstep cert operator').")
@@ -465,7 +474,8 @@ func (n *node) TransferLeadership(ctx context.Context, name string) (string, err
 func (n *node) Seal(ctx context.Context, cluster bool) (kms.SealAnswer, error) {
 	answer := kms.SealAnswer{Sealed: []string{n.cfg.Name}}
 	if cluster {
-		n.hold(autounseal.Seal(true, n.cluster.LogNow())) // first: a node that starts meanwhile asks this one
+		// Do this first, because a node that starts in the meantime asks this node whether the cluster is sealed.
+		n.updateHeld(autounseal.Seal(true, n.cluster.LogNow()))
 		n.relay.Drop()
 		names := n.otherMembers(ctx)
 		errs := make([]error, len(names))
@@ -487,7 +497,7 @@ func (n *node) Seal(ctx context.Context, cluster bool) (kms.SealAnswer, error) {
 	return answer, nil
 }
 
-// sealMember seals another node, which has its running requests to end.
+// sealMember seals another node, allowing time for its running requests to finish.
 func (n *node) sealMember(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, sealTimeout)
 	defer cancel()
@@ -495,21 +505,22 @@ func (n *node) sealMember(ctx context.Context, name string) error {
 	return err
 }
 
-// sealLocal seals this node: it forgets every share, takes no new requests, gives running ones a grace,
-// then wipes everything. One that is sealed already forgets shares all the same. by is the node that was asked to.
+// sealLocal seals this node. It discards all shares, stops accepting requests, gives running requests a grace period,
+// and then wipes all secrets. A node that is already sealed still discards its shares. The argument by names the node
+// that received the seal request.
 func (n *node) sealLocal(ctx context.Context, by string) {
 	n.relay.Drop()
-	n.sealing.add(n.unsealer.Close)
+	n.sealHistory.record(n.unsealer.Close)
 	defer n.collector.Wipe("the node was sealed")
 	defer n.lockBarrier()()
 	if n.catalog.Sealed() {
 		return
 	}
-	if n.cluster.Status().CanWrite { // nothing delays an emergency
+	if n.cluster.Status().CanWrite { // Do not delay an emergency seal for a write that cannot succeed.
 		n.writeUsage(context.WithoutCancel(ctx), usageGrace)
 	}
 	n.catalog.Seal()
 	n.anchors.Forget()
 	n.log.InfoContext(ctx, "the node is sealed", "by", by)
-	n.tell(eventSealed, audit.Pair{Key: "reason", Value: "asked by " + by})
+	n.recordEvent(eventSealed, audit.Pair{Key: "reason", Value: "asked by " + by})
 }

@@ -37,15 +37,15 @@ func (s *Server) openDir(cfg Config) error {
 	return nil
 }
 
-// openState opens what holds and moves records: state machine, catalog, transport,
-// replica, gossip.
+// openState opens the components that store and replicate records: the state machine, catalog, transport, cluster node
+// and gossip.
 func (s *Server) openState(cfg Config, hooks TestHooks) error {
 	n, dir := s.node, s.node.dir
 	n.fsm = fsm.New(fsm.Options{Fatal: s.stop, Logger: s.logs.Of("fsm")})
 	n.catalog = catalog.New(n.fsm, cfg.Partition, s.logs.Of("catalog"))
-	n.catalog.KeysLost(func(err error) {
+	n.catalog.OnKeysLost(func(err error) {
 		if errors.Is(err, catalog.ErrRestored) {
-			n.replaced()
+			n.sealAfterRestore()
 			return
 		}
 		n.log.Error("the cluster went on to keys that this node does not have", "error", err)
@@ -54,16 +54,20 @@ func (s *Server) openState(cfg Config, hooks TestHooks) error {
 	s.closeLater("catalog", func() error { n.closed.Store(true); n.catalog.Seal(); return nil })
 
 	peer := n.files.peer.Load()
-	identity := cluster.NewIdentity(cluster.IdentityConfig{Name: cfg.Name, APIAddr: cfg.APIAddr, PeerAddr: cfg.PeerAddr, Version: hooks.Version, Level: hooks.Level,
-		Peers: expectedPeers(cfg), Replica: cfg.Replica, Dir: dir, FSM: n.fsm, KeyHash: keyOf(peer.cert)})
+	identity := cluster.NewIdentity(cluster.IdentityConfig{Name: cfg.Name, APIAddr: cfg.APIAddr, PeerAddr: cfg.PeerAddr,
+		Version: hooks.Version, Level: hooks.Level,
+		Peers: expectedPeers(cfg), Replica: cfg.Replica, Dir: dir, FSM: n.fsm, KeyHash: keyHash(peer.cert)})
 	var err error
-	n.transport, err = transport.New(transport.Config{Listen: cfg.PeerListen, Listener: hooks.PeerListener, Cert: peer.cert, CA: peer.pool, Name: cfg.Name,
-		MaxFrame: maxFrame, Local: identity.Hello, Check: identity.Check, Ready: identity.Ready, Resolve: identity.Resolve, Dial: hooks.Dial, Logger: s.logs.Of("transport")})
+	n.transport, err = transport.New(transport.Config{Listen: cfg.PeerListen, Listener: hooks.PeerListener,
+		Cert: peer.cert, CA: peer.pool, Name: cfg.Name,
+		MaxFrame: maxFrame, Local: identity.Hello, Check: identity.Check, Ready: identity.Ready,
+		Resolve: identity.Resolve, Dial: hooks.Dial, Logger: s.logs.Of("transport")})
 	if err != nil {
 		return fmt.Errorf("peer_listen: %w", err)
 	}
 	s.closeLater("transport", n.transport.Close)
-	timing := cluster.Timing{HeartbeatTimeout: cfg.Raft.HeartbeatTimeout, ElectionTimeout: cfg.Raft.ElectionTimeout, CommitTimeout: cfg.Raft.CommitTimeout,
+	timing := cluster.Timing{HeartbeatTimeout: cfg.Raft.HeartbeatTimeout, ElectionTimeout: cfg.Raft.ElectionTimeout,
+		CommitTimeout: cfg.Raft.CommitTimeout,
 		TrailingBytes: cfg.Raft.TrailingBytes, SnapshotBytes: cfg.Raft.SnapshotBytes,
 		TrailingLogs: cfg.Raft.TrailingLogs, SnapshotThreshold: cfg.Raft.SnapshotThreshold, SnapshotInterval: cfg.Raft.SnapshotInterval, Checkpoint: cfg.Raft.CheckpointInterval, Soak: cfg.LevelSoak}
 	if hooks.Timing != nil {
@@ -71,15 +75,18 @@ func (s *Server) openState(cfg Config, hooks TestHooks) error {
 	}
 	logOptions := hooks.Log
 	logOptions.Logger, logOptions.OnAppend = s.logs.Of("storage"), n.metrics.LogAppended
-	n.cluster, err = cluster.Open(cluster.Config{Identity: identity, Transport: n.transport, Opened: n.catalog, Bound: n.bound, Longest: n.longestBound, Unfit: n.unfit,
-		Clock: hooks.Clock, Timing: timing, Log: logOptions, Logger: s.logs.Of("replica"), RaftLogger: s.logs.Of("raft"), Events: n.heard})
+	n.cluster, err = cluster.Open(cluster.Config{Identity: identity, Transport: n.transport, Opened: n.catalog,
+		Bound: n.revocationBound, Longest: n.longestBound, Unfit: n.auditProblem,
+		Clock: hooks.Clock, Timing: timing, Log: logOptions, Logger: s.logs.Of("replica"),
+		RaftLogger: s.logs.Of("raft"), Events: n.onClusterEvent})
 	if err != nil {
 		return err
 	}
 	s.closeLater("replica", n.cluster.Close)
 	n.unsealer = seal.NewUnsealer(hooks.UnsealExpiry, cfg.AllowUnlockedMemory)
 	s.closeLater("unsealer", func() error { n.unsealer.Close(); return nil })
-	n.relay = seal.NewRelay(seal.RelayConfig{Members: n.otherMembers, Sealed: n.askSealed, Deliver: n.deliver, Expiry: hooks.UnsealExpiry,
+	n.relay = seal.NewRelay(seal.RelayConfig{Members: n.otherMembers, Sealed: n.askSealed, Deliver: n.deliver,
+		Expiry:        hooks.UnsealExpiry,
 		AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("seal")})
 	s.closeLater("relay", func() error { n.relay.Close(); return nil })
 	s.background("binding of the data directory", n.bindDirectory)
@@ -98,7 +105,7 @@ func (s *Server) openState(cfg Config, hooks TestHooks) error {
 func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing provider.Provider, watch gate.Watch) (
 	*service.Service, error) {
 	n, cfg := s.node, s.node.cfg
-	reach, err := n.issuers()
+	reach, err := n.issuerReach()
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +151,7 @@ func (s *Server) newKeeper() *backup.Keeper {
 		LogNow:        n.cluster.LogNow,
 		Clock:         n.cluster.Clock,
 		ClusterID:     n.dir.ClusterID,
-		Reach:         n.cluster.Reach,
+		Reach:         n.cluster.OldestTimes,
 		Name:          n.cfg.Name,
 		Version:       n.version,
 		Partition:     n.cfg.Partition,
@@ -153,7 +160,7 @@ func (s *Server) newKeeper() *backup.Keeper {
 	}
 }
 
-// openTrail follows the audit file, if there is one, so that its records are found.
+// openTrail starts indexing the audit file, if one is configured, so that its records can be searched.
 func (s *Server) openTrail(cfg Config) gate.Trail {
 	if cfg.Audit.File == "" {
 		return nil
@@ -181,16 +188,16 @@ func gossipSeeds(cfg Config) []string {
 	return seeds
 }
 
-// bound returns the revocation bound that this node knows; a sealed node knows the default only.
-func (n *node) bound() time.Duration {
+// revocationBound returns the revocation bound that this node knows. A sealed node returns the default.
+func (n *node) revocationBound() time.Duration {
 	if v := n.catalog.View(); v != nil {
 		return v.RevocationBound()
 	}
 	return kms.DefaultRevocationBound
 }
 
-// longestBound returns the longest revocation bound that a lease may still have somewhere; a sealed
-// node cannot know.
+// longestBound returns the longest revocation bound that may still apply to a lease on any node. A sealed node cannot
+// know it and returns the maximum.
 func (n *node) longestBound() time.Duration {
 	if v := n.catalog.View(); v != nil {
 		return v.LongestRevocationBound(min(v.LogTime(), n.cluster.Clock()))

@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// Names of the audited calls that are no operations: nobody who makes them has an identity yet.
+// These are the names of audited calls that are not kms operations, because their callers have no identity yet.
 const (
 	eventInit    = "InitializeCluster"
 	eventUnseal  = "SubmitUnsealShare"
@@ -22,9 +22,9 @@ const (
 	eventCancelCollect = "CancelCollect"
 )
 
-// called begins the audit record of a call of the system door. Parameters are never a share, a token
-// or an attempt's id.
-func (n *node) called(ctx context.Context, who sys.Caller, name string, parameters ...audit.Pair) *audit.Record {
+// newCallRecord starts the audit record for a call to the system door. The parameters must never include a share, a
+// token or an attempt ID.
+func (n *node) newCallRecord(ctx context.Context, who sys.Caller, name string, parameters ...audit.Pair) *audit.Record {
 	return &audit.Record{Time: time.Now(), RequestID: who.RequestID, Source: kms.OpSeal.Source, Name: name, Region: n.cfg.Regions[0],
 		SourceIP: who.Addr, UserAgent: who.UserAgent, Parameters: parameters, TLS: audit.TLSOf(who.TLS, who.Host), Node: n.cfg.Name, Door: "sys",
 		TraceID: trace.From(ctx).Trace.String()}
@@ -35,19 +35,20 @@ func (n *node) Refuse(ctx context.Context, who sys.Caller, name string, err erro
 	event := map[string]string{sys.RouteInit: eventInit, sys.RouteUnseal: eventUnseal, sys.RouteCancel: eventCancel,
 		sys.RouteRootKey: eventRootKey, sys.RouteCollect: eventCollect,
 		sys.RouteCancelCollect: eventCancelCollect}[name]
-	return n.recorded(ctx, n.called(ctx, who, event), err)
+	return n.finishRecord(ctx, n.newCallRecord(ctx, who, event), err)
 }
 
-// calledBy begins the audit record of what another node has this one do: an event, not a call.
-func (n *node) calledBy(ctx context.Context, p transport.Peer, name string, details ...audit.Pair) *audit.Record {
-	rec := n.event(name)
+// newPeerRecord starts the audit record for an action that another node requested. The record is a service event, not
+// an API call.
+func (n *node) newPeerRecord(ctx context.Context, p transport.Peer, name string, details ...audit.Pair) *audit.Record {
+	rec := n.newEventRecord(name)
 	rec.Identity, rec.SourceIP, rec.Details = audit.Identity{Type: "Service", PrincipalID: p.Name}, p.Name, details
 	rec.TraceID = trace.From(ctx).Trace.String()
 	return rec
 }
 
-// noteSeal adds how far unsealing is: to a call what came of it, to an event its details.
-func noteSeal(rec *audit.Record, s sys.SealStatus) {
+// addSealStatus adds the progress of unsealing to rec: to the response of a call, or to the details of an event.
+func addSealStatus(rec *audit.Record, s sys.SealStatus) {
 	to := &rec.Response
 	if rec.Service {
 		to = &rec.Details
@@ -59,10 +60,11 @@ func noteSeal(rec *audit.Record, s sys.SealStatus) {
 	}
 }
 
-// recorded writes the record of a call that ends with err, and returns what to answer: err, or
-// kms.CodeAuditBlocked if the record could not be written. That of what was done, or may have been, is written later then.
-func (n *node) recorded(ctx context.Context, rec *audit.Record, err error) error {
-	blocked := n.write(ctx, rec, err)
+// finishRecord writes the audit record of a call that ended with err. It returns the error to send to the caller: err,
+// or kms.CodeAuditBlocked if the record could not be written. In that case, the record of a change that was or may have
+// been made is queued to be written later.
+func (n *node) finishRecord(ctx context.Context, rec *audit.Record, err error) error {
+	blocked := n.writeRecord(ctx, rec, err)
 	if blocked == nil {
 		return err
 	}
@@ -72,8 +74,9 @@ func (n *node) recorded(ctx context.Context, rec *audit.Record, err error) error
 	return blocked
 }
 
-// write writes the record of a call that ends with err; with an error it is not written.
-func (n *node) write(ctx context.Context, rec *audit.Record, err error) error {
+// writeRecord writes the audit record of a call that ended with err. If it returns an error, the record was not
+// written.
+func (n *node) writeRecord(ctx context.Context, rec *audit.Record, err error) error {
 	v := n.fsm.View()
 	rec.Epoch, rec.Index = v.Epoch(), v.Index()
 	if err != nil {
@@ -87,9 +90,10 @@ func (n *node) write(ctx context.Context, rec *audit.Record, err error) error {
 	return blocked
 }
 
-// noted writes the record of a call of another node, which is answered in any case.
-func (n *node) noted(ctx context.Context, rec *audit.Record, err error) {
-	if blocked := n.recorded(ctx, rec, err); kms.CodeOf(blocked) == kms.CodeAuditBlocked {
+// finishPeerRecord writes the audit record of a call from another node. A failure is only logged, because the other
+// node gets its response either way.
+func (n *node) finishPeerRecord(ctx context.Context, rec *audit.Record, err error) {
+	if blocked := n.finishRecord(ctx, rec, err); kms.CodeOf(blocked) == kms.CodeAuditBlocked {
 		n.log.ErrorContext(ctx, "a call of another node is answered though its audit record could not be written", "call", rec.Name, "from", rec.SourceIP, "error", blocked)
 	}
 }

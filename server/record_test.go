@@ -28,8 +28,8 @@ func (f *flaky) Write(b *audit.Batch) error {
 
 func (f *flaky) Close() error { return nil }
 
-// A call of the system door that did something has its record although none could be written in that moment; what was refused, or
-// waited for its record, has none.
+// A call to the system door that had an effect is audited later if its record could not be written at the time. A call
+// that was rejected, or that depended on its record, is not.
 func TestCallsAreOnRecordAfterAll(t *testing.T) {
 	sink := &flaky{}
 	log, err := audit.New(audit.Options{Sinks: []audit.Sink{sink}, Node: "n"})
@@ -46,11 +46,12 @@ func TestCallsAreOnRecordAfterAll(t *testing.T) {
 		{"Done", false, nil}, {"Unknown", false, kms.Errorf(kms.CodeOutcomeUnknown, "")}, {"Refused", false, kms.Errorf(kms.CodeConflict, "")}, {"Read", true, nil},
 	} {
 		rec := &audit.Record{Name: call.name, ReadOnly: call.readOnly, Identity: audit.Identity{Type: "Operator"}}
-		if err := n.recorded(context.Background(), rec, call.err); kms.CodeOf(err) != kms.CodeAuditBlocked {
+		if err := n.finishRecord(context.Background(), rec, call.err); kms.CodeOf(err) != kms.CodeAuditBlocked {
 			t.Errorf("%s: %v", call.name, err)
 		}
 	}
-	if err := n.write(context.Background(), &audit.Record{Name: "Begun"}, nil); kms.CodeOf(err) != kms.CodeAuditBlocked {
+	if err := n.writeRecord(context.Background(), &audit.Record{Name: "Begun"},
+		nil); kms.CodeOf(err) != kms.CodeAuditBlocked {
 		t.Errorf("%v", err)
 	}
 	sink.fail = nil

@@ -15,26 +15,27 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// Calls between nodes that concern the seal. A share travels as the payload of methodShare, over
-// mutual TLS, and, when a rekey is finished, in a question of the service; before it stands how long ago it was given, in nanoseconds, 8 bytes
-// big-endian.
+// These are the calls between nodes that concern the seal. A share is sent over mutual TLS as the payload of
+// methodShare, or inside a service query when a rekey is finished. In the payload of methodShare, the share is preceded
+// by its age in nanoseconds, as 8 big-endian bytes.
 const (
 	methodShare  = "seal.share"
 	methodSeal   = "seal.now"
-	methodSealed = "seal.status" // answers one byte: 1 sealed, 0 unsealed
-	methodAsk    = "service.ask" // a question of a service, sealed by it, and its answer
+	methodSealed = "seal.status" // returns one byte: 1 if sealed, 0 if unsealed
+	methodAsk    = "service.ask" // carries a query that the service has encrypted, and its response
 )
 
-// maxFrame is the most bytes of a call between nodes or its answer: a page of audit records has up to 2 MiB.
+// maxFrame is the maximum size in bytes of a request or response between nodes. A page of audit records can take up to
+// 2 MiB.
 const maxFrame = 4 << 20
 
-// askTimeout is how long another node may take to answer a question.
+// askTimeout is how long another node may take to respond to a query.
 const askTimeout = time.Second
 
 // sealTimeout is how long another node may take to be sealed.
 const sealTimeout = 10 * time.Second
 
-// ageSize is the length of a share's age in front of it.
+// ageSize is the length in bytes of the age that precedes a relayed share.
 const ageSize = 8
 
 // rpcError carries a *kms.Error to another node.
@@ -43,7 +44,7 @@ type rpcError struct{ err *kms.Error }
 func (e rpcError) Error() string   { return e.err.Message }
 func (e rpcError) RPCCode() string { return string(e.err.Code) }
 
-// handlePeers answers the calls of other nodes.
+// handlePeers registers the handlers for calls from other nodes.
 func (n *node) handlePeers() {
 	n.transport.Handle(methodShare, func(ctx context.Context, p transport.Peer, payload []byte) ([]byte, error) {
 		defer secret.Wipe(payload)
@@ -55,7 +56,8 @@ func (n *node) handlePeers() {
 			age, share, err = readShare(payload)
 		}
 		if err == nil {
-			err = n.submitRelayed(ctx, p, c, share, max(age, age+time.Since(arrived))) // max: the sum may overflow
+			// max guards against overflow of the sum
+			err = n.submitRelayed(ctx, p, c, share, max(age, age+time.Since(arrived)))
 		}
 		if err != nil {
 			return nil, rpcError{kms.AsError(err)}
@@ -63,14 +65,14 @@ func (n *node) handlePeers() {
 		return nil, nil
 	})
 	n.transport.Handle(methodSeal, func(ctx context.Context, p transport.Peer, _ []byte) ([]byte, error) {
-		rec := n.calledBy(ctx, p, kms.OpSeal.Name)
+		rec := n.newPeerRecord(ctx, p, kms.OpSeal.Name)
 		if !n.cluster.IsMember(p) {
 			err := kms.Errorf(kms.CodeAccessDenied, "%s is no member of this cluster.", p.Name)
-			n.noted(ctx, rec, err)
+			n.finishPeerRecord(ctx, rec, err)
 			return nil, rpcError{err}
 		}
 		n.sealOnPurpose(ctx, p.Name, true)
-		n.noted(ctx, rec, nil)
+		n.finishPeerRecord(ctx, rec, nil)
 		return nil, nil
 	})
 	n.transport.Handle(methodAsk, func(ctx context.Context, p transport.Peer, question []byte) ([]byte, error) {
@@ -84,7 +86,7 @@ func (n *node) handlePeers() {
 		return answer, nil
 	})
 	n.transport.Handle(methodHeld, func(context.Context, transport.Peer, []byte) ([]byte, error) {
-		return autounseal.Tell(n.dir.Held()), nil
+		return autounseal.EncodeHeld(n.dir.Held()), nil
 	})
 	n.transport.Handle(methodSealed, func(context.Context, transport.Peer, []byte) ([]byte, error) {
 		if n.catalog.Sealed() {
@@ -94,23 +96,23 @@ func (n *node) handlePeers() {
 	})
 }
 
-// submitRelayed gives this node one share that another node relays. A share that changed something
-// leaves a record; those that are relayed again and again do not.
+// submitRelayed submits a share that another node relayed. Shares are relayed repeatedly, so duplicates and shares that
+// this node no longer needs are not audited.
 func (n *node) submitRelayed(ctx context.Context, p transport.Peer, c seal.Config, share []byte, age time.Duration) error {
-	rec := n.calledBy(ctx, p, eventUnseal, audit.Bool("cluster", true))
+	rec := n.newPeerRecord(ctx, p, eventUnseal, audit.Bool("cluster", true))
 	sealed := !n.decrypting.Load() && n.catalog.Sealed()
 	progress, open, err := n.submit(ctx, c, string(share), "", age)
 	if open != nil {
 		err = open()
 	}
 	if code := kms.CodeOf(err); sealed && code != kms.CodeShareDuplicate && code != kms.CodeConflict {
-		noteSeal(rec, n.status(c, progress))
-		n.noted(ctx, rec, err)
+		addSealStatus(rec, n.sealStatusFor(c, progress))
+		n.finishPeerRecord(ctx, rec, err)
 	}
 	return err
 }
 
-// readShare splits the payload of methodShare. The share is a slice of it.
+// readShare splits the payload of methodShare. The returned share aliases payload.
 func readShare(payload []byte) (age time.Duration, share []byte, err error) {
 	if len(payload) < ageSize || payload[0] >= 0x80 {
 		return 0, nil, kms.Errorf(kms.CodeInvalidShare, "The relayed key share cannot be read.")
@@ -118,7 +120,8 @@ func readShare(payload []byte) (age time.Duration, share []byte, err error) {
 	return time.Duration(binary.BigEndian.Uint64(payload)), payload[ageSize:], nil
 }
 
-// deliver brings one share, given that long ago, to one member: to nobody else who has a certificate of that name.
+// deliver sends a share and its age to a member. The peer must be the trusted member itself; a certificate with the
+// member's name is not enough.
 func (n *node) deliver(ctx context.Context, member string, share secret.Bytes, age time.Duration) error {
 	payload := secret.Bytes(binary.BigEndian.AppendUint64(make([]byte, 0, ageSize+len(share)), uint64(max(age, 0))))
 	payload = append(payload, share...)
@@ -151,7 +154,8 @@ func (n *node) Ask(ctx context.Context, question []byte) (answers [][]byte, sile
 	})
 }
 
-// askAll calls all members at once. Their time begins when they are known: without a leader it takes as long to find that out.
+// askAll calls all members concurrently, and returns their responses and the number of members that did not respond.
+// The timeout starts only after the members are known, because without a leader that lookup can take just as long.
 func askAll(ctx context.Context, members func(context.Context) []string, call func(context.Context, string) ([]byte, error)) (answers [][]byte, silent int) {
 	names := members(ctx)
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
@@ -192,7 +196,8 @@ func (n *node) expectedOthers() []string {
 	return names
 }
 
-// otherMembers names the other members of the cluster; before it is known, the expected ones.
+// otherMembers returns the names of the other members of the cluster. Until the membership is known, it returns the
+// configured peers.
 func (n *node) otherMembers(ctx context.Context) []string {
 	members, err := n.cluster.Members(ctx)
 	if err != nil || len(members) == 0 {

@@ -39,7 +39,7 @@ func TestReadShare(t *testing.T) {
 	}
 }
 
-// Without a leader it takes a while to say who the members are. They have their whole time to answer all the same.
+// Without a leader, listing the members is slow. The members still get the full timeout to respond.
 func TestAskAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		members := func(ctx context.Context) []string {
@@ -50,7 +50,7 @@ func TestAskAll(t *testing.T) {
 			return []string{"b", "c", "d"}
 		}
 		answers, silent := askAll(t.Context(), members, func(ctx context.Context, name string) ([]byte, error) {
-			if name == "c" { // it hangs
+			if name == "c" { // Member c hangs.
 				<-ctx.Done()
 			}
 			return []byte(name), ctx.Err()
@@ -61,30 +61,33 @@ func TestAskAll(t *testing.T) {
 	})
 }
 
-// TestSealings: what was given before the node was sealed is refused.
+// TestSealings checks that a share given before the node was sealed is rejected.
 func TestSealings(t *testing.T) {
-	var s sealings
+	var s sealHistory
 	ran := func() error { return nil }
-	before, err := s.since(time.Hour, ran)
+	before, err := s.unlessSealedWithin(time.Hour, ran)
 	if err != nil {
 		t.Errorf("never sealed: %v", err)
 	}
-	s.add(func() {})
-	if s.same(before) {
+	s.record(func() {})
+	if s.notSealedSince(before) {
 		t.Error("what went on when the node was sealed goes on")
 	}
 	s.last = time.Now().Add(-time.Minute)
-	if _, err := s.since(time.Hour, func() error { t.Error("an older share counts"); return nil }); kms.CodeOf(err) != kms.CodeConflict {
+	if _, err := s.unlessSealedWithin(time.Hour, func() error {
+		t.Error("an older share counts")
+		return nil
+	}); kms.CodeOf(err) != kms.CodeConflict {
 		t.Errorf("older: %v", err)
 	}
-	count, err := s.since(time.Second, ran)
-	if err != nil || !s.same(count) {
+	count, err := s.unlessSealedWithin(time.Second, ran)
+	if err != nil || !s.notSealedSince(count) {
 		t.Errorf("younger: %v", err)
 	}
 }
 
-// TestActivateAsksForTheKeysOfTheCluster: another node may have activated the set that replaced the
-// one whose shares were combined here.
+// TestActivateAsksForTheKeysOfTheCluster covers the case where another node has activated a set of shares that replaced
+// the set combined on this node.
 func TestActivateAsksForTheKeysOfTheCluster(t *testing.T) {
 	params := seal.Params{Shares: 2, Threshold: 2}
 	old, _, oldBarrier, err := seal.Initialize(params)
@@ -123,15 +126,15 @@ func TestActivateAsksForTheKeysOfTheCluster(t *testing.T) {
 	}
 }
 
-// A node goes on opening when its caller leaves, and stops when it is sealed.
+// An unseal continues when its caller disconnects, and stops when the node is sealed.
 func TestSealingEndsAnOpening(t *testing.T) {
-	var s sealings
+	var s sealHistory
 	caller, leave := context.WithCancel(t.Context())
-	wanted := s.untilNext(caller)
+	wanted := s.untilNextSeal(caller)
 	if leave(); wanted.Err() != nil {
 		t.Error("it ended with its caller")
 	}
-	if s.add(func() {}); wanted.Err() == nil {
+	if s.record(func() {}); wanted.Err() == nil {
 		t.Error("it goes on")
 	}
 }

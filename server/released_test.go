@@ -7,7 +7,8 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 )
 
-// TestReleased holds the settings, in files and as variables, against what release 1 had. Their flags are those of a command.
+// TestReleased checks the settings, in files and as environment variables, against earlier releases. Their flags are
+// checked with the command.
 func TestReleased(t *testing.T) {
 	var now []string
 	for _, s := range Settings() {
@@ -16,7 +17,7 @@ func TestReleased(t *testing.T) {
 	released.Hold(t, "settings", append(now, settingsIn("", reflect.TypeFor[Config]())...))
 }
 
-// settingsIn lists the settings as a configuration file writes them.
+// settingsIn lists the settings by their names in a configuration file.
 func settingsIn(at string, of reflect.Type) (all []string) {
 	for i := range of.NumField() {
 		f := of.Field(i)

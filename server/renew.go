@@ -18,16 +18,16 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// keyOf names the key of a certificate as members pin it.
-func keyOf(cert tls.Certificate) [32]byte { return sha256.Sum256(cert.Leaf.RawSubjectPublicKeyInfo) }
+// keyHash returns the hash of a certificate's public key, by which members pin each other.
+func keyHash(cert tls.Certificate) [32]byte { return sha256.Sum256(cert.Leaf.RawSubjectPublicKeyInfo) }
 
-// renewable is a listener whose connections have the TLS configuration of the moment.
-type renewable struct {
+// renewableListener is a TLS listener that uses the latest TLS configuration for each new connection.
+type renewableListener struct {
 	net.Listener
 	conf *atomic.Pointer[tls.Config]
 }
 
-func (l renewable) Accept() (net.Conn, error) {
+func (l renewableListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
@@ -35,34 +35,36 @@ func (l renewable) Accept() (net.Conn, error) {
 	return tls.Server(conn, l.conf.Load()), nil
 }
 
-// apiTLS is how the API is served with some files.
+// apiTLS returns the API's TLS configuration for the given credentials.
 func apiTLS(c *credentials, clientCertificates bool) *tls.Config {
 	conf := &tls.Config{Certificates: []tls.Certificate{c.cert}, MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}}
 	if c.pool != nil || clientCertificates {
-		conf.ClientAuth = tls.RequestClientCert // whose word a certificate is, is asked where it is used
+		conf.ClientAuth = tls.RequestClientCert // The certificate is verified later, by the code that uses it.
 	}
 	return conf
 }
 
-// renew puts to use what has changed in the files, and says what keeps it from doing so; what was in use before stays.
-func (n *node) renew(ctx context.Context, now time.Time) (notes []note) {
+// renew applies any changes in the TLS files and returns a note for each change that it could not apply. In that case
+// the previous credentials stay in use.
+func (n *node) renew(ctx context.Context, now time.Time) (notes []warning) {
 	if err := n.renewAPI(now); err != nil {
 		notes = append(notes, apiNote(err))
 	}
 	return slices.Concat(notes, n.renewPeer(ctx), n.renewSinks())
 }
 
-// renewPeer renews what the port between nodes shows and believes. Other nodes know this one by its key and through a CA, so a certificate
-// is shown only when each of them takes it, and a CA is believed until nobody needs it.
-func (n *node) renewPeer(ctx context.Context) (notes []note) {
-	say := func(text, detail string) { notes = append(notes, note{text: "peer_tls: " + text, detail: detail}) }
+// renewPeer renews the certificate and the trusted CAs of the peer port. Other nodes identify this node by its key and
+// its CA, so a new certificate is used only once all reachable nodes accept it, and an old CA stays trusted until no
+// node needs it.
+func (n *node) renewPeer(ctx context.Context) (notes []warning) {
+	say := func(text, detail string) { notes = append(notes, warning{text: "peer_tls: " + text, detail: detail}) }
 	held := n.files.peer.Load()
 	next, err := readCredentials(n.cfg.PeerTLS)
-	if err == nil && next.same(held) {
+	if err == nil && next.equal(held) {
 		return nil
 	}
 	if err == nil {
-		err = next.cut
+		err = next.incompleteErr
 	}
 	if err == nil {
 		err = transport.CheckNode(n.cfg.Name, next.cert, next.pool)
@@ -73,39 +75,42 @@ func (n *node) renewPeer(ctx context.Context) (notes []note) {
 	}
 	use := &credentials{cert: held.cert, pool: next.pool, cas: next.cas}
 	others := n.otherMembers(ctx)
-	if dropped := slices.DeleteFunc(slices.Clone(held.cas), next.names); len(dropped) > 0 {
+	if dropped := slices.DeleteFunc(slices.Clone(held.cas), next.hasCA); len(dropped) > 0 {
 		if need := n.transport.Untrusted(next.pool, others); len(need) > 0 {
-			use.believe(dropped)
-			say("the CAs that ca_file named before are trusted still", "these nodes have not shown a certificate of one that it names now: "+strings.Join(need, ", "))
+			use.addCAs(dropped)
+			say("the CAs that ca_file named before are trusted still",
+				"these nodes have not yet presented a certificate from a CA that is now in ca_file: "+strings.Join(need,
+					", "))
 		}
 	}
-	n.usePeer(use)
+	n.setPeerCredentials(use)
 	if sameChain(next.cert, held.cert) {
 		return notes
 	}
-	if err := n.offer(ctx, next.cert, others); err != nil {
+	if err := n.offerCertificate(ctx, next.cert, others); err != nil {
 		say("the certificate before stays in use", err.Error())
 		return notes
 	}
 	renewed := *use
 	renewed.cert = next.cert
-	n.usePeer(&renewed)
+	n.setPeerCredentials(&renewed)
 	n.log.Info("the port between nodes has a renewed certificate", "ends", next.cert.Leaf.NotAfter)
 	return notes
 }
 
-func (n *node) usePeer(next *credentials) {
+func (n *node) setPeerCredentials(next *credentials) {
 	held := n.files.peer.Swap(next)
-	if next.same(held) {
+	if next.equal(held) {
 		return
 	}
 	n.transport.Renew(next.cert, next.pool)
-	n.cluster.Renewed(keyOf(next.cert))
+	n.cluster.Renewed(keyHash(next.cert))
 }
 
-// offer returns nil once the other nodes take a certificate of this one.
-func (n *node) offer(ctx context.Context, cert tls.Certificate, others []string) error {
-	if key := keyOf(cert); key != keyOf(n.files.peer.Load().cert) {
+// offerCertificate announces a new certificate of this node to the other nodes. It returns nil once all reachable nodes
+// accept the certificate.
+func (n *node) offerCertificate(ctx context.Context, cert tls.Certificate, others []string) error {
+	if key := keyHash(cert); key != keyHash(n.files.peer.Load().cert) {
 		wait, err := n.cluster.OfferKey(ctx, key)
 		if err != nil {
 			return err
@@ -117,19 +122,19 @@ func (n *node) offer(ctx context.Context, cert tls.Certificate, others []string)
 	}
 	for _, name := range others {
 		if err := n.transport.Try(ctx, name, cert); err != nil && !errors.Is(err, transport.ErrUnreachable) {
-			return fmt.Errorf("the renewed one is not taken: %w", err)
+			return fmt.Errorf("the renewed certificate is not accepted: %w", err)
 		}
 	}
 	return nil
 }
 
-// names reports whether a CA is among those of c.
-func (c *credentials) names(ca []byte) bool {
+// hasCA reports whether ca is one of c's CAs.
+func (c *credentials) hasCA(ca []byte) bool {
 	return slices.ContainsFunc(c.cas, func(der []byte) bool { return bytes.Equal(der, ca) })
 }
 
-// believe adds CAs to those of c, which nobody uses yet.
-func (c *credentials) believe(cas [][]byte) {
+// addCAs adds CAs to c, which must not be in use yet.
+func (c *credentials) addCAs(cas [][]byte) {
 	c.cas, c.pool = append(slices.Clone(c.cas), cas...), c.pool.Clone()
 	for _, der := range cas {
 		if ca, err := x509.ParseCertificate(der); err == nil {
@@ -138,29 +143,30 @@ func (c *credentials) believe(cas [][]byte) {
 	}
 }
 
-// renewSinks looks at the files of syslog collectors, which each new connection reads.
-func (n *node) renewSinks() (notes []note) {
+// renewSinks checks the TLS files of the syslog sinks for changes. Each new connection reads these files itself.
+func (n *node) renewSinks() (notes []warning) {
 	held := *n.files.sinks.Load()
 	next := make([]*credentials, len(held))
 	for i, text := range n.cfg.Audit.Sinks {
 		u, err := sink.Parse(text)
 		if err == nil {
-			next[i], err = readCredentials(filesOf(u))
+			next[i], err = readCredentials(sinkTLSFiles(u))
 		}
 		if err == nil {
-			err = next[i].cut
+			err = next[i].incompleteErr
 		}
 		if err != nil {
 			next[i] = held[i]
-			notes = append(notes, note{text: "audit.sinks: the files have changed and are not used", detail: text + ": " + err.Error()})
+			notes = append(notes, warning{text: "audit.sinks: the files have changed and are not used",
+				detail: text + ": " + err.Error()})
 		}
 	}
 	n.files.sinks.Store(&next)
 	return notes
 }
 
-// toCollector is how syslog collectors are connected to.
-func (c *credentials) toCollector() *tls.Config {
+// syslogTLS returns the TLS configuration for connecting to syslog collectors.
+func (c *credentials) syslogTLS() *tls.Config {
 	conf := &tls.Config{RootCAs: c.pool}
 	if c.cert.Leaf != nil {
 		conf.Certificates = []tls.Certificate{c.cert}
@@ -168,8 +174,8 @@ func (c *credentials) toCollector() *tls.Config {
 	return conf
 }
 
-func apiNote(err error) note {
-	return note{text: "api_tls: the files have changed and are not used", detail: err.Error()}
+func apiNote(err error) warning {
+	return warning{text: "api_tls: the files have changed and are not used", detail: err.Error()}
 }
 
 func (n *node) renewAPI(now time.Time) error {
@@ -181,12 +187,12 @@ func (n *node) renewAPI(now time.Time) error {
 	switch {
 	case err != nil:
 		return err
-	case next.same(held):
+	case next.equal(held):
 		return nil
-	case next.cut != nil:
-		return next.cut
+	case next.incompleteErr != nil:
+		return next.incompleteErr
 	}
-	if err := replaces(held.cert.Leaf, next.cert.Leaf, hostOf(n.cfg.APIAddr), now); err != nil {
+	if err := checkReplacement(held.cert.Leaf, next.cert.Leaf, hostOf(n.cfg.APIAddr), now); err != nil {
 		return err
 	}
 	n.files.api.Store(next)
@@ -195,23 +201,25 @@ func (n *node) renewAPI(now time.Time) error {
 	return nil
 }
 
-// replaces reports why clients who take one certificate of the API would not take another.
-func replaces(held, next *x509.Certificate, host string, now time.Time) error {
-	if err := valid(next, now); err != nil {
+// checkReplacement returns an error if clients that accept the current API certificate would reject the next
+// certificate.
+func checkReplacement(current, next *x509.Certificate, host string, now time.Time) error {
+	if err := checkValidity(next, now); err != nil {
 		return err
 	}
-	names := slices.Clone(held.DNSNames)
-	for _, ip := range held.IPAddresses {
+	names := slices.Clone(current.DNSNames)
+	for _, ip := range current.IPAddresses {
 		names = append(names, ip.String())
 	}
 	missing := func(name string) bool { return next.VerifyHostname(strings.Replace(name, "*", "any", 1)) != nil }
-	if held.VerifyHostname(host) == nil && missing(host) || len(names) > 0 && !slices.ContainsFunc(names, func(name string) bool { return !missing(name) }) {
+	if current.VerifyHostname(host) == nil && missing(host) || len(names) > 0 &&
+		!slices.ContainsFunc(names, func(name string) bool { return !missing(name) }) {
 		return fmt.Errorf("the certificate is not for %s as the one before; a node is started anew to change its names", strings.Join(names, ", "))
 	}
 	return nil
 }
 
-func valid(c *x509.Certificate, now time.Time) error {
+func checkValidity(c *x509.Certificate, now time.Time) error {
 	if now.After(c.NotAfter) {
 		return fmt.Errorf("the certificate has expired on %s", c.NotAfter.UTC().Format(time.DateOnly))
 	}
@@ -225,7 +233,8 @@ func sameChain(a, b tls.Certificate) bool {
 	return slices.EqualFunc(a.Certificate, b.Certificate, bytes.Equal)
 }
 
-// same reports whether two readings of files found the same.
-func (c *credentials) same(d *credentials) bool {
-	return sameChain(c.cert, d.cert) && slices.EqualFunc(c.cas, d.cas, bytes.Equal) && (c.cut == nil) == (d.cut == nil)
+// equal reports whether c and d were read from files with the same contents.
+func (c *credentials) equal(d *credentials) bool {
+	return sameChain(c.cert, d.cert) && slices.EqualFunc(c.cas, d.cas, bytes.Equal) &&
+		(c.incompleteErr == nil) == (d.incompleteErr == nil)
 }

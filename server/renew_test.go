@@ -18,7 +18,8 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// What is broken, or would not be taken by those who took the certificate before, is refused, and the old one stays.
+// A renewed certificate that is broken, or that existing clients would reject, is not used. The old certificate stays
+// in use.
 func TestRefusedRenewals(t *testing.T) {
 	for what, test := range map[string]struct {
 		change func(ca *transport.CA, cfg Config)
@@ -54,7 +55,7 @@ func TestRefusedRenewals(t *testing.T) {
 	}
 }
 
-// What other nodes would not take, or would not be taken by its own CA, is refused before anyone hears of it.
+// A renewed peer certificate that other nodes or its own CA would reject is refused before it is announced.
 func TestRefusedPeerRenewals(t *testing.T) {
 	foreign, err := transport.NewCA("foreign", transport.Validity{})
 	if err != nil {
@@ -82,7 +83,7 @@ func TestRefusedPeerRenewals(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			n := &node{cfg: cfg, files: files} // without others to ask
+			n := &node{cfg: cfg, files: files} // There are no other nodes to ask.
 			peer := files.peer.Load()
 			test.change(ca, cfg.PeerTLS)
 			notes := n.renewPeer(t.Context())
@@ -124,7 +125,7 @@ func cutFile(t *testing.T, path string) {
 	}
 }
 
-// halfChain renews a certificate of the API whose file ends inside the certificate of its CA.
+// halfChain writes a renewed API certificate whose file is truncated in the middle of the CA's certificate.
 func halfChain(t *testing.T, ca *transport.CA, to TLSFiles) {
 	t.Helper()
 	pair, err := ca.IssueServer([]string{"127.0.0.1"}, transport.Validity{})
@@ -177,7 +178,7 @@ func TestRenewedForCollector(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.close()
-	// next returns the key of the next connection, for which there has to be something to write.
+	// next returns the client key of the next connection. It appends records, because the sink connects only to write.
 	next := func() [32]byte {
 		for until := time.Now().Add(20 * time.Second); time.Now().Before(until); {
 			if err := log.Append(&audit.Record{Time: time.Now(), Name: "Encrypt"}); err != nil {
@@ -198,15 +199,15 @@ func TestRenewedForCollector(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 3 { // one may have been under way
-		if next() == keyOf(renewed.cert) {
+	for range 3 { // A connection with the old certificate may have been in progress.
+		if next() == keyHash(renewed.cert) {
 			return
 		}
 	}
 	t.Errorf("the collector still sees the first key %x", first)
 }
 
-// New connections to the API get a renewed certificate; those that are open go on.
+// New connections to the API get the renewed certificate, and open connections keep working.
 func TestRenewedAPI(t *testing.T) {
 	ca, cfg := nodeFiles(t)
 	files, err := readFiles(cfg)
@@ -221,7 +222,7 @@ func TestRenewedAPI(t *testing.T) {
 	}
 	server := &http.Server{Handler: http.NotFoundHandler()}
 	defer server.Close()
-	go server.Serve(renewable{inner, &n.apiTLS})
+	go server.Serve(renewableListener{inner, &n.apiTLS})
 	tickets := tls.NewLRUClientSessionCache(0)
 	connect := func() *tls.Conn {
 		conn, err := tls.Dial("tcp", inner.Addr().String(), &tls.Config{RootCAs: ca.Pool(), ClientSessionCache: tickets})
@@ -244,7 +245,7 @@ func TestRenewedAPI(t *testing.T) {
 		answer.Body.Close()
 	}
 	first := connect()
-	ask(first) // which brings a session ticket, too
+	ask(first) // This also obtains a TLS session ticket.
 	issueServer(t, ca, cfg.APITLS, "127.0.0.1", transport.Validity{})
 	if err := n.renewAPI(time.Now()); err != nil {
 		t.Fatal(err)

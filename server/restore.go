@@ -15,19 +15,21 @@ import (
 
 const eventRestore = "RestoreCluster"
 
-// replaced seals the node when a restore has replaced the state: what it has in memory is the state before, and its keys may be others.
-func (n *node) replaced() {
+// sealAfterRestore seals the node after a restore has replaced the state. The node's memory still holds the old state,
+// and the restored state may use different keys.
+func (n *node) sealAfterRestore() {
 	n.relay.Drop()
-	n.sealing.add(n.unsealer.Close)
+	n.sealHistory.record(n.unsealer.Close)
 	defer n.collector.Wipe("the cluster was restored")
 	defer n.lockBarrier()()
 	n.catalog.Seal()
 	n.anchors.Forget()
 	n.log.Warn("the cluster was restored from a backup: the node is sealed, and opens with the backup's key shares")
-	n.tell(eventSealed, audit.Pair{Key: "reason", Value: "a restore"})
+	n.recordEvent(eventSealed, audit.Pair{Key: "reason", Value: "a restore"})
 }
 
-// keepPreviousStates gives the states that are saved before restores their place, and removes each at its end.
+// keepPreviousStates sets the directory for the states that are saved before restores, and starts a task that removes
+// each state when it expires.
 func (s *Server) keepPreviousStates() {
 	n := s.node
 	n.PreviousDir = filepath.Join(n.dir.Path(), "before-restore")
@@ -41,7 +43,7 @@ func (s *Server) keepPreviousStates() {
 			}
 			removed, err := n.RemovePrevious()
 			for _, file := range removed {
-				n.tell("PreviousStateRemoved", audit.Pair{Key: "file", Value: file})
+				n.recordEvent("PreviousStateRemoved", audit.Pair{Key: "file", Value: file})
 			}
 			if err != nil {
 				n.log.Warn("a state from before a restore could not be removed", "error", err)
@@ -53,9 +55,9 @@ func (s *Server) keepPreviousStates() {
 // StageFirst implements sys.Node.
 func (n *node) StageFirst(ctx context.Context, who sys.Caller, q *ceremony.StageSnapshotRequest) error {
 	if err := n.mayInit(who, &sys.InitRequest{InitToken: q.InitToken}); err != nil {
-		return n.recorded(ctx, n.called(ctx, who, eventRestore), err)
+		return n.finishRecord(ctx, n.newCallRecord(ctx, who, eventRestore), err)
 	}
-	_ = n.cluster.SettleLevel(ctx) // staging is refused without the level
+	_ = n.cluster.SettleLevel(ctx) // Staging is rejected until the format level is settled.
 	if s := n.cluster.Status(); !s.Member {
 		return kms.Errorf(kms.CodeUnavailable, "A backup needs a cluster, and %s. Leave machines that are gone for good out of 'peers', on every node.", s.Reason)
 	}
@@ -65,12 +67,12 @@ func (n *node) StageFirst(ctx context.Context, who sys.Caller, q *ceremony.Stage
 
 // RestoreFirst implements sys.Node.
 func (n *node) RestoreFirst(ctx context.Context, who sys.Caller, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, error) {
-	rec := n.called(ctx, who, eventRestore, audit.Bool("drill", q.Drill))
+	rec := n.newCallRecord(ctx, who, eventRestore, audit.Bool("drill", q.Drill))
 	answer, err := n.restoreFirst(ctx, who, q)
 	if err == nil {
 		rec.Response = operator.RestoreElements(answer)
 	}
-	if err := n.recorded(ctx, rec, err); err != nil {
+	if err := n.finishRecord(ctx, rec, err); err != nil {
 		return nil, err
 	}
 	return answer, nil

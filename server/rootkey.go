@@ -10,9 +10,10 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
-// RootAccessKey implements sys.Node. Its callers have no identity: who has a threshold of the shares could read every record anyway.
+// RootAccessKey implements sys.Node. The caller needs no identity, because anyone with a threshold of the shares could
+// read every record anyway.
 func (n *node) RootAccessKey(ctx context.Context, who sys.Caller, given []kms.SensitiveString) (*sys.RootAccessKeyAnswer, error) {
-	rec := n.called(ctx, who, eventRootKey, audit.Int("keyShares", int64(len(given))))
+	rec := n.newCallRecord(ctx, who, eventRootKey, audit.Int("keyShares", int64(len(given))))
 	if err := n.audit.Healthy(); err != nil {
 		return nil, err
 	}
@@ -20,7 +21,7 @@ func (n *node) RootAccessKey(ctx context.Context, who sys.Caller, given []kms.Se
 	if err == nil {
 		rec.Response = []audit.Pair{{Key: "accessKeyId", Value: answer.AccessKeyID}}
 	}
-	if err := n.recorded(ctx, rec, err); err != nil {
+	if err := n.finishRecord(ctx, rec, err); err != nil {
 		return nil, err
 	}
 	return answer, nil

@@ -1,9 +1,9 @@
-// Package server is one node: it reads the configuration, wires every part, starts and stops them in
-// order. Nothing is wired anywhere else; tests and 'lockstep dev' start nodes through New.
+// Package server runs one node. It reads the configuration, wires the components together, and starts and stops them in
+// order. All wiring happens here; tests and 'lockstep dev' also start nodes through New.
 //
-// It promises that a node which cannot protect key memory, read its certificates or own its data directory does not start, and that
-// stopping loses nothing that was acknowledged. The invariant that matters most: the API opens only after Raft, catalog, audit and gate
-// stand behind it.
+// A node does not start if it cannot protect key memory, read its certificates or lock its data directory. Stopping a
+// node loses nothing that was acknowledged. The most important invariant is that the API opens only after Raft, the
+// catalog, the audit log and the gate are ready.
 package server
 
 import (
@@ -29,37 +29,37 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// Seams are what tests put in place of the outside world. The zero value is a real node.
+// TestHooks lets tests replace a node's environment. The zero value gives a real node.
 type TestHooks struct {
-	Version      string // of the product, shown in health and members
-	Level        uint32 // the highest that the node admits to know
+	Version      string // product version, shown in health and member listings
+	Level        uint32 // highest format level that the node claims to support
 	Logger       *slog.Logger
 	APIListener  net.Listener
 	PeerListener net.Listener
-	Dial         func(ctx context.Context, addr string) (net.Conn, error) // to other nodes
+	Dial         func(ctx context.Context, addr string) (net.Conn, error) // dials other nodes
 	Clock        cluster.Clock
-	Log          storage.LogOptions    // the log store's fault seams
-	Timing       func(*cluster.Timing) // faster clocks
-	UnsealExpiry time.Duration         // of an unseal attempt
+	Log          storage.LogOptions    // fault injection for the log store
+	Timing       func(*cluster.Timing) // shortens timeouts and intervals
+	UnsealExpiry time.Duration         // lifetime of an unseal attempt
 }
 
-// Server is one node. Make it with New, run it once with Run.
+// Server is one node. Create it with New, then call Run once.
 type Server struct {
-	node    *node
-	http    *http.Server
-	api     net.Listener
-	scrapes net.Listener // of metrics_listen; nil without one
-	scraped *http.Server // serves it
-	logs    *logs.Logs
-	log     *slog.Logger
-	audit   *audit.Log
-	fatal   chan error    // capacity 1: what stops the node
-	hurry   chan struct{} // closed by StopNow
-	hurried sync.Once
-	closers []closer // in the order of opening
+	node            *node
+	http            *http.Server
+	api             net.Listener
+	metricsListener net.Listener // listener for metrics_listen; nil if unset
+	metricsHTTP     *http.Server // serves the vault listener
+	logs            *logs.Logs
+	log             *slog.Logger
+	audit           *audit.Log
+	fatal           chan error    // capacity 1; the error that stops the node
+	stopNow         chan struct{} // closed by StopNow
+	stopNowOnce     sync.Once
+	closers         []closer // in the order of opening; closed in reverse
 
-	vault     net.Listener // of vault_listen; nil without one
-	vaultHTTP *http.Server // serves it
+	vault     net.Listener // listener for vault_listen; nil if unset
+	vaultHTTP *http.Server // serves metricsListener
 }
 
 type closer struct {
@@ -67,11 +67,13 @@ type closer struct {
 	close func() error
 }
 
-// New builds a node and joins it to its cluster; the API answers once Run is called.
+// New builds a node and joins it to its cluster. The API starts serving when Run is called.
 func New(cfg Config, hooks TestHooks) (_ *Server, err error) {
-	s := &Server{logs: logs.Open(cfg.Log, cfg.Name, hooks.Logger), fatal: make(chan error, 1), hurry: make(chan struct{})}
+	s := &Server{logs: logs.Open(cfg.Log, cfg.Name, hooks.Logger), fatal: make(chan error, 1),
+		stopNow: make(chan struct{})}
 	s.log = s.logs.Of("node")
-	s.closeLater("log", s.logs.Close) // last, with the lines of all others
+	// The log is closed last, so that it receives the final lines of all other components.
+	s.closeLater("log", s.logs.Close)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.close())
@@ -90,25 +92,27 @@ func New(cfg Config, hooks TestHooks) (_ *Server, err error) {
 	if hooks.Version == "" {
 		hooks.Version = "dev"
 	}
-	n := &node{cfg: cfg, version: hooks.Version, log: s.log, files: files, opening: make(chan struct{}, 1),
-		refusals: limit.NewQuota(limit.QuotaConfig{PerSecond: 10, Entries: 1})}
+	n := &node{cfg: cfg, version: hooks.Version, log: s.log, files: files, barrierLock: make(chan struct{}, 1),
+		refusalLogLimit: limit.NewQuota(limit.QuotaConfig{PerSecond: 10, Entries: 1})}
 	n.anchors, n.watch = anchor.New(), newWatch(n)
 	s.node = n
 	n.metrics = n.newMetrics(s.logs.Lost)
-	if err := s.openDir(cfg); err != nil { // first: its lock keeps a second node from this one's files
+	// Lock the data directory first, to keep a second node away from this node's files.
+	if err := s.openDir(cfg); err != nil {
 		return nil, err
 	}
 	s.closeLater("audit key", func() error { n.anchors.Forget(); return nil })
-	auditLog, err := s.openAudit(cfg) // closed after the parts: what they do until then is recorded
+	// The audit log is closed after the components below, so that their last actions are recorded.
+	auditLog, err := s.openAudit(cfg)
 	if err != nil {
 		return nil, err
 	}
 	watching, cancel := context.WithCancel(context.Background())
 	go n.disks.Run(watching)
 	s.closeLater("disks", func() error { cancel(); return nil })
-	n.events = newEvents(auditLog.Append)
+	n.events = newEventRecorder(auditLog.Append)
 	s.closeLater("events", n.events.close)
-	n.tell(eventStarted, audit.Pair{Key: "version", Value: hooks.Version})
+	n.recordEvent(eventStarted, audit.Pair{Key: "version", Value: hooks.Version})
 	if err := s.openState(cfg, hooks); err != nil {
 		return nil, err
 	}
@@ -125,7 +129,7 @@ func New(cfg Config, hooks TestHooks) (_ *Server, err error) {
 	n.service, n.Keeper = svc, s.newKeeper()
 	s.keepPreviousStates()
 	s.openSponsor(cfg)
-	n.handlePeers() // whose calls are audited, and answered by the service
+	n.handlePeers() // Peer calls need the audit log and the service, so they are registered only now.
 	n.cluster.Schedule("keys that are due", svc.RunDue)
 	n.cluster.Schedule("sealing records anew", svc.Reseal)
 	n.cluster.Schedule("restores that were given up", n.DropAbandoned)
@@ -152,32 +156,33 @@ func (s *Server) Run(ctx context.Context) error {
 	if s.vault != nil {
 		go func() { served <- s.vaultHTTP.Serve(s.vault) }()
 	}
-	if s.scrapes != nil {
-		go func() { served <- s.scraped.Serve(s.scrapes) }()
+	if s.metricsListener != nil {
+		go func() { served <- s.metricsHTTP.Serve(s.metricsListener) }()
 	}
 	s.log.Info("the node is up", "api", s.node.cfg.APIAddr, "peers", s.node.cfg.PeerAddr, "version", s.node.version)
 	var err error
 	select {
 	case <-ctx.Done():
 		s.log.Info("stopping", "api_served_for", s.node.cfg.StopDelay)
-		s.node.tell(eventStopping)
+		s.node.recordEvent(eventStopping)
 	case err = <-s.fatal:
 		s.log.Error("the node stops", "error", err)
-		s.node.tell(eventStopping, audit.Pair{Key: "reason", Value: err.Error()})
+		s.node.recordEvent(eventStopping, audit.Pair{Key: "reason", Value: err.Error()})
 	case err = <-served:
 		err = fmt.Errorf("serving the API or the metrics: %w", err)
-		s.node.tell(eventStopping, audit.Pair{Key: "reason", Value: err.Error()})
+		s.node.recordEvent(eventStopping, audit.Pair{Key: "reason", Value: err.Error()})
 	}
 	s.node.stopping.Store(true)
-	patient, cancel := s.patience()
+	shutdownCtx, cancel := s.shutdownContext()
 	defer cancel()
-	s.node.cluster.Resign(patient) // while it serves: what runs here goes on through the next leader
+	// Resign while still serving, so that running requests complete through the next leader.
+	s.node.cluster.Resign(shutdownCtx)
 	if err == nil {
-		err = s.serveOn(served)
+		err = s.serveDuringStopDelay(served)
 	}
-	grace, cancel := context.WithTimeout(patient, 5*time.Second)
+	grace, cancel := context.WithTimeout(shutdownCtx, 5*time.Second)
 	defer cancel()
-	for _, h := range []*http.Server{s.http, s.vaultHTTP, s.scraped} {
+	for _, h := range []*http.Server{s.http, s.vaultHTTP, s.metricsHTTP} {
 		if h != nil && h.Shutdown(grace) != nil {
 			h.Close()
 		}
@@ -186,12 +191,12 @@ func (s *Server) Run(ctx context.Context) error {
 	return errors.Join(err, s.close())
 }
 
-// patience ends when the node is told to wait for nobody.
-func (s *Server) patience() (context.Context, context.CancelFunc) {
+// shutdownContext returns a context that is cancelled when StopNow is called.
+func (s *Server) shutdownContext() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		select {
-		case <-s.hurry:
+		case <-s.stopNow:
 			cancel()
 		case <-ctx.Done():
 		}
@@ -199,13 +204,14 @@ func (s *Server) patience() (context.Context, context.CancelFunc) {
 	return ctx, cancel
 }
 
-// serveOn goes on serving until load balancers, which health tells that the node is stopping, send no more.
-func (s *Server) serveOn(served <-chan error) error {
+// serveDuringStopDelay keeps serving for the configured stop delay. This gives load balancers time to see from the
+// health check that the node is stopping.
+func (s *Server) serveDuringStopDelay(served <-chan error) error {
 	delay := time.NewTimer(s.node.cfg.StopDelay)
 	defer delay.Stop()
 	select {
 	case <-delay.C:
-	case <-s.hurry:
+	case <-s.stopNow:
 	case err := <-s.fatal:
 		return err
 	case err := <-served:
@@ -214,16 +220,16 @@ func (s *Server) serveOn(served <-chan error) error {
 	return nil
 }
 
-// StopNow makes a node that is stopping wait for nobody: neither for load balancers nor for requests that run.
-func (s *Server) StopNow() { s.hurried.Do(func() { close(s.hurry) }) }
+// StopNow makes a stopping node shut down without waiting for load balancers or running requests.
+func (s *Server) StopNow() { s.stopNowOnce.Do(func() { close(s.stopNow) }) }
 
-// ReopenAudit makes the node open its audit file again for the next record, after a rotation.
+// ReopenAudit makes the node reopen its audit file before the next record. Call it after the file has been rotated.
 func (s *Server) ReopenAudit() { s.audit.Reopen() }
 
-// Renew has the node look now whether its certificates were renewed.
+// Renew makes the node check immediately for renewed certificates.
 func (s *Server) Renew() { s.node.watch.wake() }
 
-// stop ends Run with err; only the first call counts.
+// stop makes Run return err. Only the first call has an effect.
 func (s *Server) stop(err error) {
 	select {
 	case s.fatal <- err:
@@ -235,7 +241,7 @@ func (s *Server) closeLater(name string, close func() error) {
 	s.closers = append(s.closers, closer{name, close})
 }
 
-// background runs f until the node closes, which waits for it.
+// background runs f in a goroutine. Closing the server cancels f's context and waits for f to return.
 func (s *Server) background(name string, f func(context.Context)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -243,7 +249,7 @@ func (s *Server) background(name string, f func(context.Context)) {
 	s.closeLater(name, func() error { cancel(); <-done; return nil })
 }
 
-// close closes what was opened, last first.
+// close closes all opened components in reverse order.
 func (s *Server) close() error {
 	var errs []error
 	for i := len(s.closers) - 1; i >= 0; i-- {

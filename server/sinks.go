@@ -29,8 +29,9 @@ func (s *Server) openAudit(cfg Config) (*audit.Log, error) {
 	return s.audit, nil
 }
 
-// openSinks opens every sink that the configuration names, beside each other: one that hangs keeps neither the others nor the start
-// from going on, and comes as an audit.Opening. Those that are open already come with an error.
+// openSinks opens all configured sinks concurrently. A sink that hangs blocks neither the other sinks nor the node's
+// start; it is returned as an audit.Opening. On error, the sinks that did open are returned too, and the caller must
+// close them.
 func (s *Server) openSinks(c AuditConfig) (sinks []audit.Sink, err error) {
 	opened, errs := make([]audit.Sink, 1+len(c.Sinks)), make([]error, 1+len(c.Sinks))
 	var opening sync.WaitGroup
@@ -69,19 +70,20 @@ func (s *Server) openSink(c AuditConfig, text string) (audit.Sink, error) {
 		if u.Kind == sink.Stdout {
 			return sink.OpenStdout()
 		}
-		files, err := readCredentials(filesOf(u))
+		files, err := readCredentials(sinkTLSFiles(u))
 		if err != nil {
 			return nil, err
 		}
 		renewed := func() *tls.Config {
-			files, err := readCredentials(filesOf(u))
-			if err != nil || files.cut != nil { // watch says so
+			files, err := readCredentials(sinkTLSFiles(u))
+			if err != nil || files.incompleteErr != nil { // The certificate watcher reports this problem.
 				return nil
 			}
-			return files.toCollector()
+			return files.syslogTLS()
 		}
-		// It connects when there is something to write.
-		return sink.OpenSyslog(u, sink.SyslogOptions{Node: s.node.cfg.Name, Timeout: c.Timeout, TLS: files.toCollector(), Renewed: renewed}), nil
+		// The sink does not connect until its first write.
+		return sink.OpenSyslog(u, sink.SyslogOptions{Node: s.node.cfg.Name, Timeout: c.Timeout, TLS: files.syslogTLS(),
+			Renewed: renewed}), nil
 	})
 }
 
@@ -95,8 +97,9 @@ func (s *Server) openAuditFile(c AuditConfig, path string) (audit.Sink, error) {
 	})
 }
 
-// unfit implements replica.Config.Unfit: a leader that cannot write its audit records refuses everything.
-func (n *node) unfit() string {
+// auditProblem returns the reason why this node is unfit to lead, or "". It is a callback in cluster.Config. A leader
+// that cannot write audit records would reject every request.
+func (n *node) auditProblem() string {
 	if n.audit.Blocked() {
 		return "this node cannot write its audit records"
 	}

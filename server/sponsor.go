@@ -18,37 +18,37 @@ import (
 
 const eventUnsealPeer = "UnsealPeer"
 
-// openSponsor has this node unseal the members that the share holders have allowed it for.
+// openSponsor starts the task that unseals other members, as far as the share holders have allowed it.
 func (s *Server) openSponsor(cfg Config) {
 	configured := map[string]string{}
 	for _, p := range cfg.Peers {
 		configured[p.Name] = p.Addr
 	}
 	n := s.node
-	n.sponsor = peerunseal.NewSponsor(amongPeers{n.cluster, n}, n.transport, configured)
+	n.sponsor = peerunseal.NewSponsor(peerUnsealNode{n.cluster, n}, n.transport, configured)
 	s.background("unsealing of peers", n.sponsor.Run)
 }
 
-// applicant returns the provider by which the other members unseal this node.
+// applicant returns the auto-unseal provider through which other members unseal this node.
 func (n *node) applicant(key tpm.Key) provider.Provider {
-	return peerunseal.NewApplicant(amongPeers{n.cluster, n}, n.transport, key)
+	return peerunseal.NewApplicant(peerUnsealNode{n.cluster, n}, n.transport, key)
 }
 
-// amongPeers implements peerunseal.Node.
-type amongPeers struct {
+// peerUnsealNode implements peerunseal.Node.
+type peerUnsealNode struct {
 	*cluster.Node
 	n *node
 }
 
-func (a amongPeers) Hello() transport.Hello {
+func (a peerUnsealNode) Hello() transport.Hello {
 	return transport.Hello{Name: a.n.cfg.Name, NodeID: a.n.dir.NodeID(), PeerAddr: a.n.cfg.PeerAddr}
 }
 
-func (a amongPeers) Others(ctx context.Context) []string { return a.n.otherMembers(ctx) }
+func (a peerUnsealNode) Others(ctx context.Context) []string { return a.n.otherMembers(ctx) }
 
-func (amongPeers) Uptime() time.Duration { return platform.Running() }
+func (peerUnsealNode) Uptime() time.Duration { return platform.BootClock() }
 
-func (a amongPeers) Keys() (*seal.Barrier, []seal.Wrapper) {
+func (a peerUnsealNode) Keys() (*seal.Barrier, []seal.Wrapper) {
 	v, held := a.n.catalog.View(), a.n.dir.Held()
 	if v == nil || held.Node || held.Cluster {
 		return nil, nil
@@ -60,9 +60,10 @@ func (a amongPeers) Keys() (*seal.Barrier, []seal.Wrapper) {
 	return v.Barrier(), slices.DeleteFunc(slices.Clone(c.Wrappers), func(w seal.Wrapper) bool { return w.Epoch != v.Epoch() })
 }
 
-func (a amongPeers) Record(ctx context.Context, p transport.Peer, refusal error) error {
+func (a peerUnsealNode) Record(ctx context.Context, p transport.Peer, refusal error) error {
 	if refusal != nil {
 		refusal = kms.Errorf(kms.CodeAccessDenied, "%s does not unseal %s: %s.", a.n.cfg.Name, p.Name, kms.PrintableTo(refusal.Error(), 512))
 	}
-	return a.n.write(ctx, a.n.calledBy(ctx, p, eventUnsealPeer, audit.Pair{Key: "member", Value: p.Name}, audit.Pair{Key: "address", Value: p.PeerAddr}), refusal)
+	return a.n.writeRecord(ctx, a.n.newPeerRecord(ctx, p, eventUnsealPeer, audit.Pair{Key: "member", Value: p.Name},
+		audit.Pair{Key: "address", Value: p.PeerAddr}), refusal)
 }

@@ -15,21 +15,21 @@ import (
 	"github.com/lockstep-kms/lockstep/server/logs"
 )
 
-// A path on a mount that does not answer is taken as written.
+// A path on an unresponsive mount is used as written, without being resolved.
 func TestWithin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang := make(chan struct{})
-		if got := within(time.Second, func() string { <-hang; return "real" }, "written"); got != "written" {
+		if got := callWithTimeout(time.Second, func() string { <-hang; return "real" }, "written"); got != "written" {
 			t.Error(got)
 		}
 		close(hang)
-		if got := within(time.Second, func() string { return "real" }, "written"); got != "real" {
+		if got := callWithTimeout(time.Second, func() string { return "real" }, "written"); got != "real" {
 			t.Error(got)
 		}
 	})
 }
 
-// An audit sink that hangs when it is opened counts as one that fails, whatever else there is, and the start goes on.
+// An audit sink that hangs while opening counts as a failed sink, and does not block the start.
 func TestAuditSinkHangsAtTheStart(t *testing.T) {
 	for _, c := range []struct {
 		require int
@@ -37,7 +37,7 @@ func TestAuditSinkHangsAtTheStart(t *testing.T) {
 	}{{1, true}, {2, false}} {
 		t.Run(fmt.Sprint(c.require, " required"), func(t *testing.T) {
 			dir := t.TempDir()
-			pipe := filepath.Join(dir, "pipe") // whose opening waits for a reader, when that is all that is asked for
+			pipe := filepath.Join(dir, "pipe") // Opening a pipe write-only blocks until it has a reader.
 			if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -59,7 +59,7 @@ func TestAuditSinkHangsAtTheStart(t *testing.T) {
 			if stats := log.Stats().Sinks; !stats[0].Healthy || stats[1].Healthy || stats[1].LastError == nil {
 				t.Errorf("the sinks: %+v", stats)
 			}
-			reader, err := os.OpenFile(pipe, os.O_RDWR, 0) // ends what waits for it
+			reader, err := os.OpenFile(pipe, os.O_RDWR, 0) // This unblocks the pending open.
 			if err != nil {
 				t.Fatal(err)
 			}

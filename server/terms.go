@@ -21,24 +21,24 @@ import (
 	"github.com/lockstep-kms/lockstep/service/operator"
 )
 
-// maxTerms bounds the bytes of a ceremony's terms, which stay in memory and go into audit records.
-const maxTerms = 64 << 10
+// maxTermsBytes limits the size of a ceremony's terms, because they are kept in memory and written to audit records.
+const maxTermsBytes = 64 << 10
 
-// proposal is a holder's shares with the terms that they count for.
+// proposal is a holder's shares together with the terms for which they are submitted.
 type proposal struct {
 	collect.Submission
 	unproven []int // the numbers of new shares that 'rekey prove' has not seen
 }
 
-// propose checks a holder's shares and works out the terms of the ceremony.
+// propose validates a holder's shares and computes the terms of the ceremony.
 func (n *node) propose(ctx context.Context, who sys.Caller, q *ceremony.CollectRequest) (p *proposal, err error) {
 	if q.Ceremony == ceremony.KindRestore || q.Ceremony == ceremony.KindMerge {
 		p, err = n.proposeBackup(who, q)
 	} else {
 		p, err = n.proposeOwn(ctx, q)
 	}
-	if err == nil && len(p.Terms.String()) > maxTerms {
-		err = kms.Errorf(kms.CodeValidation, "The parameters of a ceremony have at most %d bytes.", maxTerms)
+	if err == nil && len(p.Terms.String()) > maxTermsBytes {
+		err = kms.Errorf(kms.CodeValidation, "The parameters of a ceremony have at most %d bytes.", maxTermsBytes)
 	}
 	if err == nil && len(q.AgreedTerms) > 0 && !slices.Equal(q.AgreedTerms, p.Terms.List) {
 		err = kms.Errorf(kms.CodeConflict, "The terms have changed since you saw them, so your share was not counted. "+
@@ -47,8 +47,8 @@ func (n *node) propose(ctx context.Context, who sys.Caller, q *ceremony.CollectR
 	return p, err
 }
 
-// proposeOwn is propose for the cluster's own shares. They are checked first, so that strangers learn nothing from
-// the other refusals.
+// proposeOwn implements propose for the cluster's own shares. The shares are validated first, so that a caller without
+// a valid share learns nothing from the other errors.
 func (n *node) proposeOwn(ctx context.Context, q *ceremony.CollectRequest) (*proposal, error) {
 	if n.keyless() {
 		return nil, n.errNoSealConfig()
@@ -69,7 +69,7 @@ func (n *node) proposeOwn(ctx context.Context, q *ceremony.CollectRequest) (*pro
 	if err != nil {
 		return nil, err
 	}
-	p, err := sharesOf(set, q.KeyShares)
+	p, err := validateShares(set, q.KeyShares)
 	if err != nil {
 		return nil, err
 	}
@@ -86,14 +86,14 @@ func (n *node) proposeOwn(ctx context.Context, q *ceremony.CollectRequest) (*pro
 	case ceremony.KindResetKeyPolicy:
 		r.Scope = kms.Scope{Account: n.cfg.OperatorAccountID, Region: cmp.Or(q.Region, n.cfg.Regions[0])}
 		p.Terms, err = keys.ResetTerms(r, q.KeyID)
-		p.Subject += p.Terms.String() // Several keys can be reset side by side.
+		p.Subject += p.Terms.String() // Several keys can have separate collections at the same time.
 	default:
 		err = kms.Errorf(kms.CodeValidation, "There is no ceremony %s.", kms.Printable(string(q.Ceremony)))
 	}
 	return p, err
 }
 
-// warning names the new shares that may be lost: nobody has proven or submitted them.
+// warning returns a message that lists the new shares that may be lost, because nobody has proven or submitted them.
 func (p *proposal) warning(submitted []int) string {
 	var missing []string
 	for _, number := range p.unproven {
@@ -107,8 +107,9 @@ func (p *proposal) warning(submitted []int) string {
 	return "'rekey prove' has not seen share " + strings.Join(missing, ", ") + ". A lost one cannot be made again."
 }
 
-// proposeBackup is propose for the shares of a backup, which are checked against the seal configuration that the holder
-// has read from the file. A forged one harms nobody: its shares go into a collection of their own, and open nothing.
+// proposeBackup implements propose for the shares of a backup. They are checked against the seal configuration that the
+// holder read from the backup file. A forged configuration is harmless, because its shares go into a separate
+// collection and decrypt nothing.
 func (n *node) proposeBackup(who sys.Caller, q *ceremony.CollectRequest) (*proposal, error) {
 	switch {
 	case !n.keyless():
@@ -128,7 +129,7 @@ func (n *node) proposeBackup(who sys.Caller, q *ceremony.CollectRequest) (*propo
 		return nil, kms.Errorf(kms.CodeConflict, "This backup is of another cluster: restore it on nodes that are not "+
 			"initialized.")
 	}
-	p, err := sharesOf(set, q.KeyShares)
+	p, err := validateShares(set, q.KeyShares)
 	if err != nil {
 		return nil, err
 	}
@@ -139,7 +140,8 @@ func (n *node) proposeBackup(who sys.Caller, q *ceremony.CollectRequest) (*propo
 	return p, err
 }
 
-// backupTerms are those of a restore or a merge. The manifest has the hash of the state, so its hash names the file.
+// backupTerms returns the terms of a restore or a merge. The manifest contains the hash of the state, so the manifest's
+// own hash identifies the backup.
 func backupTerms(q *ceremony.CollectRequest) (ceremony.Terms, error) {
 	m, err := archive.ManifestOf(q.Proof)
 	if err != nil {
@@ -169,8 +171,8 @@ func backupTerms(q *ceremony.CollectRequest) (ceremony.Terms, error) {
 	return t, nil
 }
 
-// redeemBackup is redeem for a restore or a merge. Shares that were collected for the real thing also allow a drill,
-// which does not spend them; those of a drill allow nothing else.
+// redeemBackup is like redeem, but for a restore or a merge. Shares collected for a real run also authorize a drill,
+// which does not use them up. Shares collected for a drill authorize only a drill.
 func (n *node) redeemBackup(ctx context.Context, given []kms.SensitiveString, q ceremony.CollectRequest) (
 	shares []kms.SensitiveString, spend func(), err error) {
 	if gate.Ticket(given) == "" {
@@ -188,8 +190,8 @@ func (n *node) redeemBackup(ctx context.Context, given []kms.SensitiveString, q 
 	return shares, spend, err
 }
 
-// sharesOf checks shares against their set. One that is wrong refuses all that came with it.
-func sharesOf(set seal.Config, given []kms.SensitiveString) (*proposal, error) {
+// validateShares checks shares against their set. One invalid share causes all of them to be rejected.
+func validateShares(set seal.Config, given []kms.SensitiveString) (*proposal, error) {
 	p := &proposal{Submission: collect.Submission{
 		Subject: setDigest(set), Threshold: int(set.Threshold), Shares: map[int]kms.SensitiveString{}}}
 	for _, share := range given {
@@ -202,7 +204,7 @@ func sharesOf(set seal.Config, given []kms.SensitiveString) (*proposal, error) {
 	return p, nil
 }
 
-// setDigest is the same for two seal configurations only if they accept the same shares.
+// setDigest returns a hash that is equal for two seal configurations only if they accept the same shares.
 func setDigest(c seal.Config) string {
 	sum := sha256.Sum256(fmt.Append(nil, c.ClusterID, c.SetID, c.Threshold, c.ShareSalt, c.ShareMACs))
 	return hex.EncodeToString(sum[:])

@@ -12,10 +12,10 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// heardLately is how old a node's view of the state is at most when it unseals by itself.
-const heardLately = 10 * time.Second
+// maxAutoUnsealLag is the maximum age of a node's view of the state at which the node may unseal itself.
+const maxAutoUnsealLag = 10 * time.Second
 
-// methodHeld asks what is sealed on purpose; see autounseal.Tell.
+// methodHeld asks a member whether an operator has sealed the cluster; see autounseal.EncodeHeld.
 const methodHeld = "seal.held"
 
 func (c *Config) validateAutoUnseal(bad func(string, ...any)) {
@@ -26,49 +26,53 @@ func (c *Config) validateAutoUnseal(bad func(string, ...any)) {
 	if err != nil {
 		bad("auto_unseal: %w", err)
 	}
-	if scheme == provider.SchemeFile && c.DataDir != "" && inside(c.DataDir, path) {
+	if scheme == provider.SchemeFile && c.DataDir != "" && isInsideDir(c.DataDir, path) {
 		bad("auto_unseal: a key file in data_dir opens every copy of it; keep it elsewhere, best on another disk")
 	}
 }
 
-// openAutoUnseal has the provider unseal the node, if there is one.
+// openAutoUnseal starts auto-unsealing in the background, if a provider is configured.
 func (s *Server) openAutoUnseal(cfg Config, p provider.Provider) {
 	if p == nil {
 		return
 	}
 	n := s.node
-	n.unattended = &autounseal.Unsealer{Node: unattended{n}, Provider: p, At: cfg.AutoUnseal, AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("seal")}
-	s.background("auto-unseal", n.unattended.Run)
+	n.autoUnsealer = &autounseal.Unsealer{Node: autoUnsealNode{n}, Provider: p, At: cfg.AutoUnseal,
+		AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("seal")}
+	s.background("auto-unseal", n.autoUnsealer.Run)
 }
 
-// unattended is the node as its provider unseals it.
-type unattended struct{ *node }
+// autoUnsealNode adapts the node to the autounseal.Node interface.
+type autoUnsealNode struct{ *node }
 
-// SealConfig implements autounseal.Node. Only who hears of a leader hears that the cluster was sealed on purpose, or that this node was removed.
-func (u unattended) SealConfig() (seal.Config, uint64, bool) {
+// SealConfig implements autounseal.Node. It requires recent contact with a leader, because otherwise the node would not
+// learn that the cluster was sealed on purpose or that the node was removed.
+func (u autoUnsealNode) SealConfig() (seal.Config, uint64, bool) {
 	st := u.cluster.Status()
 	c, revision, err := u.sealConfig()
-	return c, u.fsm.View().Epoch(), err == nil && revision > 0 && st.Member && 0 <= st.Lag && st.Lag < heardLately && st.Quarantined == "" && u.cluster.Removed() == nil
+	return c, u.fsm.View().Epoch(), err == nil && revision > 0 && st.Member && 0 <= st.Lag &&
+		st.Lag < maxAutoUnsealLag && st.Quarantined == "" && u.cluster.Removed() == nil
 }
 
 // Sealed implements autounseal.Node.
-func (u unattended) Sealed() bool { return u.catalog.Sealed() }
+func (u autoUnsealNode) Sealed() bool { return u.catalog.Sealed() }
 
-// SharesOnly implements autounseal.Node. A node that did not run while the cluster was sealed learns it from a majority: one of that was there.
-func (u unattended) SharesOnly(ctx context.Context) (only, known bool) {
+// SharesOnly implements autounseal.Node. A node that was down when the cluster was sealed learns about it by asking a
+// majority, since at least one node of any majority was up at that time.
+func (u autoUnsealNode) SharesOnly(ctx context.Context) (only, known bool) {
 	told, silent := askAll(ctx, u.otherMembers, func(ctx context.Context, name string) ([]byte, error) {
 		return u.transport.Call(ctx, name, methodHeld, nil)
 	})
-	if was := u.dir.Held(); autounseal.Learn(was, told) != was {
-		u.hold(func(h storage.Held) storage.Held { return autounseal.Learn(h, told) })
+	if was := u.dir.Held(); autounseal.MergeHeld(was, told) != was {
+		u.updateHeld(func(h storage.Held) storage.Held { return autounseal.MergeHeld(h, told) })
 	}
 	now := u.dir.Held()
 	return now.Node || now.Cluster, 1+len(told) > silent
 }
 
 // Open implements autounseal.Node.
-func (u unattended) Open(ctx context.Context, c seal.Config, epoch uint64, b *seal.Barrier, name string) error {
-	seals, err := u.sealing.since(0, func() error {
+func (u autoUnsealNode) Open(ctx context.Context, c seal.Config, epoch uint64, b *seal.Barrier, name string) error {
+	seals, err := u.sealHistory.unlessSealedWithin(0, func() error {
 		if h := u.dir.Held(); h.Node || h.Cluster {
 			return errSealedSince()
 		}
@@ -81,19 +85,22 @@ func (u unattended) Open(ctx context.Context, c seal.Config, epoch uint64, b *se
 		b.Wipe()
 		return err
 	}
-	return u.open(ctx, c, b, seals, audit.Pair{Key: "autoUnsealKey", Value: name})
+	return u.completeUnseal(ctx, c, b, seals, audit.Pair{Key: "autoUnsealKey", Value: name})
 }
 
-// sealOnPurpose seals this node until key shares unseal it; cluster: as every other.
+// sealOnPurpose seals this node until it is unsealed with key shares. If cluster is true, every other node is being
+// sealed too.
 func (n *node) sealOnPurpose(ctx context.Context, by string, cluster bool) {
 	change := autounseal.Seal(cluster, n.cluster.LogNow())
-	n.hold(change)
+	n.updateHeld(change)
 	n.sealLocal(ctx, by)
-	n.hold(change)() // again: key shares may just have ended what was before
+	// Apply the change again, because an unseal with key shares may have cleared it in the meantime.
+	n.updateHeld(change)()
 }
 
-// hold changes what is sealed on purpose. What it returns waits for the disk, but not for long: nothing delays sealing.
-func (n *node) hold(change func(storage.Held) storage.Held) (wait func()) {
+// updateHeld changes the record of whether the node is sealed on purpose. The returned function waits for the disk
+// write, but only briefly, because nothing may delay sealing.
+func (n *node) updateHeld(change func(storage.Held) storage.Held) (wait func()) {
 	done, write := make(chan struct{}), n.dir.Hold(change)
 	go func() {
 		defer close(done)
@@ -104,7 +111,7 @@ func (n *node) hold(change func(storage.Held) storage.Held) (wait func()) {
 	return func() {
 		select {
 		case <-done:
-		case <-time.After(lastLook):
+		case <-time.After(shutdownWait):
 		}
 	}
 }

@@ -9,17 +9,17 @@ import (
 )
 
 const (
-	usageEvery = time.Hour   // between writes of what a node remembers of its keys' use
-	usageGrace = time.Second // for the last write before a node is sealed or stops
+	usageEvery = time.Hour   // interval between writes of the key usage held in memory
+	usageGrace = time.Second // timeout for the last write before a node is sealed or stops
 )
 
-// openUsage writes what is remembered of the use of keys every hour, and once more when the node stops.
+// openUsage writes the key usage that is held in memory every hour, and once more when the node stops.
 func (s *Server) openUsage() {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		// Nodes that were started together write at different times.
+		// Randomize the first wait, so that nodes that start together write at different times.
 		for wait := usageEvery/2 + rand.N(usageEvery/2); ; wait = usageEvery {
 			select {
 			case <-ctx.Done():
@@ -32,15 +32,15 @@ func (s *Server) openUsage() {
 	s.closeLater("key usage", func() error {
 		cancel()
 		<-done
-		patient, cancel := s.patience()
+		patient, cancel := s.shutdownContext()
 		defer cancel()
 		s.node.writeUsage(patient, usageGrace)
 		return nil
 	})
 }
 
-// writeUsage writes what this node remembers of the use of keys. What cannot be written now is written the next
-// time, or lost when there is none: it is at most an hour's.
+// writeUsage writes the key usage that this node holds in memory. If the write fails, the next write includes the data.
+// If there is no next write, at most an hour of usage is lost.
 func (n *node) writeUsage(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

@@ -8,7 +8,8 @@ import (
 	"github.com/lockstep-kms/lockstep/api/vault"
 )
 
-// openVault listens for Vault's clients, if the node is to. They share the API's certificate and its limits on requests.
+// openVault starts the listener for Vault clients, if it is configured. The listener shares the API's certificate and
+// request limits.
 func (s *Server) openVault(cfg Config, d *door.Door, svc vault.Service) error {
 	if cfg.VaultListen == "" {
 		return nil
@@ -20,7 +21,7 @@ func (s *Server) openVault(cfg Config, d *door.Door, svc vault.Service) error {
 	s.closeLater("Vault listener", func() error { return ignoreClosed(l.Close()) })
 	s.vault = l
 	if s.node.apiTLS.Load() != nil {
-		s.vault = renewable{l, &s.node.apiTLS}
+		s.vault = renewableListener{l, &s.node.apiTLS}
 	}
 	v := vault.New(vault.Config{Service: svc, Node: s.node, Door: d, MaxPlaintext: cfg.Limits.MaxPlaintextBytes})
 	s.vaultHTTP = door.Server(v.Handler(), s.logs.Of("api"))

@@ -11,26 +11,26 @@ import (
 )
 
 const (
-	watchEvery = 20 * time.Second
-	lastLook   = 2 * time.Second // that a node which stops waits for it
+	watchEvery   = 20 * time.Second
+	shutdownWait = 2 * time.Second // how long a stopping node waits for final background work
 )
 
-// watch looks again and again at what hurts later unless an operator does something, and says it in the log, once, and in
-// health, for as long as it is so.
+// watch periodically checks for problems that will cause harm unless an operator acts. It logs each problem once and
+// shows it in the health response for as long as it lasts.
 type watch struct {
-	node   *node
-	wakeUp chan struct{}          // capacity 1
-	notes  atomic.Pointer[[]note] // of the last look
+	node     *node
+	wakeUp   chan struct{}             // capacity 1
+	warnings atomic.Pointer[[]warning] // warnings from the last check
 }
 
-// note is one thing to be told. It changes only when it is worth being told again.
-type note struct {
-	text   string // for everyone: health is open, so it names no file, address or region
+// warning is one problem to report. Its value changes only when the problem should be logged again.
+type warning struct {
+	text   string // text appears in the unauthenticated health response, so it names no file, address or region.
 	urgent bool
-	detail string // for the log
+	detail string // appears only in the log
 }
 
-func (n note) line() string {
+func (n warning) line() string {
 	if n.detail == "" {
 		return n.text
 	}
@@ -39,17 +39,18 @@ func (n note) line() string {
 
 func newWatch(n *node) *watch {
 	w := &watch{node: n, wakeUp: make(chan struct{}, 1)}
-	w.notes.Store(&[]note{})
+	w.warnings.Store(&[]warning{})
 	return w
 }
 
-// openWatch begins to look.
+// openWatch starts the periodic checks.
 func (s *Server) openWatch() {
 	stop := s.node.watch.start()
-	s.closeLater("watch", func() error { stop(lastLook); return nil })
+	s.closeLater("watch", func() error { stop(shutdownWait); return nil })
 }
 
-// start begins to look. What it returns ends that, and waits so long at most: a file may be where nothing answers any more.
+// start starts the periodic checks. The returned function stops them and waits for at most the given time, because a
+// check may be stuck on a hung file system.
 func (w *watch) start() (stop func(wait time.Duration)) {
 	last, forget := context.WithCancel(context.Background())
 	ctx, cancel := context.WithCancel(last)
@@ -65,13 +66,13 @@ func (w *watch) start() (stop func(wait time.Duration)) {
 	}
 }
 
-// run looks until ctx ends, and then once more, until last does: the others have to know a key that this node, which is stopping, will come
-// back with.
+// run checks periodically until ctx ends. It then renews the peer certificate once more, unless last has ended, because
+// the other members must know the key that this node will restart with.
 func (w *watch) run(ctx, last context.Context) {
 	ticker := time.NewTicker(watchEvery)
 	defer ticker.Stop()
 	for {
-		w.look(ctx, time.Now())
+		w.check(ctx, time.Now())
 		select {
 		case <-ctx.Done():
 			if last.Err() == nil {
@@ -84,7 +85,7 @@ func (w *watch) run(ctx, last context.Context) {
 	}
 }
 
-// wake has it look now.
+// wake triggers a check immediately.
 func (w *watch) wake() {
 	select {
 	case w.wakeUp <- struct{}{}:
@@ -92,10 +93,11 @@ func (w *watch) wake() {
 	}
 }
 
-func (w *watch) look(ctx context.Context, now time.Time) {
-	notes := append(append(w.node.renew(ctx, now), endNotes(w.node.files.ends(), now)...), w.node.regionNotes()...)
+func (w *watch) check(ctx context.Context, now time.Time) {
+	notes := append(append(w.node.renew(ctx, now), expiryNotes(w.node.files.expiries(), now)...),
+		w.node.regionWarnings()...)
 	for _, n := range notes {
-		if !slices.Contains(*w.notes.Load(), n) {
+		if !slices.Contains(*w.warnings.Load(), n) {
 			level := slog.LevelWarn
 			if n.urgent {
 				level = slog.LevelError
@@ -103,13 +105,13 @@ func (w *watch) look(ctx context.Context, now time.Time) {
 			w.node.log.Log(context.Background(), level, n.line())
 		}
 	}
-	w.notes.Store(&notes)
+	w.warnings.Store(&notes)
 }
 
-// text is what health says.
+// text returns the warnings for the health response.
 func (w *watch) text() string {
 	var all []string
-	for _, n := range *w.notes.Load() {
+	for _, n := range *w.warnings.Load() {
 		if !slices.Contains(all, n.text) {
 			all = append(all, n.text)
 		}
@@ -117,8 +119,8 @@ func (w *watch) text() string {
 	return strings.Join(all, "; ")
 }
 
-// regionNotes names regions that hold keys and are not served. A sealed node does not see any.
-func (n *node) regionNotes() []note {
+// regionWarnings warns about regions that hold keys but that this node does not serve. A sealed node reports none.
+func (n *node) regionWarnings() []warning {
 	view := n.catalog.View()
 	if view == nil {
 		return nil
@@ -128,5 +130,6 @@ func (n *node) regionNotes() []note {
 	if len(lost) == 0 {
 		return nil
 	}
-	return []note{{text: "some keys cannot be reached on this node: regions in its configuration leaves theirs out", urgent: true, detail: strings.Join(lost, ", ")}}
+	return []warning{{text: "some keys cannot be reached on this node: their region is missing from the setting " +
+		"regions", urgent: true, detail: strings.Join(lost, ", ")}}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// watched returns the watch of a node with files and without a state.
+// watched returns the certificate watcher of a node that has files but no state.
 func watched(t *testing.T, cfg Config, log io.Writer) *watch {
 	t.Helper()
 	files, err := readFiles(cfg)
@@ -26,7 +26,7 @@ func watched(t *testing.T, cfg Config, log io.Writer) *watch {
 	return n.watch
 }
 
-// A certificate on a disk that does not answer keeps no node from stopping.
+// A certificate on an unresponsive disk does not prevent the node from stopping.
 func TestStopsBesideAFileThatHangs(t *testing.T) {
 	_, cfg := nodeFiles(t)
 	w := watched(t, cfg, io.Discard)
@@ -37,7 +37,8 @@ func TestStopsBesideAFileThatHangs(t *testing.T) {
 		t.Fatal(err)
 	}
 	stop := w.start()
-	pipe, err := os.OpenFile(cfg.APITLS.CertFile, os.O_WRONLY, 0) // returns when the watch reads
+	// This returns once the watcher opens the pipe for reading.
+	pipe, err := os.OpenFile(cfg.APITLS.CertFile, os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +53,7 @@ func TestStopsBesideAFileThatHangs(t *testing.T) {
 	<-stopped
 }
 
-// Health is open: it says what is wrong, and the log alone names files, addresses and errors.
+// Health is public, so it says only what is wrong. File names, addresses and errors go only to the log.
 func TestHealthNamesNoFiles(t *testing.T) {
 	_, cfg := nodeFiles(t)
 	var log strings.Builder
@@ -62,7 +63,7 @@ func TestHealthNamesNoFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w.look(t.Context(), time.Now())
+	w.check(t.Context(), time.Now())
 	said := w.text()
 	for _, part := range []string{"api_tls: the files have changed", "peer_tls: the files have changed"} {
 		if !strings.Contains(said, part) {

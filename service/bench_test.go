@@ -14,43 +14,44 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// idle is a Replica that only ever holds its lease, as cheaply as a real one.
-type idle struct{}
+// leaseOnlyNode is a gate.Node that only holds its lease, as cheaply as a real node.
+type leaseOnlyNode struct{}
 
-func (idle) Propose(context.Context, *fsm.Txn) (fsm.Outcome, error)     { panic("a Raft entry") }
-func (idle) Confirm(context.Context) error                              { panic("a hop") }
-func (idle) Lease() error                                               { return nil }
-func (idle) AwaitAll(context.Context, uint64) (who []string, err error) { return nil, nil }
-func (idle) Seen(*fsm.View) fsm.Clock                                   { return fsm.Clock{} }
-func (idle) Due(int64) bool                                             { return false }
-func (idle) Clock() int64                                               { return servicetest.Epoch }
+func (leaseOnlyNode) Propose(context.Context, *fsm.Txn) (fsm.Outcome, error)     { panic("a Raft entry") }
+func (leaseOnlyNode) Confirm(context.Context) error                              { panic("a hop") }
+func (leaseOnlyNode) Lease() error                                               { return nil }
+func (leaseOnlyNode) AwaitAll(context.Context, uint64) (who []string, err error) { return nil, nil }
+func (leaseOnlyNode) Seen(*fsm.View) fsm.Clock                                   { return fsm.Clock{} }
+func (leaseOnlyNode) Due(int64) bool                                             { return false }
+func (leaseOnlyNode) Clock() int64                                               { return servicetest.Epoch }
 
-// discard is a sink that costs nothing.
+// discard is a sink that drops all records.
 type discard struct{}
 
 func (discard) Name() string             { return "discard" }
 func (discard) Write(*audit.Batch) error { return nil }
 func (discard) Close() error             { return nil }
 
-// subject is a service around a real catalog, with nothing else that costs.
-func subject(b testing.TB) (s *service.Service, who servicetest.Credentials, key string) {
-	return observedSubject(b, nil)
+// benchService returns a service with a real catalog and no-op implementations of everything else.
+func benchService(b testing.TB) (s *service.Service, who servicetest.Credentials, key string) {
+	return observedBenchService(b, nil)
 }
 
-// observedSubject is subject with an observer.
-func observedSubject(b testing.TB, o gate.Observer) (s *service.Service, who servicetest.Credentials, key string) {
+// observedBenchService is like benchService, with an observer.
+func observedBenchService(b testing.TB, o gate.Observer) (s *service.Service, who servicetest.Credentials, key string) {
 	c := servicetest.New(b)
 	n := c.Node(servicetest.Options{})
 	log, err := audit.New(audit.Options{Sinks: []audit.Sink{discard{}}})
 	if err != nil {
 		b.Fatal(err)
 	}
-	s = service.New(gate.Config{Catalog: n.Catalog, Node: idle{}, Authenticator: auth.NewAuthenticator(auth.Options{}), Audit: log, NodeName: "node-1", Observer: o})
+	s = service.New(gate.Config{Catalog: n.Catalog, Node: leaseOnlyNode{},
+		Authenticator: auth.NewAuthenticator(auth.Options{}), Audit: log, NodeName: "node-1", Observer: o})
 	return s, c.Root, n.CreateKey(c.Root)
 }
 
 func BenchmarkEncrypt(b *testing.B) {
-	s, who, key := subject(b)
+	s, who, key := benchService(b)
 	for name, call := range map[string]*gate.Call{
 		"plain":   servicetest.Call(who, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: make([]byte, 32)}),
 		"context": servicetest.Call(who, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: make([]byte, 32), EncryptionContext: map[string]string{"tenant": "a", "purpose": "b"}}),
@@ -66,10 +67,10 @@ func BenchmarkEncrypt(b *testing.B) {
 	}
 }
 
-// BenchmarkEncryptObserved is what metrics cost an encryption: it is done with and without them in turn.
+// BenchmarkEncryptObserved measures the overhead of metrics by encrypting with and without them.
 func BenchmarkEncryptObserved(b *testing.B) {
 	for name, o := range map[string]gate.Observer{"unobserved": nil, "metrics": metrics.New(metrics.Options{Doors: []string{"test"}, Keys: 50, State: func() metrics.State { return metrics.State{} }})} {
-		s, who, key := observedSubject(b, o)
+		s, who, key := observedBenchService(b, o)
 		call := servicetest.Call(who, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: make([]byte, 32)})
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
@@ -83,7 +84,7 @@ func BenchmarkEncryptObserved(b *testing.B) {
 }
 
 func BenchmarkEncryptParallel(b *testing.B) {
-	s, who, key := subject(b)
+	s, who, key := benchService(b)
 	b.ReportAllocs()
 	b.RunParallel(func(pb *testing.PB) {
 		call := servicetest.Call(who, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: make([]byte, 32)})
@@ -96,7 +97,7 @@ func BenchmarkEncryptParallel(b *testing.B) {
 }
 
 func BenchmarkDecrypt(b *testing.B) {
-	s, who, key := subject(b)
+	s, who, key := benchService(b)
 	result, err := s.Do(context.Background(), servicetest.Call(who, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: make([]byte, 32)}))
 	if err != nil {
 		b.Fatal(err)
@@ -110,7 +111,7 @@ func BenchmarkDecrypt(b *testing.B) {
 	}
 }
 
-// BenchmarkCreateKey is everything of a creation but Raft.
+// BenchmarkCreateKey measures key creation without Raft.
 func BenchmarkCreateKey(b *testing.B) {
 	c := servicetest.New(b)
 	n := c.Node(servicetest.Options{Sink: discard{}, MaxKeys: 1 << 40})

@@ -18,14 +18,14 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// panicking is a service that panics with everything it was given.
+// panicking is a service that panics with the whole content of the request.
 type panicking struct{}
 
 func (panicking) Do(_ context.Context, c *gate.Call) (*gate.Result, error) {
 	panic(fmt.Sprintf("%+v %s", c, secretsOf(reflect.ValueOf(c.Request))))
 }
 
-// secrets are what of a request, an answer and their proofs of identity nobody may find anywhere.
+// secrets returns the values in a request, a response and their credentials that must not appear in any output.
 func (f *front) secrets(values ...any) []string {
 	all := []string{f.Root.Secret}
 	for _, v := range values {
@@ -36,9 +36,9 @@ func (f *front) secrets(values ...any) []string {
 	return slices.DeleteFunc(all, func(s string) bool { return len(s) < 8 })
 }
 
-// Plaintexts, ciphertexts, key material, secrets and tokens of every operation, through every door that serves it, are in no
-// audit record, no log line (down to debug) and no refusal, whether the request is allowed, denied, malformed or meets a
-// handler that panics.
+// No audit record, log line (even at debug level) or error contains a plaintext, ciphertext, key material, secret or
+// token. This holds for every operation through every door, whether the request is allowed, denied or malformed, or its
+// handler panics.
 func TestNothingSecretIsShown(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long, and nothing runs beside anything: the run without -short has it")
@@ -51,13 +51,16 @@ func TestNothingSecretIsShown(t *testing.T) {
 			var refusals []byte
 			stranger := servicetest.Credentials{AccessKeyID: f.Root.AccessKeyID, Secret: "canary of a secret that is wrong"}
 			malformed := w.make(op, request, true)
-			if canary := base64.StdEncoding.EncodeToString([]byte(servicetest.Message)); malformed.Body != nil && w.door != "rest" {
-				malformed = newRequest(malformed.Method, malformed.URL.String(), `{"Nonsense":"`+servicetest.Message+`","More":"`+canary+`"}`+canary) // names of members are told, values never
+			if canary := base64.StdEncoding.EncodeToString([]byte(servicetest.Message)); malformed.Body != nil &&
+				w.door != "rest" {
+				// Errors may name fields, but never their values.
+				malformed = newRequest(malformed.Method, malformed.URL.String(),
+					`{"Nonsense":"`+servicetest.Message+`","More":"`+canary+`"}`+canary)
 				malformed.Header.Set("X-Amz-Target", "TrentService."+op.Name)
 			}
 			bearer := w.make(op, request, false)
 			bearer.Header.Set("Authorization", "Bearer "+stranger.Secret)
-			for _, a := range []asked{
+			for _, a := range []doorResult{
 				f.ask(t, w, w.make(op, request, false), stranger),
 				f.ask(t, w, w.make(op, request, true), f.Root),
 				f.ask(t, w, malformed, f.Root),
@@ -70,9 +73,11 @@ func TestNothingSecretIsShown(t *testing.T) {
 			}
 			g := newFront(t)
 			typed := servicetest.ValidRequests[op].Request(g.NewSubject(t, g.Root, op, "alias/a"))
-			answer, err := g.Do(g.Root, op, typed) // what doors encode is known by its type here
+			// Call the service directly to get the typed response that the doors encode.
+			answer, err := g.Do(g.Root, op, typed)
 			servicetest.Want(t, op.Name, err, servicetest.ExpectedCode(op))
-			secrets := append(append(f.secrets(request), g.secrets(typed, answer)...), stranger.Secret, servicetest.Message)
+			secrets := append(append(f.secrets(request), g.secrets(typed, answer)...), stranger.Secret,
+				servicetest.Message)
 			slices.Sort(secrets)
 			texts := map[string][]byte{"the audit records": slices.Concat(f.Lines(), g.Lines()), "the log": slices.Concat(f.log.Bytes(), g.log.Bytes()), "a refusal": refusals}
 			for _, secret := range slices.Compact(secrets) {
@@ -90,7 +95,7 @@ func TestNothingSecretIsShown(t *testing.T) {
 	}
 }
 
-// What a handler panics with reaches neither its answer nor the log.
+// A handler's panic value appears neither in the response nor in the log.
 func TestPanicsShowNothing(t *testing.T) {
 	f := newFront(t)
 	router := f.door.Router()
@@ -101,7 +106,8 @@ func TestPanicsShowNothing(t *testing.T) {
 			continue
 		}
 		w := restWay(rt)
-		request := asRouteTakes(rt, servicetest.Requests("k", "alias/a", []byte("canary of a ciphertext"))[rt.Operation])
+		request := requestForRoute(rt,
+			servicetest.Requests("k", "alias/a", []byte("canary of a ciphertext"))[rt.Operation])
 		if request == nil {
 			continue
 		}
@@ -122,7 +128,7 @@ func TestPanicsShowNothing(t *testing.T) {
 	}
 }
 
-// recordedHeader is a writer that has a header and nothing else.
+// recordedHeader is a ResponseWriter that only keeps a header.
 type recordedHeader http.Header
 
 func (h recordedHeader) Header() http.Header       { return http.Header(h) }

@@ -17,9 +17,11 @@ import (
 
 const aKey = "00000000-0000-4000-8000-000000000001"
 
-// particular are values that mean something to the members of a name.
-var particular = map[string][]string{
-	"KeyID":               {"alias/a", "arn:aws:kms:" + servicetest.FirstRegion + ":" + servicetest.AliceID + ":alias/a", "arn:aws-cn:kms:" + servicetest.FirstRegion + ":" + servicetest.AliceID + ":key/" + aKey, "arn:aws:kms:mars-1:" + servicetest.AliceID + ":key/" + aKey},
+// specialValues lists, by field name, the values that have a special meaning for that field.
+var specialValues = map[string][]string{
+	"KeyID": {"alias/a", "arn:aws:kms:" + servicetest.FirstRegion + ":" + servicetest.AliceID +
+		":alias/a", "arn:aws-cn:kms:" + servicetest.FirstRegion + ":" + servicetest.AliceID + ":key/" + aKey,
+		"arn:aws:kms:mars-1:" + servicetest.AliceID + ":key/" + aKey},
 	"TargetKeyID":         {"alias/b"},
 	"AliasName":           {"alias/aws/x", "alias/"},
 	"KeySpec":             {"SM2", "RSA_2048"},
@@ -44,13 +46,13 @@ var particular = map[string][]string{
 	"StartTime":           {"2030-01-02T03:04:05Z"},
 }
 
-// choice is a value that a member is given, with words for it.
+// choice is a value for a field, with a description.
 type choice struct {
 	words string
 	reflect.Value
 }
 
-// valuesOf are values that a member might not be right with, made from one that it is right with.
+// valuesOf returns potentially invalid values for a field, derived from a valid value.
 func valuesOf(name string, right reflect.Value) (all []choice) {
 	add := func(words string, v any) { all = append(all, choice{words, reflect.ValueOf(v).Convert(right.Type())}) }
 	const odd = "é*?"
@@ -66,7 +68,7 @@ func valuesOf(name string, right reflect.Value) (all []choice) {
 		add("empty", "")
 		add("long", right.String()+long)
 		add("odd", right.String()+odd)
-		for _, s := range particular[name] {
+		for _, s := range specialValues[name] {
 			add(strconv.Quote(s), s)
 		}
 		if right.String() != "" {
@@ -150,16 +152,17 @@ func valuesOf(name string, right reflect.Value) (all []choice) {
 	return all
 }
 
-// member is one with a value, and what a request is refused with that has it: "" when it is right.
-type member struct {
+// fieldCase is a field with a value, and the error for a request with that value. The error is "" if the value is
+// valid.
+type fieldCase struct {
 	field   int
 	words   string
 	value   reflect.Value
 	refusal string
 }
 
-// What each operation refuses in a request stands in testdata/refusals.txt: what is wrong with one member, in the order in
-// which it is told when several are wrong, and, further in, what is told of two members together only.
+// testdata/refusals.txt lists the validation errors of each operation. Errors about a single field appear in the order
+// of precedence that applies when several fields are invalid. Indented lines show errors that need two fields together.
 func TestRefusalsOfRequests(t *testing.T) {
 	w := newWorld(t, servicetest.Options{Regions: servicetest.TwoRegions.Regions})
 	all := servicetest.Requests(aKey, "alias/a", w.Encrypt(t, w.Alice, w.CreateKey(w.Alice), "p", nil))
@@ -167,37 +170,39 @@ func TestRefusalsOfRequests(t *testing.T) {
 	var text strings.Builder
 	for _, op := range slices.Concat(kms.Operations, kms.AWSOperations) {
 		right := rightOf(t, all, op)
-		mend(right)
+		fixRequest(right)
 		who := w.Alice
 		if op.Resource == kms.ResourceCluster {
 			who = w.Root
 		}
-		ask := func(some ...*member) string {
+		ask := func(some ...*fieldCase) string {
 			q := reflect.New(op.RequestType())
 			q.Elem().Set(reflect.ValueOf(right).Elem())
 			for _, one := range some {
 				q.Elem().Field(one.field).Set(one.value)
 			}
 			if _, err := w.Do(who, op, q.Interface()); kms.CodeOf(err) != kms.CodeDryRun {
-				return runs.ReplaceAllString(err.Error(), "aa...")
+				return longRuns.ReplaceAllString(err.Error(), "aa...")
 			}
 			return ""
 		}
 		if refusal := ask(); refusal != "" {
 			t.Errorf("%s: a right request is refused: %s", op.Name, refusal)
 		}
-		var members []*member
+		var members []*fieldCase
 		fields := reflect.VisibleFields(op.RequestType())
 		slices.SortFunc(fields, func(a, b reflect.StructField) int { return strings.Compare(a.Name, b.Name) })
 		for _, field := range fields {
 			q := reflect.New(op.RequestType()).Elem()
 			q.Set(reflect.ValueOf(right).Elem())
-			give(q, field)
+			fillField(q, field)
 			first := len(members)
 			for _, v := range valuesOf(field.Name, q.FieldByIndex(field.Index)) {
-				one := &member{field: field.Index[0], words: field.Name + " " + v.words, value: v.Value}
+				one := &fieldCase{field: field.Index[0], words: field.Name + " " + v.words, value: v.Value}
 				one.refusal = ask(one)
-				if like := slices.IndexFunc(members[first:], func(o *member) bool { return one.refusal != "" && o.refusal == one.refusal }); like >= 0 {
+				if like := slices.IndexFunc(members[first:], func(o *fieldCase) bool {
+					return one.refusal != "" && o.refusal == one.refusal
+				}); like >= 0 {
 					members[first+like].words += ", " + v.words
 				} else {
 					members = append(members, one)
@@ -205,30 +210,32 @@ func TestRefusalsOfRequests(t *testing.T) {
 			}
 		}
 		fmt.Fprintln(&text, op.Name)
-		describe(&text, members, func(a, b *member) string { return ask(a, b) })
+		describe(&text, members, func(a, b *fieldCase) string { return ask(a, b) })
 	}
 	servicetest.Golden(t, "testdata/refusals.txt", text.String())
 }
 
-// runs are what makes a value long.
-var runs = regexp.MustCompile(`a{20,}(\.\.\.)?`)
+// longRuns matches the padding that makes a value long.
+var longRuns = regexp.MustCompile(`a{20,}(\.\.\.)?`)
 
-// describe writes what an operation refuses.
-func describe(text *strings.Builder, members []*member, ask func(a, b *member) string) {
-	both := map[[2]*member]string{}
+// describe writes the validation errors of an operation.
+func describe(text *strings.Builder, members []*fieldCase, ask func(a, b *fieldCase) string) {
+	both := map[[2]*fieldCase]string{}
 	for i, b := range members {
 		for _, a := range members[:i] {
 			if a.field != b.field {
 				refusal := ask(a, b)
-				both[[2]*member{a, b}], both[[2]*member{b, a}] = refusal, refusal
+				both[[2]*fieldCase{a, b}], both[[2]*fieldCase{b, a}] = refusal, refusal
 			}
 		}
 	}
-	wrong := slices.DeleteFunc(slices.Clone(members), func(one *member) bool { return one.refusal == "" })
-	rank := map[*member]int{}
-	for len(wrong) > 0 { // next is what is told before all others
-		next := max(0, slices.IndexFunc(wrong, func(a *member) bool {
-			return !slices.ContainsFunc(wrong, func(b *member) bool { return a.refusal != b.refusal && both[[2]*member{a, b}] == b.refusal })
+	wrong := slices.DeleteFunc(slices.Clone(members), func(one *fieldCase) bool { return one.refusal == "" })
+	rank := map[*fieldCase]int{}
+	for len(wrong) > 0 { // Pick the error that takes precedence over all others.
+		next := max(0, slices.IndexFunc(wrong, func(a *fieldCase) bool {
+			return !slices.ContainsFunc(wrong, func(b *fieldCase) bool {
+				return a.refusal != b.refusal && both[[2]*fieldCase{a, b}] == b.refusal
+			})
 		}))
 		fmt.Fprintf(text, "  %s: %s\n", wrong[next].words, wrong[next].refusal)
 		rank[wrong[next]] = len(rank)
@@ -237,11 +244,11 @@ func describe(text *strings.Builder, members []*member, ask func(a, b *member) s
 	seen := map[string]bool{}
 	for i, b := range members {
 		for _, a := range members[:i] {
-			refusal, told := both[[2]*member{a, b}], a.refusal
+			refusal, told := both[[2]*fieldCase{a, b}], a.refusal
 			if told == "" || b.refusal != "" && rank[b] < rank[a] {
 				told = b.refusal
 			}
-			// Of those that are alike the first stands for all.
+			// Of several equivalent cases, list only the first.
 			if like := fmt.Sprint(a.field, b.field, refusal, a.refusal == "", b.refusal == ""); a.field != b.field && refusal != told && !seen[like] {
 				seen[like] = true
 				fmt.Fprintf(text, "    %s with %s: %s\n", a.words, b.words, cmp.Or(refusal, "right"))
@@ -259,8 +266,8 @@ func TestEveryOperationIsBound(t *testing.T) {
 	}
 }
 
-// The order of the fields of a change stands in testdata/changes.txt. A change that is sent again to a node of another release is
-// known by its fields in their order: none moves, and new ones come last, with the tag `since`.
+// testdata/changes.txt records the field order of each change. A node of another release recognizes a retried change by
+// its fields in order. Fields must therefore never move, and new fields must come last, with the tag `since`.
 func TestFieldsOfChangesKeepTheirOrder(t *testing.T) {
 	s := newWorld(t, servicetest.Options{}).Service
 	var text strings.Builder

@@ -19,18 +19,19 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// trial is a condition key and a request that has it.
+// trial is a test case for one condition key, with a request that supplies the key.
 type trial struct {
 	key      string // condition key
 	operator string
-	yes, no  string // values with which the condition holds, or does not; blanks separate several
+	yes, no  string // space-separated values for which the condition holds, and does not hold
 	op       *kms.Operation
-	edit     func(w *world, s *servicetest.Subject, request any)  // of the request that is right for the operation
-	prepare  func(t *testing.T, w *world, s *servicetest.Subject) // nil: nothing
-	call     func(*gate.Call)                                     // of the call; nil: nothing
-	spec     *kms.CreateKeyRequest                                // instead of the operation's
-	actions  string                                               // that have the condition, instead of the operation's
-	free     string                                               // actions that are allowed without it
+	edit     func(w *world, s *servicetest.Subject, request any)  // modifies the operation's valid request
+	prepare  func(t *testing.T, w *world, s *servicetest.Subject) // optional setup
+	call     func(*gate.Call)                                     // optional; modifies the call
+	spec     *kms.CreateKeyRequest                                // overrides the operation's default kind of key
+	// the actions that get the condition, if not the operation's own
+	actions string
+	free    string // actions that are allowed unconditionally
 }
 
 func (x trial) condition(values string) string {
@@ -66,8 +67,10 @@ func overTLS(c *gate.Call) { c.TLS = true }
 var shopContext = map[string]string{"App": "shop", "Stage": "test"}
 
 var trials = []trial{
-	{key: "aws:PrincipalArn", operator: "ArnEquals", yes: "arn:aws:iam::" + servicetest.AliceID + ":user/carl", no: servicetest.AliceRoot, op: kms.OpDescribeKey},
-	{key: "aws:PrincipalAccount", operator: "StringEquals", yes: servicetest.AliceID, no: servicetest.BobID, op: kms.OpDescribeKey},
+	{key: "aws:PrincipalArn", operator: "ArnEquals", yes: "arn:aws:iam::" + servicetest.AliceID + ":user/carl",
+		no: servicetest.AliceRoot, op: kms.OpDescribeKey},
+	{key: "aws:PrincipalAccount", operator: "StringEquals", yes: servicetest.AliceID, no: servicetest.BobID,
+		op: kms.OpDescribeKey},
 	{key: "aws:PrincipalType", operator: "StringEquals", yes: "User", no: "Account", op: kms.OpDescribeKey},
 	{key: "aws:username", operator: "StringEquals", yes: "carl", no: "dora", op: kms.OpDescribeKey},
 	{key: "aws:PrincipalTag/Team", operator: "StringEquals", yes: "blue", no: "red", op: kms.OpDescribeKey},
@@ -87,11 +90,15 @@ var trials = []trial{
 	{key: "aws:SecureTransport", operator: "Bool", yes: "true", no: "false", op: kms.OpEncrypt, call: overTLS},
 	{key: "aws:MultiFactorAuthPresent", operator: "Bool", yes: "false", no: "true", op: kms.OpDescribeKey},
 	{key: "aws:UserAgent", operator: "StringEquals", yes: "servicetest", no: "curl", op: kms.OpDescribeKey},
-	{key: "aws:RequestedRegion", operator: "StringEquals", yes: servicetest.FirstRegion, no: servicetest.SecondRegion, op: kms.OpDescribeKey},
-	{key: "aws:RequestedRegion", operator: "StringEquals", yes: servicetest.SecondRegion, no: servicetest.FirstRegion, op: kms.OpReplicateKey, actions: "kms:CreateKey", free: "kms:ReplicateKey"},
-	{key: "aws:ResourceAccount", operator: "StringEquals", yes: servicetest.AliceID, no: servicetest.BobID, op: kms.OpDescribeKey},
+	{key: "aws:RequestedRegion", operator: "StringEquals", yes: servicetest.FirstRegion, no: servicetest.SecondRegion,
+		op: kms.OpDescribeKey},
+	{key: "aws:RequestedRegion", operator: "StringEquals", yes: servicetest.SecondRegion, no: servicetest.FirstRegion,
+		op: kms.OpReplicateKey, actions: "kms:CreateKey", free: "kms:ReplicateKey"},
+	{key: "aws:ResourceAccount", operator: "StringEquals", yes: servicetest.AliceID, no: servicetest.BobID,
+		op: kms.OpDescribeKey},
 
-	{key: "kms:CallerAccount", operator: "StringEquals", yes: servicetest.AliceID, no: servicetest.BobID, op: kms.OpEncrypt},
+	{key: "kms:CallerAccount", operator: "StringEquals", yes: servicetest.AliceID, no: servicetest.BobID,
+		op: kms.OpEncrypt},
 	{key: "kms:ViaService", operator: "Null", yes: "true", no: "false", op: kms.OpEncrypt},
 	{key: "kms:KeySpec", operator: "StringEquals", yes: "SYMMETRIC_DEFAULT", no: "RSA_2048", op: kms.OpEncrypt},
 	{key: "kms:KeySpec", operator: "StringEquals", yes: "SYMMETRIC_DEFAULT", no: "RSA_2048", op: kms.OpCreateKey, free: "kms:TagResource"},
@@ -100,13 +107,20 @@ var trials = []trial{
 	{key: "kms:KeyUsage", operator: "StringEquals", yes: "ENCRYPT_DECRYPT", no: "SIGN_VERIFY", op: kms.OpCreateKey, free: "kms:TagResource"},
 	{key: "kms:CustomerMasterKeyUsage", operator: "StringEquals", yes: "SIGN_VERIFY", no: "ENCRYPT_DECRYPT", op: kms.OpSign},
 	{key: "kms:KeyOrigin", operator: "StringEquals", yes: "AWS_KMS", no: "EXTERNAL", op: kms.OpDescribeKey},
-	{key: "kms:KeyOrigin", operator: "StringEquals", yes: "EXTERNAL", no: "AWS_KMS", op: kms.OpDescribeKey, spec: servicetest.ExternalKey},
+	{key: "kms:KeyOrigin", operator: "StringEquals", yes: "EXTERNAL", no: "AWS_KMS", op: kms.OpDescribeKey,
+		spec: servicetest.ExternalKey},
 	{key: "kms:KeyOrigin", operator: "StringEquals", yes: "AWS_KMS", no: "EXTERNAL", op: kms.OpCreateKey, free: "kms:TagResource"},
 	{key: "kms:MultiRegion", operator: "Bool", yes: "false", no: "true", op: kms.OpDescribeKey},
-	{key: "kms:MultiRegion", operator: "Bool", yes: "true", no: "false", op: kms.OpDescribeKey, spec: servicetest.RegionalKey},
-	{key: "kms:MultiRegion", operator: "Bool", yes: "true", no: "false", op: kms.OpCreateKey, free: "kms:TagResource", edit: func(_ *world, _ *servicetest.Subject, q any) { q.(*kms.CreateKeyRequest).MultiRegion = true }},
-	{key: "kms:MultiRegionKeyType", operator: "StringEquals", yes: "PRIMARY", no: "REPLICA", op: kms.OpDescribeKey, spec: servicetest.RegionalKey},
-	{key: "kms:MultiRegionKeyType", operator: "StringEquals", yes: "PRIMARY", no: "REPLICA", op: kms.OpCreateKey, free: "kms:TagResource", edit: func(_ *world, _ *servicetest.Subject, q any) { q.(*kms.CreateKeyRequest).MultiRegion = true }},
+	{key: "kms:MultiRegion", operator: "Bool", yes: "true", no: "false", op: kms.OpDescribeKey,
+		spec: servicetest.RegionalKey},
+	{key: "kms:MultiRegion", operator: "Bool", yes: "true", no: "false", op: kms.OpCreateKey, free: "kms:TagResource",
+		edit: func(_ *world, _ *servicetest.Subject, q any) { q.(*kms.CreateKeyRequest).MultiRegion = true }},
+	{key: "kms:MultiRegionKeyType", operator: "StringEquals", yes: "PRIMARY", no: "REPLICA", op: kms.OpDescribeKey,
+		spec: servicetest.RegionalKey},
+	{key: "kms:MultiRegionKeyType", operator: "StringEquals", yes: "PRIMARY", no: "REPLICA", op: kms.OpCreateKey,
+		free: "kms:TagResource", edit: func(_ *world, _ *servicetest.Subject, q any) {
+			q.(*kms.CreateKeyRequest).MultiRegion = true
+		}},
 	{key: "kms:RequestAlias", operator: "StringLike", yes: "alias/trial-*", no: "alias/other", op: kms.OpEncrypt, edit: byAlias},
 	{key: "kms:RequestAlias", operator: "Null", yes: "true", no: "false", op: kms.OpEncrypt},
 	{key: "kms:ResourceAliases", operator: "ForAnyValue:StringLike", yes: "alias/trial-*", no: "alias/other", op: kms.OpEncrypt},
@@ -133,10 +147,11 @@ var trials = []trial{
 	{key: "kms:SigningAlgorithm", operator: "StringEquals", yes: "ECDSA_SHA_256", no: "ECDSA_SHA_384", op: kms.OpSign},
 	{key: "kms:SigningAlgorithm", operator: "StringEquals", yes: "ECDSA_SHA_256", no: "ECDSA_SHA_384", op: kms.OpVerify},
 	{key: "kms:MessageType", operator: "StringEquals", yes: "RAW", no: "DIGEST", op: kms.OpSign},
-	{key: "kms:MessageType", operator: "StringEquals", yes: "DIGEST", no: "RAW", op: kms.OpSign, edit: func(_ *world, _ *servicetest.Subject, request any) {
-		q := request.(*kms.SignRequest)
-		q.MessageType, q.Message = "DIGEST", servicetest.DigestOf(kms.ECDSASHA256, q.Message)
-	}},
+	{key: "kms:MessageType", operator: "StringEquals", yes: "DIGEST", no: "RAW", op: kms.OpSign,
+		edit: func(_ *world, _ *servicetest.Subject, request any) {
+			q := request.(*kms.SignRequest)
+			q.MessageType, q.Message = "DIGEST", servicetest.DigestOf(kms.ECDSASHA256, q.Message)
+		}},
 	{key: "kms:MessageType", operator: "StringEquals", yes: "RAW", no: "DIGEST", op: kms.OpVerify},
 	{key: "kms:MacAlgorithm", operator: "StringEquals", yes: "HMAC_SHA_256", no: "HMAC_SHA_512", op: kms.OpGenerateMac},
 	{key: "kms:MacAlgorithm", operator: "StringEquals", yes: "HMAC_SHA_256", no: "HMAC_SHA_512", op: kms.OpVerifyMac},
@@ -147,44 +162,54 @@ var trials = []trial{
 	{key: "kms:GrantConstraintType", operator: "StringEquals", yes: "EncryptionContextEquals", no: "EncryptionContextSubset", op: kms.OpCreateGrant, edit: constrained(false)},
 	{key: "kms:GrantConstraintType", operator: "StringEquals", yes: "EncryptionContextSubset", no: "EncryptionContextEquals", op: kms.OpCreateGrant, edit: constrained(true)},
 	{key: "kms:GrantConstraintType", operator: "Null", yes: "true", no: "false", op: kms.OpCreateGrant},
-	{key: "kms:GranteePrincipal", operator: "StringEquals", yes: servicetest.BobRoot, no: servicetest.AliceRoot, op: kms.OpCreateGrant},
-	{key: "kms:RetiringPrincipal", operator: "StringEquals", yes: servicetest.AliceRoot, no: servicetest.BobRoot, op: kms.OpCreateGrant},
-	{key: "kms:RetiringPrincipal", operator: "Null", yes: "true", no: "false", op: kms.OpCreateGrant, edit: func(_ *world, _ *servicetest.Subject, q any) { q.(*kms.CreateGrantRequest).RetiringPrincipal = "" }},
+	{key: "kms:GranteePrincipal", operator: "StringEquals", yes: servicetest.BobRoot, no: servicetest.AliceRoot,
+		op: kms.OpCreateGrant},
+	{key: "kms:RetiringPrincipal", operator: "StringEquals", yes: servicetest.AliceRoot, no: servicetest.BobRoot,
+		op: kms.OpCreateGrant},
+	{key: "kms:RetiringPrincipal", operator: "Null", yes: "true", no: "false", op: kms.OpCreateGrant,
+		edit: func(_ *world, _ *servicetest.Subject, q any) { q.(*kms.CreateGrantRequest).RetiringPrincipal = "" }},
 	{key: "kms:GrantIsForAWSResource", operator: "Bool", yes: "false", no: "true", op: kms.OpCreateGrant},
 	{key: "kms:GrantIsForAWSResource", operator: "Bool", yes: "false", no: "true", op: kms.OpListGrants},
 	{key: "kms:GrantIsForAWSResource", operator: "Bool", yes: "false", no: "true", op: kms.OpRevokeGrant},
 
 	{key: "kms:RotationPeriodInDays", operator: "NumericGreaterThanEquals", yes: "365", no: "366", op: kms.OpEnableKeyRotation},
-	{key: "kms:RotationPeriodInDays", operator: "NumericGreaterThanEquals", yes: "90", no: "91", op: kms.OpEnableKeyRotation, edit: func(_ *world, _ *servicetest.Subject, q any) {
-		q.(*kms.EnableKeyRotationRequest).RotationPeriodInDays = new(90)
-	}},
+	{key: "kms:RotationPeriodInDays", operator: "NumericGreaterThanEquals", yes: "90", no: "91",
+		op: kms.OpEnableKeyRotation, edit: func(_ *world, _ *servicetest.Subject, q any) {
+			q.(*kms.EnableKeyRotationRequest).RotationPeriodInDays = new(90)
+		}},
 	{key: "kms:ScheduleKeyDeletionPendingWindowInDays", operator: "NumericGreaterThanEquals", yes: "7", no: "8", op: kms.OpScheduleKeyDeletion},
-	{key: "kms:ScheduleKeyDeletionPendingWindowInDays", operator: "NumericGreaterThanEquals", yes: "30", no: "31", op: kms.OpScheduleKeyDeletion, edit: func(_ *world, _ *servicetest.Subject, q any) {
-		q.(*kms.ScheduleKeyDeletionRequest).PendingWindowInDays = nil
-	}},
+	{key: "kms:ScheduleKeyDeletionPendingWindowInDays", operator: "NumericGreaterThanEquals", yes: "30", no: "31",
+		op: kms.OpScheduleKeyDeletion, edit: func(_ *world, _ *servicetest.Subject, q any) {
+			q.(*kms.ScheduleKeyDeletionRequest).PendingWindowInDays = nil
+		}},
 	{key: "kms:TrailingDaysWithoutKeyUsage", operator: "NumericLessThan", yes: "1", no: "0", op: kms.OpScheduleKeyDeletion},
 	{key: "kms:TrailingDaysWithoutKeyUsage", operator: "NumericGreaterThanEquals", yes: "0", no: "1", op: kms.OpDisableKey},
 	{key: "kms:TrailingDaysWithoutKeyUsage", operator: "Null", yes: "true", no: "false", op: kms.OpEncrypt},
 	{key: "kms:BypassPolicyLockoutSafetyCheck", operator: "Bool", yes: "false", no: "true", op: kms.OpPutKeyPolicy},
-	{key: "kms:BypassPolicyLockoutSafetyCheck", operator: "Bool", yes: "true", no: "false", op: kms.OpPutKeyPolicy, edit: func(_ *world, _ *servicetest.Subject, q any) {
-		q.(*kms.PutKeyPolicyRequest).BypassPolicyLockoutSafetyCheck = true
-	}},
-	{key: "kms:BypassPolicyLockoutSafetyCheck", operator: "Bool", yes: "true", no: "false", op: kms.OpCreateKey, free: "kms:TagResource", edit: func(_ *world, _ *servicetest.Subject, q any) {
-		q.(*kms.CreateKeyRequest).BypassPolicyLockoutSafetyCheck = true
-	}},
+	{key: "kms:BypassPolicyLockoutSafetyCheck", operator: "Bool", yes: "true", no: "false", op: kms.OpPutKeyPolicy,
+		edit: func(_ *world, _ *servicetest.Subject, q any) {
+			q.(*kms.PutKeyPolicyRequest).BypassPolicyLockoutSafetyCheck = true
+		}},
+	{key: "kms:BypassPolicyLockoutSafetyCheck", operator: "Bool", yes: "true", no: "false", op: kms.OpCreateKey,
+		free: "kms:TagResource", edit: func(_ *world, _ *servicetest.Subject, q any) {
+			q.(*kms.CreateKeyRequest).BypassPolicyLockoutSafetyCheck = true
+		}},
 	{key: "kms:BypassPolicyLockoutSafetyCheck", operator: "Bool", yes: "false", no: "true", op: kms.OpReplicateKey, free: "kms:CreateKey"},
-	{key: "kms:ReplicaRegion", operator: "StringEquals", yes: servicetest.SecondRegion, no: servicetest.FirstRegion, op: kms.OpReplicateKey, free: "kms:CreateKey"},
-	{key: "kms:PrimaryRegion", operator: "StringEquals", yes: servicetest.SecondRegion, no: servicetest.FirstRegion, op: kms.OpUpdatePrimaryRegion},
+	{key: "kms:ReplicaRegion", operator: "StringEquals", yes: servicetest.SecondRegion, no: servicetest.FirstRegion,
+		op: kms.OpReplicateKey, free: "kms:CreateKey"},
+	{key: "kms:PrimaryRegion", operator: "StringEquals", yes: servicetest.SecondRegion, no: servicetest.FirstRegion,
+		op: kms.OpUpdatePrimaryRegion},
 	{key: "kms:WrappingAlgorithm", operator: "StringEquals", yes: "RSAES_OAEP_SHA_256", no: "RSAES_OAEP_SHA_1", op: kms.OpGetParametersForImport},
 	{key: "kms:WrappingKeySpec", operator: "StringEquals", yes: "RSA_2048", no: "RSA_4096", op: kms.OpGetParametersForImport},
 	{key: "kms:ExpirationModel", operator: "StringEquals", yes: "KEY_MATERIAL_DOES_NOT_EXPIRE", no: "KEY_MATERIAL_EXPIRES", op: kms.OpImportKeyMaterial},
-	{key: "kms:ValidTo", operator: "DateLessThan", yes: "9000-01-01T00:00:00Z", no: "2020-01-01T00:00:00Z", op: kms.OpImportKeyMaterial, edit: func(w *world, _ *servicetest.Subject, request any) {
-		q := request.(*kms.ImportKeyMaterialRequest)
-		q.ExpirationModel, q.ValidTo = kms.MaterialExpires, w.After(24*time.Hour)
-	}},
+	{key: "kms:ValidTo", operator: "DateLessThan", yes: "9000-01-01T00:00:00Z", no: "2020-01-01T00:00:00Z",
+		op: kms.OpImportKeyMaterial, edit: func(w *world, _ *servicetest.Subject, request any) {
+			q := request.(*kms.ImportKeyMaterialRequest)
+			q.ExpirationModel, q.ValidTo = kms.MaterialExpires, w.After(24*time.Hour)
+		}},
 }
 
-// untried are condition keys without a trial, and why.
+// untried lists the condition keys that have no trial, with the reason.
 var untried = map[string]string{
 	"aws:userid": "of the principal, see package auth", "aws:tokenissuetime": "likewise", "aws:federatedprovider": "likewise",
 	"aws:principalisawsservice": "likewise", "aws:viaawsservice": "likewise",
@@ -192,7 +217,8 @@ var untried = map[string]string{
 	"kms:key":       "a type of resources",
 }
 
-// Every condition key that the code or docs/reference/access.md knows has a trial, is in that page, and is no mistake to policy lint.
+// Every condition key in the code or in docs/reference/access.md must have a trial, be listed on that page, and be
+// accepted by policy lint.
 func TestEveryConditionKeyIsTried(t *testing.T) {
 	tried := maps.Clone(untried)
 	for _, x := range trials {
@@ -204,13 +230,13 @@ func TestEveryConditionKeyIsTried(t *testing.T) {
 	}
 	_, list, _ := strings.Cut(string(page), "\n## Condition keys\n")
 	list, _, _ = strings.Cut(list, "\nOthers: ")
-	list += "`kms:CustomerMasterKeySpec` `kms:CustomerMasterKeyUsage`" // earlier names of AWS
+	list += "`kms:CustomerMasterKeySpec` `kms:CustomerMasterKeyUsage`" // AWS's older names
 	inPage := map[string]string{}
 	for _, name := range regexp.MustCompile("`((?:aws|kms):[^`]+)`").FindAllStringSubmatch(list, -1) {
 		inPage[family(name[1])] = name[1]
 	}
 	known := slices.Collect(maps.Keys(inPage))
-	files, err := filepath.Glob("*/*.go") // each subject knows its own
+	files, err := filepath.Glob("*/*.go") // Each package defines its own condition keys.
 	if err != nil || len(files) < 50 {
 		t.Fatal(len(files), err)
 	}
@@ -234,7 +260,8 @@ func TestEveryConditionKeyIsTried(t *testing.T) {
 		if inPage[name] == "" && untried[name] == "" {
 			t.Errorf("%s is not in docs/reference/access.md", name)
 		}
-		d, err := policy.Parse(policy.IdentityPolicy, string(servicetest.Permit("kms:*", "*", `{"Null":{"`+cmp.Or(inPage[name], name)+`":"true"}}`)))
+		d, err := policy.Parse(policy.IdentityPolicy,
+			string(servicetest.Permit("kms:*", "*", `{"Null":{"`+cmp.Or(inPage[name], name)+`":"true"}}`)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -244,7 +271,7 @@ func TestEveryConditionKeyIsTried(t *testing.T) {
 	}
 }
 
-// family is a condition key in lower case, without the part of its author's.
+// family returns a condition key in lower case, without its user-defined suffix.
 func family(key string) string {
 	name, _, _ := strings.Cut(key, "/")
 	if parts := strings.Split(name, ":"); len(parts) > 2 {
@@ -253,8 +280,8 @@ func family(key string) string {
 	return strings.ToLower(name)
 }
 
-// A real request is allowed where the condition holds, and denied where it does not; where a Deny statement has the
-// condition it is the other way round.
+// A real request is allowed if the condition holds and denied if it does not. With the condition in a Deny statement,
+// the results are reversed.
 func TestConditions(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	carl := w.NewUserOf(t, w.Alice, "carl", "")
@@ -286,12 +313,18 @@ func TestConditions(t *testing.T) {
 			policy kms.PolicyDocument
 			code   kms.Code
 		}{
-			{servicetest.Policy(servicetest.Statement("Allow", actions, "*", x.condition(x.no)), servicetest.Statement("Allow", free, "*")), kms.CodeAccessDenied},
-			{servicetest.Policy(servicetest.Statement("Allow", "kms:*", "*"), servicetest.Statement("Deny", actions, "*", x.condition(x.yes))), kms.CodeAccessDenied},
-			{servicetest.Policy(servicetest.Statement("Allow", actions, "*", x.condition(x.yes)), servicetest.Statement("Allow", free, "*"), servicetest.Statement("Deny", actions, "*", x.condition(strings.Fields(x.no)[0]))), ""},
+			{servicetest.Policy(servicetest.Statement("Allow", actions, "*", x.condition(x.no)),
+				servicetest.Statement("Allow", free, "*")), kms.CodeAccessDenied},
+			{servicetest.Policy(servicetest.Statement("Allow", "kms:*", "*"),
+				servicetest.Statement("Deny", actions, "*", x.condition(x.yes))), kms.CodeAccessDenied},
+			{servicetest.Policy(servicetest.Statement("Allow", actions, "*", x.condition(x.yes)),
+				servicetest.Statement("Allow", free, "*"), servicetest.Statement("Deny", actions, "*",
+					x.condition(strings.Fields(x.no)[0]))), ""},
 		} {
-			if one.code == "" && strings.HasPrefix(x.operator, "For") { // several values: the Deny would meet others
-				one.policy = servicetest.Policy(servicetest.Statement("Allow", actions, "*", x.condition(x.yes)), servicetest.Statement("Allow", free, "*"))
+			// With several values, the Deny would match other values too.
+			if one.code == "" && strings.HasPrefix(x.operator, "For") {
+				one.policy = servicetest.Policy(servicetest.Statement("Allow", actions, "*", x.condition(x.yes)),
+					servicetest.Statement("Allow", free, "*"))
 			}
 			w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl", one.policy)
 			if err := do(); kms.CodeOf(err) != one.code {
@@ -301,7 +334,7 @@ func TestConditions(t *testing.T) {
 	}
 }
 
-// topicOf is topic with the trial's own kind of key and preparation.
+// topicOf is like topic, but uses the trial's own kind of key and setup.
 func (w *world) topicOf(t *testing.T, x trial, alias string) *servicetest.Subject {
 	t.Helper()
 	s := w.NewSubject(t, w.Alice, x.op, alias)
@@ -315,12 +348,13 @@ func (w *world) topicOf(t *testing.T, x trial, alias string) *servicetest.Subjec
 	return s
 }
 
-// The same conditions decide in key policies.
+// The same conditions work in key policies.
 func TestConditionsOfKeyPolicies(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	dora, key := w.NewUserOf(t, w.Bob, "dora", servicetest.Permit("kms:*", "*")), w.CreateKey(w.Alice)
 	encrypt := func(context map[string]string) error {
-		_, err := w.Do(dora, kms.OpEncrypt, &kms.EncryptRequest{KeyID: servicetest.KeyARN(key), Plaintext: []byte("p"), EncryptionContext: context})
+		_, err := w.Do(dora, kms.OpEncrypt, &kms.EncryptRequest{KeyID: servicetest.KeyARN(key), Plaintext: []byte("p"),
+			EncryptionContext: context})
 		return err
 	}
 	for _, row := range []struct {
@@ -333,7 +367,7 @@ func TestConditionsOfKeyPolicies(t *testing.T) {
 		{`{"StringEquals":{"aws:ResourceAccount":"` + servicetest.AliceID + `"}}`, nil, ""},
 		{`{"StringEquals":{"kms:EncryptionContext:App":"shop"}}`, shopContext, ""},
 		{`{"StringEquals":{"kms:EncryptionContext:App":"shop"}}`, map[string]string{"app": "shop"}, ""},
-		// Of two spellings the one that the policy has counts.
+		// If the context has two spellings of a name, the policy's spelling wins.
 		{`{"StringEquals":{"kms:EncryptionContext:app":"shop"}}`, map[string]string{"App": "bank", "app": "shop"}, ""},
 		{`{"StringEquals":{"kms:EncryptionContext:App":"shop"}}`, map[string]string{"App": "bank", "app": "shop"}, kms.CodeAccessDenied},
 		{`{"StringEquals":{"kms:EncryptionContext:App":"shop"}}`, nil, kms.CodeAccessDenied},
@@ -345,12 +379,13 @@ func TestConditionsOfKeyPolicies(t *testing.T) {
 	}
 }
 
-// Of a re-encryption each key is asked about with its own algorithm and context.
+// In a re-encryption, each key is authorized with its own algorithm and context.
 func TestReEncryptionHasTwoConditions(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	carl := w.NewUserOf(t, w.Alice, "carl", "")
 	asymmetric := w.NewKey(t, w.Alice, &kms.CreateKeyRequest{KeySpec: kms.RSA2048, KeyUsage: kms.EncryptDecrypt}).KeyID
-	a := w.Must(t, w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: asymmetric, Plaintext: []byte("p"), EncryptionAlgorithm: kms.RSAESOAEPSHA256}).(*kms.EncryptAnswer)
+	a := w.Must(t, w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: asymmetric, Plaintext: []byte("p"),
+		EncryptionAlgorithm: kms.RSAESOAEPSHA256}).(*kms.EncryptAnswer)
 	for i, row := range []struct {
 		from, to string
 		code     kms.Code
@@ -360,23 +395,27 @@ func TestReEncryptionHasTwoConditions(t *testing.T) {
 		{`{"Null":{"kms:ViaService":"true"}}`, `{"StringEquals":{"kms:EncryptionAlgorithm":"RSAES_OAEP_SHA_256"}}`, kms.CodeAccessDenied},
 		{`{"StringEquals":{"kms:EncryptionContext:App":"shop"}}`, `{"Null":{"kms:ViaService":"true"}}`, kms.CodeAccessDenied},
 	} {
-		w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl", servicetest.Policy(servicetest.Statement("Allow", "kms:ReEncryptFrom", "*", row.from), servicetest.Statement("Allow", "kms:ReEncryptTo", "*", row.to)))
-		for _, to := range []string{w.CreateKey(w.Alice), fmt.Sprintf("alias/aws/made-%d", i)} { // the managed key is not there yet
+		w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl", servicetest.Policy(servicetest.Statement("Allow",
+			"kms:ReEncryptFrom", "*", row.from), servicetest.Statement("Allow", "kms:ReEncryptTo", "*", row.to)))
+		// The managed key does not exist yet.
+		for _, to := range []string{w.CreateKey(w.Alice), fmt.Sprintf("alias/aws/made-%d", i)} {
 			if strings.Contains(row.to, "EncryptionContext") && strings.HasPrefix(to, "alias") {
-				continue // there is no telling what the context would be before the key is
+				continue // The context cannot be known before the key exists.
 			}
 			_, err := w.Do(carl, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: to, SourceKeyID: asymmetric, CiphertextBlob: a.CiphertextBlob,
 				SourceEncryptionAlgorithm: kms.RSAESOAEPSHA256, DestinationEncryptionContext: shopContext})
 			servicetest.Want(t, fmt.Sprint(row, to), err, row.code)
 		}
 	}
-	w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl", servicetest.Policy(servicetest.Statement("Allow", "kms:ReEncryptFrom", "*"),
-		servicetest.Statement("Allow", "kms:ReEncryptTo", "*", `{"StringEquals":{"kms:EncryptionAlgorithm":"SYMMETRIC_DEFAULT"}}`)))
+	w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl",
+		servicetest.Policy(servicetest.Statement("Allow", "kms:ReEncryptFrom", "*"),
+			servicetest.Statement("Allow", "kms:ReEncryptTo", "*",
+				`{"StringEquals":{"kms:EncryptionAlgorithm":"SYMMETRIC_DEFAULT"}}`)))
 	_, err := w.Do(carl, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: "alias/aws/made", SourceKeyID: asymmetric, CiphertextBlob: a.CiphertextBlob, SourceEncryptionAlgorithm: kms.RSAESOAEPSHA256})
 	servicetest.Want(t, "into a managed key that is made", err, "")
 }
 
-// A key goes only when no member knows of a use in the days that a policy asks for.
+// A key can be deleted only if no member knows of a use within the number of days that the policy requires.
 func TestTrailingDaysWithoutKeyUsage(t *testing.T) {
 	var w *world
 	o := servicetest.Options{Now: func() time.Time {
@@ -387,7 +426,8 @@ func TestTrailingDaysWithoutKeyUsage(t *testing.T) {
 	}}
 	w = newWorld(t, o)
 	second := w.Cluster.Node(o)
-	carl := w.NewUserOf(t, w.Alice, "carl", servicetest.Permit("kms:DisableKey kms:ScheduleKeyDeletion", "*", `{"NumericGreaterThanEquals":{"kms:TrailingDaysWithoutKeyUsage":"30"}}`))
+	carl := w.NewUserOf(t, w.Alice, "carl", servicetest.Permit("kms:DisableKey kms:ScheduleKeyDeletion", "*",
+		`{"NumericGreaterThanEquals":{"kms:TrailingDaysWithoutKeyUsage":"30"}}`))
 	key := w.CreateKey(w.Alice)
 	tries := func(what string, code kms.Code) {
 		t.Helper()
@@ -414,36 +454,41 @@ func TestTrailingDaysWithoutKeyUsage(t *testing.T) {
 	tries("thirty days", "")
 }
 
-// A condition on days that nothing but the end of a key's use has makes no request wait for the members, and none fail.
+// Only operations that take a key out of use have the trailing-days condition key. Other requests neither wait for the
+// members nor fail because of it.
 func TestTrailingDaysOfOtherRequests(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	days := `{"NumericLessThan":{"kms:TrailingDaysWithoutKeyUsage":"30"}}`
-	carl := w.NewUserOf(t, w.Alice, "carl", servicetest.Policy(servicetest.Statement("Allow", "kms:*", "*"), servicetest.Statement("Deny", "kms:*", "*", days)))
+	carl := w.NewUserOf(t, w.Alice, "carl", servicetest.Policy(servicetest.Statement("Allow", "kms:*", "*"),
+		servicetest.Statement("Deny", "kms:*", "*", days)))
 	key := w.CreateKey(carl)
 	servicetest.Want(t, "use", servicetest.TryEncrypt(w.Node, carl, key), "")
 	servicetest.Want(t, "use of a managed key that is made", servicetest.TryEncrypt(w.Node, carl, "alias/aws/days"), "")
-	servicetest.Want(t, "use of what is not there", servicetest.TryEncrypt(w.Node, carl, "alias/none"), kms.CodeNotFound)
-	_, err := w.Do(carl, kms.OpCreateKey, &kms.CreateKeyRequest{Policy: servicetest.Delegating(servicetest.DenyTo("*", "kms:*", days))})
+	servicetest.Want(t, "use of what is not there", servicetest.TryEncrypt(w.Node, carl, "alias/none"),
+		kms.CodeNotFound)
+	_, err := w.Do(carl, kms.OpCreateKey,
+		&kms.CreateKeyRequest{Policy: servicetest.Delegating(servicetest.DenyTo("*", "kms:*", days))})
 	servicetest.Want(t, "create", err, "")
 	_, err = w.Do(carl, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
 	servicetest.Want(t, "disable", err, kms.CodeAccessDenied)
 }
 
-// What a session's role and tags say is the session's.
+// Conditions see the role and tags of a session.
 func TestConditionsOfSessions(t *testing.T) {
 	w := newWorld(t, servicetest.SessionOptions)
 	key := w.CreateKey(w.Alice)
 	do := w.NewSession(t, w.Alice, "role", "")
 	w.Must(t, w.Alice, kms.OpTagRole, &kms.TagIdentityRequest{Name: "role", Tags: map[string]string{"Team": "blue"}})
 	for condition, code := range map[string]kms.Code{
-		`{"ArnEquals":{"aws:PrincipalArn":"` + servicetest.IAMARN(servicetest.AliceID, "role/role") + `"}}`:  "",
-		`{"ArnEquals":{"aws:PrincipalArn":"` + servicetest.IAMARN(servicetest.AliceID, "role/other") + `"}}`: kms.CodeAccessDenied,
-		`{"StringEquals":{"aws:PrincipalType":"AssumedRole"}}`:                                               "",
-		`{"StringEquals":{"aws:PrincipalTag/Team":"blue"}}`:                                                  "",
-		`{"Null":{"aws:username":"true"}}`:                                                                   "",
-		`{"StringLike":{"aws:userid":"*:session"}}`:                                                          "",
-		`{"DateGreaterThan":{"aws:TokenIssueTime":"2020-01-01T00:00:00Z"}}`:                                  "",
-		`{"DateLessThan":{"aws:TokenIssueTime":"2020-01-01T00:00:00Z"}}`:                                     kms.CodeAccessDenied,
+		`{"ArnEquals":{"aws:PrincipalArn":"` + servicetest.IAMARN(servicetest.AliceID, "role/role") + `"}}`: "",
+		`{"ArnEquals":{"aws:PrincipalArn":"` + servicetest.IAMARN(servicetest.AliceID, "role/other") +
+			`"}}`: kms.CodeAccessDenied,
+		`{"StringEquals":{"aws:PrincipalType":"AssumedRole"}}`:              "",
+		`{"StringEquals":{"aws:PrincipalTag/Team":"blue"}}`:                 "",
+		`{"Null":{"aws:username":"true"}}`:                                  "",
+		`{"StringLike":{"aws:userid":"*:session"}}`:                         "",
+		`{"DateGreaterThan":{"aws:TokenIssueTime":"2020-01-01T00:00:00Z"}}`: "",
+		`{"DateLessThan":{"aws:TokenIssueTime":"2020-01-01T00:00:00Z"}}`:    kms.CodeAccessDenied,
 	} {
 		w.PutInline(t, w.Alice, kms.OpPutRolePolicy, "role", servicetest.Permit("kms:DescribeKey", "*", condition))
 		_, err := do(kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key})

@@ -15,23 +15,23 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// The OpenAPI document is true of every operation: of a right request and its answer, of the refusal of a stranger, and of what may
-// be left out of the request.
+// The OpenAPI document matches every operation: a valid request and its response, the rejection of an unauthenticated
+// caller, and the optional request fields.
 func TestDocumentIsTrue(t *testing.T) {
 	first := newFront(t)
 	document := resttest.Parse(t, first.ask(t, way{sign: basic}, newRequest("GET", "/v1/openapi.json", ""), servicetest.Credentials{}).body)
 	for _, rt := range wire.Routes() {
 		if rt.Operation == nil {
-			continue // integration has those
+			continue // Package integration tests the system routes.
 		}
 		what := rt.Method + " " + rt.Path
-		f, op, described := newFront(t), rt.Operation, document.Of(t, rt.Method, rt.Path)
+		f, op, described := newFront(t), rt.Operation, document.Operation(t, rt.Method, rt.Path)
 		w := restWay(rt)
 		request := f.requestOf(t, w, op)
 		if r, ok := request.(*kms.DecryptRequest); ok && strings.Contains(rt.Path, "{key}") {
 			r.KeyID = "alias/a"
 		}
-		q := w.make(op, asRouteTakes(rt, request), false)
+		q := w.make(op, requestForRoute(rt, request), false)
 		body, err := io.ReadAll(q.Body)
 		if err != nil {
 			t.Fatal(err)
@@ -41,11 +41,11 @@ func TestDocumentIsTrue(t *testing.T) {
 			target.RawQuery = query.Encode()
 			return newRequest(rt.Method, target.String(), string(body))
 		}
-		for _, wrong := range document.Body(described, body) {
+		for _, wrong := range document.CheckRequestBody(described, body) {
 			t.Errorf("%s: the request %s: %s", what, body, wrong)
 		}
-		check := func(of string, a asked) {
-			for _, wrong := range document.Answer(described, a.status, a.header, a.body) {
+		check := func(of string, a doorResult) {
+			for _, wrong := range document.CheckResponse(described, a.status, a.header, a.body) {
 				t.Errorf("%s, %s: %d %.300s: %s", what, of, a.status, a.body, wrong)
 			}
 		}
@@ -63,7 +63,8 @@ func TestDocumentIsTrue(t *testing.T) {
 			t.Errorf("%s: %d %s", what, a.status, a.body)
 		}
 
-		// Nothing is refused for lacking what the document calls optional. Some members that it calls needed have a default.
+		// No request is rejected for omitting a field that the document marks optional. Some required fields have a
+		// default.
 		lacking := func(name string, needed bool, q *http.Request) {
 			a := f.ask(t, w, q, f.Root)
 			check("without "+name, a)
@@ -87,7 +88,7 @@ func TestDocumentIsTrue(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			lacking(name, len(document.Body(described, less)) > 0, again(q.URL.Query(), less))
+			lacking(name, len(document.CheckRequestBody(described, less)) > 0, again(q.URL.Query(), less))
 			members[name] = value
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// rest asks the REST door as alice and wants a status and, in the body, a text.
+// rest calls the REST door as alice, and checks the status and that the body contains says.
 func (f *front) rest(t *testing.T, method, path, body string, status int, says string) {
 	t.Helper()
 	a := f.ask(t, way{sign: basic}, newRequest(method, path, body), f.Alice)
@@ -18,7 +18,8 @@ func (f *front) rest(t *testing.T, method, path, body string, status int, says s
 	}
 }
 
-// A path names an alias without "alias/" or as it is answered. Where both readings name one, nothing is changed.
+// A path can name an alias without "alias/" or in full, as responses spell it. If both readings match an existing
+// alias, nothing is changed.
 func TestAliasesAsTheyAreAnswered(t *testing.T) {
 	f := newFront(t)
 	key, other := f.CreateKey(f.Alice), f.CreateKey(f.Alice)
@@ -35,7 +36,7 @@ func TestAliasesAsTheyAreAnswered(t *testing.T) {
 	f.rest(t, "DELETE", whole, "", 200, "{}")
 	f.rest(t, "DELETE", whole, "", 404, "alias/team/app is not found")
 
-	create("alias/alias/team/app") // release 1 names it so
+	create("alias/alias/team/app") // Release 1 creates names like this.
 	f.rest(t, "PUT", whole, to, 200, `"name":"alias/alias/team/app"`)
 	f.rest(t, "PUT", twice, to, 200, `"name":"alias/alias/team/app"`)
 	create("alias/team/app")
@@ -46,7 +47,7 @@ func TestAliasesAsTheyAreAnswered(t *testing.T) {
 	f.rest(t, "DELETE", "/v1/aliases/alias%2Faws%2Fs3", "", 400, "reserved")
 }
 
-// The REST door takes key ids in capital letters wherever it takes one; AWS KMS does not.
+// The REST door accepts upper-case key IDs everywhere, unlike AWS KMS.
 func TestKeyIDsInCapitalLetters(t *testing.T) {
 	f := newFront(t)
 	id := f.CreateKey(f.Alice)
@@ -64,10 +65,11 @@ func TestKeyIDsInCapitalLetters(t *testing.T) {
 		f.rest(t, tt.method, tt.path, tt.body, http.StatusOK, "")
 	}
 	f.rest(t, "GET", "/v1/keys/NONE", "", http.StatusBadRequest, "Invalid keyId 'NONE'")
-	f.rest(t, "GET", "/v1/keys/alias%2FA", "", http.StatusNotFound, "alias/A is not found") // another alias than alias/a
+	// This is a different alias from alias/a.
+	f.rest(t, "GET", "/v1/keys/alias%2FA", "", http.StatusNotFound, "alias/A is not found")
 }
 
-// Who sends too long a message is told what to send instead.
+// The error for an oversized message says to send a digest instead.
 func TestLongMessagesAreSignedByTheirDigest(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	long := make([]byte, 4097)

@@ -33,7 +33,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// front is a node's service behind every door of its API, with its log.
+// front is a node's service behind all of its doors, together with its log.
 type front struct {
 	*world
 	door *door.Door
@@ -64,15 +64,15 @@ func newFront(t *testing.T) *front {
 	return f
 }
 
-// way is how requests of one operation come through one door.
+// way describes how to send the requests of one operation through one door.
 type way struct {
-	door string // as the record names it
-	// make makes a request: of the right one, or one that is malformed. Its form is the door's.
+	door string // the door's name in audit records
+	// make builds an HTTP request in the door's format, either valid or malformed.
 	make func(op *kms.Operation, request any, malformed bool) *http.Request
-	// sign proves who sends it.
+	// sign adds the sender's credentials.
 	sign func(t *testing.T, q *http.Request, body string, who servicetest.Credentials)
-	bad  kms.Code // of what is malformed
-	// early: what is malformed is refused before anybody is authenticated.
+	bad  kms.Code // the error code for a malformed request
+	// early means that a malformed request is rejected before authentication.
 	early bool
 }
 
@@ -102,7 +102,7 @@ func sigv4(service, region string) func(*testing.T, *http.Request, string, servi
 		}
 		sum := sha256.Sum256([]byte(body))
 		length := q.ContentLength
-		q.ContentLength = 0 // which the signer would sign, and a recorder does not send
+		q.ContentLength = 0 // The signer would sign the length, but a recorder does not send it.
 		err := v4.NewSigner().SignHTTP(q.Context(), aws.Credentials{AccessKeyID: who.AccessKeyID, SecretAccessKey: who.Secret}, q, hex.EncodeToString(sum[:]), service, region, time.Now())
 		if err != nil {
 			t.Fatal(err)
@@ -111,7 +111,7 @@ func sigv4(service, region string) func(*testing.T, *http.Request, string, servi
 	}
 }
 
-// restWay makes requests of a route.
+// restWay builds requests for a REST route.
 func restWay(rt wire.Route) way {
 	return way{door: "rest", bad: kms.CodeInvalidRequest, sign: basic, early: true, make: func(op *kms.Operation, request any, malformed bool) *http.Request {
 		v := reflect.ValueOf(request).Elem()
@@ -139,7 +139,7 @@ func restWay(rt wire.Route) way {
 	}}
 }
 
-// plain is a request as its JSON has it: secrets show themselves to a door's encoder only.
+// plain returns the JSON fields of a request. It is needed because secrets are revealed only to a door's encoder.
 func plain(v reflect.Value) map[string]any {
 	all := map[string]any{}
 	for i := range v.NumField() {
@@ -151,7 +151,7 @@ func plain(v reflect.Value) map[string]any {
 	return all
 }
 
-// value is a member of a request as JSON has it.
+// value returns the JSON value of one request field.
 func value(f reflect.Value, object func(reflect.Value) any) any {
 	switch f.Kind() {
 	case reflect.Pointer:
@@ -177,7 +177,7 @@ func value(f reflect.Value, object func(reflect.Value) any) any {
 	}
 }
 
-// awsName is a Go name of a request as AWS spells it.
+// awsName converts the Go name of a request field to AWS's spelling.
 func awsName(name string) string {
 	for _, word := range []string{"ID", "ARN", "URL"} {
 		if head, ok := strings.CutSuffix(name, word); ok {
@@ -187,7 +187,7 @@ func awsName(name string) string {
 	return name
 }
 
-// awsMembers is a request in the shapes of AWS JSON.
+// awsMembers converts a request to the fields of the AWS JSON protocol.
 func awsMembers(op *kms.Operation, v reflect.Value) map[string]any {
 	all := map[string]any{}
 	for i := range v.NumField() {
@@ -216,19 +216,20 @@ func jsonWay(op *kms.Operation) way {
 	if op == kms.OpGetResources {
 		prefix, name = "ResourceGroupsTaggingAPI_20170126.", "tagging"
 	}
-	return way{door: "awskms", bad: kms.CodeInvalidRequest, sign: sigv4(name, servicetest.FirstRegion), make: func(op *kms.Operation, request any, malformed bool) *http.Request {
-		body, _ := json.Marshal(awsMembers(op, reflect.ValueOf(request).Elem()))
-		if malformed {
-			body = []byte("no JSON")
-		}
-		q := newRequest("POST", "/", string(body))
-		q.Header.Set("Content-Type", "application/x-amz-json-1.1")
-		q.Header.Set("X-Amz-Target", prefix+op.Name)
-		return q
-	}}
+	return way{door: "awskms", bad: kms.CodeInvalidRequest, sign: sigv4(name, servicetest.FirstRegion),
+		make: func(op *kms.Operation, request any, malformed bool) *http.Request {
+			body, _ := json.Marshal(awsMembers(op, reflect.ValueOf(request).Elem()))
+			if malformed {
+				body = []byte("no JSON")
+			}
+			q := newRequest("POST", "/", string(body))
+			q.Header.Set("Content-Type", "application/x-amz-json-1.1")
+			q.Header.Set("X-Amz-Target", prefix+op.Name)
+			return q
+		}}
 }
 
-// noun is whose name the member Name of a request to IAM is.
+// noun returns the kind of object that the Name field of an IAM request refers to.
 func noun(op *kms.Operation) string {
 	switch op {
 	case kms.OpAddUserToGroup, kms.OpRemoveUserFromGroup:
@@ -246,7 +247,7 @@ func noun(op *kms.Operation) string {
 	return "User"
 }
 
-// form is a request in the shapes of AWS's query protocol.
+// form converts a request to the form values of AWS's query protocol.
 func form(op *kms.Operation, request any) url.Values {
 	all, v := url.Values{}, reflect.ValueOf(request).Elem()
 	for i := range v.NumField() {
@@ -278,7 +279,7 @@ func form(op *kms.Operation, request any) url.Values {
 		}
 	}
 	switch q := request.(type) {
-	case *kms.GetPolicyVersionRequest: // AWS has no default
+	case *kms.GetPolicyVersionRequest: // AWS has no default version.
 		all.Set("VersionId", cmp.Or(q.VersionID, "v1"))
 	case *kms.SimulateRequest:
 		all = url.Values{"PolicySourceArn": {q.PrincipalARN}, "ActionNames.member.1": {q.Action}, "ResourceArns.member.1": {q.Resource}}
@@ -288,50 +289,52 @@ func form(op *kms.Operation, request any) url.Values {
 
 func queryWay(service string) way {
 	version := map[string]string{"iam": "2010-05-08", "sts": "2011-06-15"}[service]
-	return way{door: service, bad: kms.CodeValidation, sign: sigv4(service, servicetest.FirstRegion), make: func(op *kms.Operation, request any, malformed bool) *http.Request {
-		all := form(op, request)
-		all.Set("Action", op.Name)
-		all.Set("Version", version)
-		if malformed {
-			all.Set("Nonsense", "1")
-		}
-		q := newRequest("POST", "/", all.Encode())
-		q.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		return q
-	}}
+	return way{door: service, bad: kms.CodeValidation, sign: sigv4(service, servicetest.FirstRegion),
+		make: func(op *kms.Operation, request any, malformed bool) *http.Request {
+			all := form(op, request)
+			all.Set("Action", op.Name)
+			all.Set("Version", version)
+			if malformed {
+				all.Set("Nonsense", "1")
+			}
+			q := newRequest("POST", "/", all.Encode())
+			q.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+			return q
+		}}
 }
 
-// xksWay makes the requests of AWS KMS to its external key store.
+// xksWay builds the requests that AWS KMS sends to an external key store.
 func xksWay(op *kms.Operation) way {
-	return way{door: "xks", bad: kms.CodeInvalidRequest, sign: sigv4("kms-xks-proxy", servicetest.FirstRegion), make: func(op *kms.Operation, request any, malformed bool) *http.Request {
-		const said = `"requestMetadata":{"awsPrincipalArn":"arn:aws:iam::123456789012:user/Alice","kmsOperation":"Encrypt","kmsRequestId":"a","kmsKeyArn":"arn:aws:kms:us-east-2:123456789012:/key/k"}`
-		path, more := "health", ""
-		text := func(name string, value []byte) string {
-			return `,"` + name + `":"` + base64.StdEncoding.EncodeToString(value) + `"`
-		}
-		switch r := request.(type) {
-		case *kms.EncryptRequest:
-			path, more = "keys/"+r.KeyID+"/encrypt", `,"encryptionAlgorithm":"AES_GCM"`+text("plaintext", r.Plaintext)
-		case *crypto.XKSDecryptRequest:
-			path, more = "keys/"+r.KeyID+"/decrypt", `,"encryptionAlgorithm":"AES_GCM"`+text("ciphertextMetadata", r.Metadata)+text("initializationVector", r.IV)+
-				text("ciphertext", r.Ciphertext)+text("authenticationTag", r.Tag)
-		case *kms.DescribeKeyRequest:
-			path = "keys/" + r.KeyID + "/metadata"
-		}
-		body := "{" + said + more + "}"
-		if malformed {
-			body = "{"
-		}
-		q := newRequest("POST", "/xks/"+servicetest.FirstRegion+"/kms/xks/v1/"+path, body)
-		q.Header.Set("Content-Type", "application/json")
-		return q
-	}}
+	return way{door: "xks", bad: kms.CodeInvalidRequest, sign: sigv4("kms-xks-proxy", servicetest.FirstRegion),
+		make: func(op *kms.Operation, request any, malformed bool) *http.Request {
+			const said = `"requestMetadata":{"awsPrincipalArn":"arn:aws:iam::123456789012:user/Alice","kmsOperation":"Encrypt","kmsRequestId":"a","kmsKeyArn":"arn:aws:kms:us-east-2:123456789012:/key/k"}`
+			path, more := "health", ""
+			text := func(name string, value []byte) string {
+				return `,"` + name + `":"` + base64.StdEncoding.EncodeToString(value) + `"`
+			}
+			switch r := request.(type) {
+			case *kms.EncryptRequest:
+				path, more = "keys/"+r.KeyID+"/encrypt", `,"encryptionAlgorithm":"AES_GCM"`+text("plaintext", r.Plaintext)
+			case *crypto.XKSDecryptRequest:
+				path, more = "keys/"+r.KeyID+"/decrypt", `,"encryptionAlgorithm":"AES_GCM"`+text("ciphertextMetadata", r.Metadata)+text("initializationVector", r.IV)+
+					text("ciphertext", r.Ciphertext)+text("authenticationTag", r.Tag)
+			case *kms.DescribeKeyRequest:
+				path = "keys/" + r.KeyID + "/metadata"
+			}
+			body := "{" + said + more + "}"
+			if malformed {
+				body = "{"
+			}
+			q := newRequest("POST", "/xks/"+servicetest.FirstRegion+"/kms/xks/v1/"+path, body)
+			q.Header.Set("Content-Type", "application/json")
+			return q
+		}}
 }
 
-// vaultHost stands for the listener of Vault's door.
+// vaultHost is the host name that stands in for the Vault door's listener.
 const vaultHost = "vault.test"
 
-// vaultPaths are the routes that are one operation each.
+// vaultPaths lists the Vault routes that map to exactly one operation.
 var vaultPaths = map[*kms.Operation]string{
 	kms.OpEncrypt: "transit/encrypt/a", kms.OpDecrypt: "transit/decrypt/a", kms.OpReEncrypt: "transit/rewrap/a",
 	kms.OpGenerateDataKey: "transit/datakey/plaintext/a", kms.OpGenerateDataKeyWithoutPlaintext: "transit/datakey/wrapped/a",
@@ -352,7 +355,7 @@ func vaultWay() way {
 	}}
 }
 
-// ways are those through every door that serves an operation.
+// ways returns a way for every door that serves an operation.
 func ways(op *kms.Operation) (all []way) {
 	for _, rt := range wire.Routes() {
 		if rt.Operation == op && rt.Request == op.RequestType() && (op != kms.OpDecrypt || !strings.Contains(rt.Path, "{key}")) {
@@ -377,8 +380,9 @@ func ways(op *kms.Operation) (all []way) {
 	return all
 }
 
-// asRouteTakes returns a request as it is, or for the route of a batch as its first item, before one that fails.
-func asRouteTakes(rt wire.Route, request any) any {
+// requestForRoute returns the request unchanged. For a batch route, it returns a batch with the request as its first
+// item, followed by an item that fails.
+func requestForRoute(rt wire.Route, request any) any {
 	if rt.Request == rt.Operation.RequestType() {
 		return request
 	}
@@ -388,7 +392,8 @@ func asRouteTakes(rt wire.Route, request any) any {
 	case *kms.DecryptRequest:
 		return &kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: q.CiphertextBlob}, {CiphertextBlob: []byte{0}}}}
 	case *kms.GenerateDataKeyRequest:
-		return &kms.GenerateDataKeyBatchRequest{KeyID: q.KeyID, Items: []kms.DataKeyItem{{KeySpec: q.KeySpec}, {NumberOfBytes: new(5000)}}}
+		return &kms.GenerateDataKeyBatchRequest{KeyID: q.KeyID, Items: []kms.DataKeyItem{{KeySpec: q.KeySpec},
+			{NumberOfBytes: new(5000)}}}
 	}
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// Some clients of AWS sign every header but Content-Type, which no door for them reads.
+// Some AWS clients sign every header except Content-Type, which the AWS doors do not read.
 func TestAWSClientsNeedNotSignContentType(t *testing.T) {
 	met := map[string]bool{}
 	for _, op := range []*kms.Operation{kms.OpListKeys, kms.OpListUsers, kms.OpGetCallerIdentity} {

@@ -21,16 +21,16 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// asked is a request and what became of it.
-type asked struct {
+// doorResult is the outcome of a request through a door.
+type doorResult struct {
 	status  int
 	header  http.Header
 	body    []byte
-	records []map[string]any // that it left
+	records []map[string]any // the audit records that the request produced
 }
 
 // ask sends a request through a door.
-func (f *front) ask(t *testing.T, w way, q *http.Request, who servicetest.Credentials) (a asked) {
+func (f *front) ask(t *testing.T, w way, q *http.Request, who servicetest.Credentials) (a doorResult) {
 	t.Helper()
 	body, err := io.ReadAll(q.Body)
 	if err != nil {
@@ -53,15 +53,16 @@ func (f *front) ask(t *testing.T, w way, q *http.Request, who servicetest.Creden
 	return a
 }
 
-// anyone are the operations that whoever is authenticated may do.
-var anyone = []*kms.Operation{kms.OpGetCallerIdentity, kms.OpGetSessionToken, kms.OpAssumeRoleWithWebIdentity}
+// openToAll lists the operations that any authenticated caller may perform.
+var openToAll = []*kms.Operation{kms.OpGetCallerIdentity, kms.OpGetSessionToken, kms.OpAssumeRoleWithWebIdentity}
 
-// requestOf is a right request of an operation, with what it needs.
+// requestOf returns a valid request for an operation, after creating the objects that it needs.
 func (f *front) requestOf(t *testing.T, w way, op *kms.Operation) any {
 	t.Helper()
 	if w.door == "xks" && op == kms.OpDecrypt {
 		key := f.CreateKey(f.Root)
-		result, err := f.Service.Do(t.Context(), servicetest.Call(f.Root, kms.OpEncrypt, &crypto.XKSEncryptRequest{KeyID: key, Plaintext: []byte(servicetest.Message)}))
+		result, err := f.Service.Do(t.Context(), servicetest.Call(f.Root, kms.OpEncrypt,
+			&crypto.XKSEncryptRequest{KeyID: key, Plaintext: []byte(servicetest.Message)}))
 		servicetest.Want(t, "encrypt", err, "")
 		e := result.Answer.(*crypto.XKSEncryptAnswer)
 		return &crypto.XKSDecryptRequest{KeyID: key, Metadata: e.Metadata, IV: e.IV, Ciphertext: e.Ciphertext, Tag: e.Tag}
@@ -79,7 +80,7 @@ func (f *front) requestOf(t *testing.T, w way, op *kms.Operation) any {
 	return servicetest.ValidRequests[like].Request(f.NewSubject(t, f.Root, like, "alias/a"))
 }
 
-// The walks through all doors lead through each that there is.
+// The tests that walk through all doors must know every door package.
 func TestEveryDoorIsWalked(t *testing.T) {
 	files, err := filepath.Glob("../api/*/*.go")
 	if err != nil || len(files) < 20 {
@@ -95,14 +96,16 @@ func TestEveryDoorIsWalked(t *testing.T) {
 			t.Fatal(err)
 		}
 		pkg := filepath.Base(filepath.Dir(file))
-		if bytes.Contains(source, []byte("\ntype Door struct {")) && pkg != "sys" && pkg != "console" && !bytes.Contains(walks, []byte(`/api/`+pkg+`"`)) { // sys has no operations; the console has pages, which its own tests walk
+		// Package sys has no operations, and the console's own tests cover its pages.
+		if bytes.Contains(source, []byte("\ntype Door struct {")) && pkg != "sys" && pkg != "console" &&
+			!bytes.Contains(walks, []byte(`/api/`+pkg+`"`)) {
 			t.Errorf("doors_test.go does not know the door api/%s: open it in newFront, and say in ways what it serves", pkg)
 		}
 	}
 }
 
-// Every operation, through every door that serves it, allowed, denied, without an identity, malformed and turned away at a
-// full gate, leaves one record, and every field of it is right.
+// Every operation leaves exactly one correct audit record through every door that serves it. This holds whether the
+// request is allowed, denied, unauthenticated, malformed or rejected by a full limiter.
 func TestEveryOperationIsRecordedThroughEveryDoor(t *testing.T) {
 	const denied, nobody = `arn:aws:iam::` + servicetest.Operator + `:user/denied`, ""
 	root := "arn:aws:iam::" + servicetest.Operator + ":root"
@@ -118,12 +121,12 @@ func TestEveryOperationIsRecordedThroughEveryDoor(t *testing.T) {
 			request := f.requestOf(t, w, op)
 			served := servicetest.ExpectedCode(op)
 			if op == kms.OpGetLoginProfile || op == kms.OpDeleteLoginProfile {
-				served = kms.CodeNotFound // no user has a password
+				served = kms.CodeNotFound // No user has a password.
 			}
 			for _, row := range []struct {
 				what      string
 				who       servicetest.Credentials
-				arn       string // "": nobody
+				arn       string // "" for an unauthenticated caller
 				code      kms.Code
 				malformed bool
 				full      bool
@@ -136,11 +139,11 @@ func TestEveryOperationIsRecordedThroughEveryDoor(t *testing.T) {
 				{"allowed", f.Root, root, served, false, false},
 			} {
 				what := op.Name + " by " + w.door + ", " + row.what
-				if row.what == "denied" && slices.Contains(anyone, op) {
+				if row.what == "denied" && slices.Contains(openToAll, op) {
 					continue
 				}
 				if op.Open && (row.what == "nobody" || row.what == "wrong") {
-					continue // the request proves who it is
+					continue // The request carries its own proof of identity.
 				}
 				if row.malformed && w.early || op.Open {
 					row.arn = nobody
@@ -177,7 +180,8 @@ func TestEveryOperationIsRecordedThroughEveryDoor(t *testing.T) {
 	}
 	least := map[string]int{"rest": 130, "awskms": 50, "iam": 80, "sts": 4, "xks": 4, "vault": 9}
 	for _, name := range door.Names {
-		if doors[name] < max(least[name], 1) && name != kms.ConsoleDoor { // which has pages, not operations; api/console walks them
+		// The console has pages, not operations; api/console tests them.
+		if doors[name] < max(least[name], 1) && name != kms.ConsoleDoor {
 			t.Errorf("the door %s serves %d operations", name, doors[name])
 		}
 		delete(doors, name)
@@ -187,13 +191,15 @@ func TestEveryOperationIsRecordedThroughEveryDoor(t *testing.T) {
 	}
 }
 
-// checkRecord holds the one record of a request against what is known of that. arn is the caller's.
-func checkRecord(t *testing.T, what string, op *kms.Operation, w way, a *asked, arn string, code kms.Code) {
+// checkRecord compares the single audit record of a request with the expected values. The argument arn is the caller's
+// ARN.
+func checkRecord(t *testing.T, what string, op *kms.Operation, w way, a *doorResult, arn string, code kms.Code) {
 	t.Helper()
 	record := a.records[0]
 	identity, _ := record["userIdentity"].(map[string]any)
 	additional, _ := record["additionalEventData"].(map[string]any)
-	want := map[string]any{"eventVersion": "1.11", "eventName": op.Name, "eventSource": op.Source, "awsRegion": servicetest.FirstRegion, "sourceIPAddress": "192.0.2.9", "userAgent": agent,
+	want := map[string]any{"eventVersion": "1.11", "eventName": op.Name, "eventSource": op.Source,
+		"awsRegion": servicetest.FirstRegion, "sourceIPAddress": "192.0.2.9", "userAgent": agent,
 		"readOnly": !op.Mutates, "eventType": "AwsApiCall", "managementEvent": true, "eventCategory": "Management", "requestID": a.header.Get(wire.HeaderRequestID)}
 	if code != "" {
 		want["errorCode"] = string(code)

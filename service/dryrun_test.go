@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// dry returns a copy of a request that asks for a dry run; false for one that cannot.
-func dry(request any) (any, bool) {
+// asDryRun returns a copy of a request with DryRun set. It returns false if the request has no such field.
+func asDryRun(request any) (any, bool) {
 	v := reflect.New(reflect.TypeOf(request).Elem())
 	v.Elem().Set(reflect.ValueOf(request).Elem())
 	f := v.Elem().FieldByName("DryRun")
@@ -22,15 +22,15 @@ func dry(request any) (any, bool) {
 	return v.Interface(), true
 }
 
-// Every operation that has a dry run ends it with dry_run, and nothing came of it: nothing is written, no use is
-// noted, and the audit record says what it was.
+// Every operation that supports a dry run returns dry_run and has no effect. Nothing is written, no use is recorded,
+// and the audit record marks the dry run.
 func TestDryRun(t *testing.T) {
 	has := map[string]bool{}
 	for _, op := range kms.Operations {
 		if _, ok := op.RequestType().FieldByName("DryRun"); !ok {
 			continue
 		}
-		if op.Resource == kms.ResourceCluster { // The dry run of a ceremony answers with its plan, unlike AWS's.
+		if op.Resource == kms.ResourceCluster { // Unlike AWS's dry runs, the dry run of a ceremony returns its plan.
 			continue
 		}
 		has[op.Name] = true
@@ -45,7 +45,7 @@ func TestDryRun(t *testing.T) {
 				return fmt.Sprintf("%+v", a.Operations)
 			}
 			request := servicetest.ValidRequests[op].Request(s)
-			asked, _ := dry(request)
+			asked, _ := asDryRun(request)
 			used, before, index, proposals := usage(), w.Recorded(), w.State().Index(), w.Counts().Proposals
 			answer, err := w.Do(w.Alice, op, asked)
 			servicetest.Want(t, "dry run", err, kms.CodeDryRun)
@@ -64,11 +64,11 @@ func TestDryRun(t *testing.T) {
 				t.Errorf("a dry run is noted as a use: %s, before %s", got, used)
 			}
 
-			// What would fail fails.
+			// A request that would fail also fails as a dry run.
 			w.Must(t, w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: s.ID})
 			code := kms.CodeKeyDisabled
 			if op == kms.OpRevokeGrant || op == kms.OpRetireGrant {
-				code = kms.CodeDryRun // in every state
+				code = kms.CodeDryRun // Grants can be ended in every key state.
 			}
 			_, err = w.Do(w.Alice, op, asked)
 			servicetest.Want(t, "of a disabled key", err, code)
@@ -92,10 +92,11 @@ func TestDryRun(t *testing.T) {
 	}
 }
 
-// A dry run finds what is wrong as the request itself would; but one that leaves the ciphertext unread.
+// A dry run reports the same errors as the real request, unless it is told to ignore the ciphertext.
 func TestDryRunFindsWhatIsWrong(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	key, other, sign, mac := w.CreateKey(w.Alice), w.CreateKey(w.Alice), w.NewKey(t, w.Alice, servicetest.SigningKey).KeyID, w.NewKey(t, w.Alice, servicetest.MACKey).KeyID
+	key, other, sign, mac := w.CreateKey(w.Alice), w.CreateKey(w.Alice),
+		w.NewKey(t, w.Alice, servicetest.SigningKey).KeyID, w.NewKey(t, w.Alice, servicetest.MACKey).KeyID
 	blob := w.Encrypt(t, w.Alice, key, "p", nil)
 	ignore := []string{"IGNORE_CIPHERTEXT"}
 	dec := func(key string, blob []byte, modifiers ...string) *kms.DecryptRequest {

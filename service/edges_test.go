@@ -11,14 +11,17 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// A session outlives the state that it was issued on: an old one issues none, also to who asks for it.
+// A session outlives the state on which it was issued, so a stale state must not issue sessions, even if the caller
+// allows stale reads.
 func TestNoSessionIsIssuedOnAStaleState(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	who := w.NewUser(t, "u", servicetest.Permit("sts:AssumeRole", "*"))
 	w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "user/u")), servicetest.AllowAll)
 	n := w.LaggingNode(t)
-	w.Must(t, w.Alice, kms.OpUpdateAssumeRolePolicy, &kms.UpdateAssumeRolePolicyRequest{Name: "r", PolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.BobID, "root"))})
-	call := servicetest.Call(who, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/r"), RoleSessionName: "session"})
+	w.Must(t, w.Alice, kms.OpUpdateAssumeRolePolicy, &kms.UpdateAssumeRolePolicyRequest{Name: "r",
+		PolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.BobID, "root"))})
+	call := servicetest.Call(who, kms.OpAssumeRole,
+		&kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/r"), RoleSessionName: "session"})
 	call.Stale = true
 	_, err := n.Service.Do(t.Context(), call)
 	servicetest.Want(t, "stale", err, kms.CodeAccessDenied)
@@ -32,7 +35,7 @@ func TestNoSessionIsIssuedOnAStaleState(t *testing.T) {
 	servicetest.Want(t, "stale, of a key that is gone", err, kms.CodeUnauthenticated)
 }
 
-// A denied caller learns neither that an identity is there, nor its path or spelling, nor whose an access key is.
+// A denied caller cannot learn whether an identity exists, its path or spelling, or who owns an access key.
 func TestDeniedCallersLearnNothingOfIdentities(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	w.Must(t, w.Alice, kms.OpCreateUser, &kms.CreateUserRequest{Name: "Boss", Path: "/secret/project/"})
@@ -54,26 +57,30 @@ func TestDeniedCallersLearnNothingOfIdentities(t *testing.T) {
 	}
 }
 
-// What is being made has no tags yet that a policy could mean by aws:ResourceTag.
+// An object that is being created has no tags yet for aws:ResourceTag to match.
 func TestWhatIsMadeHasNoTags(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	team := w.NewUser(t, "lead", servicetest.Permit("iam:*", "*", `{"StringEquals":{"aws:ResourceTag/team":"a"}}`))
 	for op, q := range map[*kms.Operation]any{
-		kms.OpCreateUser:   &kms.CreateUserRequest{Name: "x", Tags: map[string]string{"team": "a"}},
-		kms.OpCreateRole:   &kms.CreateRoleRequest{Name: "x", AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), Tags: map[string]string{"team": "a"}},
-		kms.OpCreatePolicy: &kms.CreatePolicyRequest{Name: "x", PolicyDocument: servicetest.AllowAll, Tags: map[string]string{"team": "a"}},
+		kms.OpCreateUser: &kms.CreateUserRequest{Name: "x", Tags: map[string]string{"team": "a"}},
+		kms.OpCreateRole: &kms.CreateRoleRequest{Name: "x",
+			AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")),
+			Tags:                     map[string]string{"team": "a"}},
+		kms.OpCreatePolicy: &kms.CreatePolicyRequest{Name: "x", PolicyDocument: servicetest.AllowAll,
+			Tags: map[string]string{"team": "a"}},
 	} {
 		_, err := w.Do(team, op, q)
 		servicetest.Want(t, op.Name, err, kms.CodeAccessDenied)
 	}
 }
 
-// Who may attach some policies only is answered a repeat of it.
+// A caller who may attach only certain policies can also retry that request.
 func TestARepeatKnowsThePolicyToo(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	p := w.NewPolicy(t, "ok", servicetest.Permit("kms:Encrypt", "*"))
 	w.Must(t, w.Alice, kms.OpCreateUser, &kms.CreateUserRequest{Name: "x"})
-	lead := w.NewUser(t, "lead", servicetest.Permit("iam:AttachUserPolicy", "*", `{"ArnEquals":{"iam:PolicyARN":"`+p+`"}}`))
+	lead := w.NewUser(t, "lead", servicetest.Permit("iam:AttachUserPolicy", "*",
+		`{"ArnEquals":{"iam:PolicyARN":"`+p+`"}}`))
 	for range 2 {
 		call := servicetest.Call(lead, kms.OpAttachUserPolicy, &kms.AttachPolicyRequest{Name: "x", PolicyARN: p})
 		call.IdempotencyKey = "k"
@@ -82,14 +89,17 @@ func TestARepeatKnowsThePolicyToo(t *testing.T) {
 	}
 }
 
-// The keys of an account that is disabled are nobody's, whatever their policies say.
+// Nobody can use the keys of a disabled account, whatever their policies say.
 func TestKeysOfADisabledAccount(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
-	w.PutKeyPolicy(t, key, servicetest.Delegating(servicetest.AllowTo(servicetest.IAMARN(servicetest.BobID, "root"), "kms:*")))
+	w.PutKeyPolicy(t, key, servicetest.Delegating(servicetest.AllowTo(servicetest.IAMARN(servicetest.BobID, "root"),
+		"kms:*")))
 	sealed := w.Encrypt(t, w.Bob, servicetest.KeyARN(key), servicetest.Message, nil)
 	grant := func() error {
-		_, err := w.Do(w.Bob, kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: servicetest.KeyARN(key), GranteePrincipal: servicetest.IAMARN(servicetest.BobID, "root"), Operations: []kms.GrantOperation{"Decrypt"}})
+		_, err := w.Do(w.Bob, kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: servicetest.KeyARN(key),
+			GranteePrincipal: servicetest.IAMARN(servicetest.BobID, "root"),
+			Operations:       []kms.GrantOperation{"Decrypt"}})
 		return err
 	}
 	servicetest.Want(t, "grant", grant(), "")
@@ -108,12 +118,13 @@ func TestKeysOfADisabledAccount(t *testing.T) {
 	servicetest.Want(t, "decrypt", err, kms.CodeAccessDenied)
 }
 
-// A change that is allowed for the sake of an alias guards it.
+// A change that is allowed because of an alias guards that alias.
 func TestAliasesThatAllowAreGuarded(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
 	w.Must(t, w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/test", TargetKeyID: key})
-	dev := w.NewUser(t, "dev", servicetest.Permit("kms:DisableKey", "*", `{"ForAnyValue:StringEquals":{"kms:ResourceAliases":"alias/test"}}`))
+	dev := w.NewUser(t, "dev",
+		servicetest.Permit("kms:DisableKey", "*", `{"ForAnyValue:StringEquals":{"kms:ResourceAliases":"alias/test"}}`))
 	met := false
 	w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 		if !met {
@@ -125,22 +136,26 @@ func TestAliasesThatAllowAreGuarded(t *testing.T) {
 	servicetest.Want(t, "the alias went meanwhile", err, kms.CodeAccessDenied)
 }
 
-// Without an alias that cannot be read nobody knows what a policy on aliases says.
+// If an alias cannot be read, a policy with a condition on aliases cannot be evaluated, so it allows nothing.
 func TestUnreadableAliasesAllowNothing(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
 	w.Must(t, w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/prod", TargetKeyID: key})
-	w.PutKeyPolicy(t, key, servicetest.Delegating(`{"Effect":"Deny","Principal":"*","Action":"kms:DisableKey","Resource":"*","Condition":{"ForAnyValue:StringEquals":{"kms:ResourceAliases":"alias/prod"}}}`))
+	w.PutKeyPolicy(t, key, servicetest.Delegating(
+		`{"Effect":"Deny","Principal":"*","Action":"kms:DisableKey","Resource":"*","Condition":{`+
+			`"ForAnyValue:StringEquals":{"kms:ResourceAliases":"alias/prod"}}}`))
 	w.Spoil(t, func(ids catalog.IDs) fsm.Ref { return ids.Alias(servicetest.AliceScope, "alias/prod") })
 	_, err := w.Do(w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
 	servicetest.Want(t, "an alias that does not open", err, kms.CodeUnavailable)
 }
 
-// A use that cannot be read may have been today's.
+// An unreadable usage record must be treated as a recent use.
 func TestUnreadableUseIsNoLackOfUse(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
-	w.PutKeyPolicy(t, key, servicetest.Delegating(`{"Effect":"Deny","Principal":"*","Action":"kms:ScheduleKeyDeletion","Resource":"*","Condition":{"NumericLessThan":{"kms:TrailingDaysWithoutKeyUsage":"90"}}}`))
+	w.PutKeyPolicy(t, key, servicetest.Delegating(
+		`{"Effect":"Deny","Principal":"*","Action":"kms:ScheduleKeyDeletion","Resource":"*","Condition":{`+
+			`"NumericLessThan":{"kms:TrailingDaysWithoutKeyUsage":"90"}}}`))
 	w.Encrypt(t, w.Alice, key, servicetest.Message, nil)
 	servicetest.Want(t, "write the use", w.WriteUsage(t.Context()), "")
 	w.Spoil(t, func(ids catalog.IDs) fsm.Ref { return ids.Usage(servicetest.AliceScope, key) })
@@ -149,7 +164,7 @@ func TestUnreadableUseIsNoLackOfUse(t *testing.T) {
 	servicetest.Want(t, "delete", err, kms.CodeAccessDenied)
 }
 
-// What would be decided on a role is what its trust policy and the caller's policies decide together.
+// A simulation on a role evaluates the role's trust policy together with the caller's policies.
 func TestSimulationKnowsTrust(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	w.NewUser(t, "u", servicetest.Permit("sts:AssumeRole", "*"))
@@ -159,25 +174,30 @@ func TestSimulationKnowsTrust(t *testing.T) {
 	for _, tt := range []struct{ who, role, decision string }{
 		{"u", "foreign", "implicitDeny"}, {"v", "foreign", "implicitDeny"}, {"u", "named", "implicitDeny"}, {"v", "named", "allowed"},
 	} {
-		a := w.Must(t, w.Alice, kms.OpSimulatePrincipalPolicy, &kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "user/"+tt.who), Action: "sts:AssumeRole", Resource: servicetest.IAMARN(servicetest.AliceID, "role/"+tt.role)})
+		a := w.Must(t, w.Alice, kms.OpSimulatePrincipalPolicy,
+			&kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "user/"+tt.who),
+				Action: "sts:AssumeRole", Resource: servicetest.IAMARN(servicetest.AliceID, "role/"+tt.role)})
 		if got := a.(*kms.SimulateAnswer).Verdict; got.Decision != tt.decision {
 			t.Errorf("%+v: %+v", tt, got)
 		}
 	}
 }
 
-// Which policies an account has is not told to who may assume one of its roles from outside.
+// A caller from another account who may assume a role cannot learn which policies the role's account has.
 func TestPoliciesAreNotToldAbroad(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.BobID, "root")), "")
 	w.NewPolicy(t, "hidden", servicetest.Permit("kms:Encrypt", "*"))
 	for _, name := range []string{"hidden", "none"} {
-		_, err := w.Do(w.Bob, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/r"), RoleSessionName: "session", PolicyARNs: []string{servicetest.IAMARN(servicetest.AliceID, "policy/"+name)}})
+		_, err := w.Do(w.Bob, kms.OpAssumeRole,
+			&kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/r"),
+				RoleSessionName: "session",
+				PolicyARNs:      []string{servicetest.IAMARN(servicetest.AliceID, "policy/"+name)}})
 		servicetest.Want(t, name, err, "")
 	}
 }
 
-// Two tags that a policy cannot tell apart are not both there.
+// A key cannot have two tags whose names differ only in case, because policies cannot tell them apart.
 func TestTagsOfAKeyDifferInMoreThanCase(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -188,14 +208,16 @@ func TestTagsOfAKeyDifferInMoreThanCase(t *testing.T) {
 	}
 }
 
-// iam:PermissionsBoundary is there where an identity's policies or boundary are changed, and nowhere else.
+// The condition key iam:PermissionsBoundary is present only in requests that change an identity's policies or boundary.
 func TestWhereTheBoundaryIsACondition(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	b := w.NewPolicy(t, "bound", servicetest.Permit("kms:*", "*"))
 	w.Must(t, w.Alice, kms.OpCreateUser, &kms.CreateUserRequest{Name: "x", PermissionsBoundary: b})
-	lead := w.NewUser(t, "lead", servicetest.Permit("iam:*", "*", `{"StringEquals":{"iam:PermissionsBoundary":"`+b+`"}}`))
+	lead := w.NewUser(t, "lead",
+		servicetest.Permit("iam:*", "*", `{"StringEquals":{"iam:PermissionsBoundary":"`+b+`"}}`))
 	_, err := w.Do(lead, kms.OpCreateAccessKey, &kms.IdentityRequest{Name: "x"})
 	servicetest.Want(t, "access key", err, kms.CodeAccessDenied)
-	_, err = w.Do(lead, kms.OpPutUserPolicy, &kms.PutInlinePolicyRequest{Name: "x", PolicyName: "p", PolicyDocument: servicetest.AllowAll})
+	_, err = w.Do(lead, kms.OpPutUserPolicy, &kms.PutInlinePolicyRequest{Name: "x", PolicyName: "p",
+		PolicyDocument: servicetest.AllowAll})
 	servicetest.Want(t, "policy", err, "")
 }

@@ -2,8 +2,8 @@ package service
 
 import "github.com/lockstep-kms/lockstep/service/gate"
 
-// KeepAnswers hands every answer that is made from the view to keep, before it is audited. Tests see so what
-// becomes of an answer that does not leave.
+// KeepAnswers passes every response that is built from the view to keep, before the response is audited. Tests use it
+// to inspect responses that are never sent.
 func (s *Service) KeepAnswers(keep func(answer any)) {
 	for _, u := range s.Handlers {
 		if read := u.Read; read != nil {
@@ -18,7 +18,7 @@ func (s *Service) KeepAnswers(keep func(answer any)) {
 	}
 }
 
-// CheckOnly has every request end with CodeDryRun that is right, whatever the state.
+// CheckOnly makes every valid request end with CodeDryRun, whatever the state.
 func (s *Service) CheckOnly() {
 	for _, u := range s.Handlers {
 		switch {

@@ -15,42 +15,51 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// A node that is behind refuses nothing that it only does not know yet: it confirms and decides
-// again. Each row is made on one node and asked of another that has not applied it.
+// A lagging node must not reject a request just because its state is stale; it confirms its state and decides again.
+// Each row makes a change on one node and sends a request to another node that has not applied it.
 func TestFreshRefusal(t *testing.T) {
 	rows := []struct {
 		name string
 		make func(t *testing.T, w *world) (who servicetest.Credentials, op *kms.Operation, request any)
-		code kms.Code // on the fresh view
+		code kms.Code // expected on the fresh view
 	}{
 		{"a new key is used", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
 			return w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: w.CreateKey(w.Alice), Plaintext: []byte("p")}
 		}, ""},
 		{"a new key's ciphertext is decrypted", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
-			return w.Alice, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: w.Encrypt(t, w.Alice, w.CreateKey(w.Alice), "p", nil)}
+			return w.Alice, kms.OpDecrypt,
+				&kms.DecryptRequest{CiphertextBlob: w.Encrypt(t, w.Alice, w.CreateKey(w.Alice), "p", nil)}
 		}, ""},
 		{"a new alias is used", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
-			_, err := w.Do(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/new", TargetKeyID: w.CreateKey(w.Alice)})
+			_, err := w.Do(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/new",
+				TargetKeyID: w.CreateKey(w.Alice)})
 			servicetest.Want(t, "alias", err, "")
 			return w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: "alias/new", Plaintext: []byte("p")}
 		}, ""},
 		{"a new identity authenticates", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
-			return w.CreateAccount("444444444444"), kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: new(1)}
+			return w.CreateAccount("444444444444"), kms.OpGenerateRandom,
+				&kms.GenerateRandomRequest{NumberOfBytes: new(1)}
 		}, ""},
 		{"an alias is free again", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
 			_, err := w.Do(w.Alice, kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/old"})
 			servicetest.Want(t, "delete", err, "")
-			return w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/old", TargetKeyID: w.CreateKey(w.Alice)}
+			return w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/old",
+				TargetKeyID: w.CreateKey(w.Alice)}
 		}, ""},
 		{"a stale read finds a new key", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
 			return w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: w.CreateKey(w.Alice)}
 		}, ""},
 		{"a policy names a new role", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
-			w.Must(t, w.Alice, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "new", AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))})
-			return w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{Policy: policyFor(servicetest.IAMARN(servicetest.AliceID, "root"), servicetest.IAMARN(servicetest.AliceID, "role/new"))}
+			w.Must(t, w.Alice, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "new",
+				AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))})
+			return w.Alice, kms.OpCreateKey,
+				&kms.CreateKeyRequest{Policy: policyFor(servicetest.IAMARN(servicetest.AliceID, "root"),
+					servicetest.IAMARN(servicetest.AliceID, "role/new"))}
 		}, ""},
 		{"a policy names nobody", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
-			return w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{Policy: policyFor(servicetest.IAMARN(servicetest.AliceID, "root"), servicetest.IAMARN(servicetest.AliceID, "role/none"))}
+			return w.Alice, kms.OpCreateKey,
+				&kms.CreateKeyRequest{Policy: policyFor(servicetest.IAMARN(servicetest.AliceID, "root"),
+					servicetest.IAMARN(servicetest.AliceID, "role/none"))}
 		}, kms.CodeMalformedPolicy},
 		{"what is not there is refused", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
 			return w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: "alias/none", Plaintext: []byte("p")}
@@ -59,7 +68,8 @@ func TestFreshRefusal(t *testing.T) {
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
 			w := newWorld(t, servicetest.Options{})
-			_, err := w.Do(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/old", TargetKeyID: w.CreateKey(w.Alice)})
+			_, err := w.Do(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/old",
+				TargetKeyID: w.CreateKey(w.Alice)})
 			servicetest.Want(t, "alias", err, "")
 			n := w.LaggingNode(t)
 			who, op, request := row.make(t, w)
@@ -79,16 +89,19 @@ func TestFreshRefusal(t *testing.T) {
 	}
 }
 
-// policyFor allows principals everything.
+// policyFor returns a key policy that allows the principals everything.
 func policyFor(principals ...string) kms.PolicyDocument {
 	return kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"kms:*","Resource":"*","Principal":{"AWS":["` + strings.Join(principals, `","`) + `"]}}]}`)
 }
 
-// A verdict on the kinds of keys is one on what an alias leads to now. What is wrong in a request itself costs no poll.
+// A check of the key type uses the alias's current target. An error in the request itself does not cause a poll of the
+// leader.
 func TestFreshRefusalOfKinds(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	signs, signsToo := w.NewKey(t, w.Alice, servicetest.SigningKey).KeyID, w.NewKey(t, w.Alice, servicetest.SigningKey).KeyID
-	w.Must(t, w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: w.CreateKey(w.Alice)})
+	signs, signsToo := w.NewKey(t, w.Alice, servicetest.SigningKey).KeyID,
+		w.NewKey(t, w.Alice, servicetest.SigningKey).KeyID
+	w.Must(t, w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a",
+		TargetKeyID: w.CreateKey(w.Alice)})
 	n := w.LaggingNode(t)
 	w.Must(t, w.Alice, kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/a"})
 	w.Must(t, w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: signs})
@@ -104,7 +117,7 @@ func TestFreshRefusalOfKinds(t *testing.T) {
 	}
 }
 
-// A key that was disabled elsewhere and enabled again is usable on a node that saw only the first.
+// A key that was disabled and enabled again elsewhere is usable on a node that has applied only the disabling.
 func TestFreshRefusalOfState(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -117,7 +130,7 @@ func TestFreshRefusalOfState(t *testing.T) {
 	servicetest.Want(t, "encrypt", err, "")
 }
 
-// Malformed input is refused without asking anybody.
+// Malformed input is rejected without contacting the leader.
 func TestMalformedIsRefusedAtOnce(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	w.Break(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "") }})
@@ -136,7 +149,7 @@ func TestMalformedIsRefusedAtOnce(t *testing.T) {
 	}
 }
 
-// Control reads are linearizable unless they are asked not to be.
+// Management reads are linearizable unless the caller asks for a stale read.
 func TestControlReadsAreConfirmed(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -162,7 +175,7 @@ func TestControlReadsAreConfirmed(t *testing.T) {
 	servicetest.Want(t, "unconfirmed", err, kms.CodeCannotConfirm)
 }
 
-// The lease is asked before the key is used, and again before the answer leaves.
+// The lease is checked before the key is used, and again before the response is sent.
 func TestLease(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -173,7 +186,7 @@ func TestLease(t *testing.T) {
 		}
 		w.Break(servicetest.Faults{})
 		request := servicetest.ValidRequests[op].Request(w.NewSubject(t, w.Alice, op, "alias/"+strconv.Itoa(i)))
-		for holds := range 2 { // times that the lease holds before it is lost
+		for holds := range 2 { // the number of checks that pass before the lease is lost
 			var asked int
 			w.Break(servicetest.Faults{Lease: func() error {
 				if asked++; asked > holds {
@@ -201,8 +214,8 @@ func TestLease(t *testing.T) {
 	servicetest.Want(t, "control work without a lease", err, "")
 }
 
-// checkWithheld looks at the records of a call whose answer did not leave at the last moment: its own, of what was done, and
-// an event of the node that names it.
+// checkWithheld checks the audit records of a call whose response was withheld at the last moment. There must be the
+// call's own record and a node event that refers to it.
 func checkWithheld(t *testing.T, records []map[string]any, op *kms.Operation, why kms.Code) {
 	t.Helper()
 	if len(records) != 2 {
@@ -217,8 +230,8 @@ func checkWithheld(t *testing.T, records []map[string]any, op *kms.Operation, wh
 	}
 }
 
-// Nothing leaves without its audit record: no answer, no refusal; and no change is proposed while
-// no record could be written.
+// No response, not even an error, is sent without its audit record. No change is proposed while records cannot be
+// written.
 func TestAuditRefusal(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -229,7 +242,7 @@ func TestAuditRefusal(t *testing.T) {
 			continue
 		}
 		w.Break(blocked)
-		// Both a right request and one that would be refused.
+		// Try both a valid request and a request that would be rejected.
 		for _, who := range []servicetest.Credentials{w.Root, {}} {
 			answer, err := w.Do(who, op, servicetest.Requests(key, "alias/a", ciphertext)[op])
 			servicetest.Want(t, op.Name, err, kms.CodeAuditBlocked)
@@ -258,8 +271,8 @@ func TestAuditRefusal(t *testing.T) {
 	}
 }
 
-// When the record of a change that was made cannot be written, the refusal says so, and the same
-// idempotency key is answered later.
+// If the audit record of a committed change cannot be written, the error says so, and a later retry with the same
+// idempotency key succeeds.
 func TestAuditFailsAfterTheChange(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	w.Break(servicetest.Faults{Audit: func(line []byte) error {
@@ -346,7 +359,7 @@ func testWaitForMembers(t *testing.T) {
 	if result.Awaiting != nil {
 		t.Errorf("wait=none: %+v", result)
 	}
-	result, err = disable(func(*gate.Call) {}) // 2 s
+	result, err = disable(func(*gate.Call) {}) // The default wait is 2 s.
 	servicetest.Want(t, "by default", err, "")
 	if result.Awaiting != nil || w.Counts().Awaits != 2 {
 		t.Errorf("by default: %+v after %d waits", result, w.Counts().Awaits)
@@ -394,7 +407,7 @@ func TestSealedAndNotInitialized(t *testing.T) {
 	_, err = n.Do(c.Root, kms.OpSeal, &kms.SealRequest{Cluster: true})
 	servicetest.Want(t, "seal without a quorum", err, "")
 
-	// Nor does it wait for the audit trail, which a stranger's attempt does.
+	// Sealing does not wait for the audit trail either, but an unauthenticated attempt to seal does.
 	n.Unseal()
 	n.Break(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }})
 	_, err = n.Do(servicetest.Credentials{}, kms.OpSeal, &kms.SealRequest{})
@@ -409,8 +422,7 @@ func TestSealedAndNotInitialized(t *testing.T) {
 	}
 }
 
-// Requests that hold the view while the node is sealed finish; every ciphertext that was answered
-// decrypts.
+// Requests that hold the view while the node is being sealed run to completion, and every returned ciphertext decrypts.
 func TestSealUnderLoad(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -420,7 +432,8 @@ func TestSealUnderLoad(t *testing.T) {
 	for range workers {
 		go func() {
 			for {
-				answer, err := w.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("under load")})
+				answer, err := w.Do(w.Alice, kms.OpEncrypt,
+					&kms.EncryptRequest{KeyID: key, Plaintext: []byte("under load")})
 				if err != nil {
 					done <- err
 					return
@@ -450,7 +463,7 @@ func TestSealUnderLoad(t *testing.T) {
 	}
 }
 
-// An answer that is late for the seal does not leave.
+// A response that is not ready within sealing's grace period is not sent.
 func TestSealDropsLateAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, servicetest.Options{})
@@ -458,8 +471,8 @@ func TestSealDropsLateAnswers(t *testing.T) {
 		w.Encrypt(t, w.Alice, key, "p", nil)
 		var asked int
 		w.Break(servicetest.Faults{Lease: func() error {
-			if asked++; asked == 2 { // the ciphertext is made
-				time.Sleep(10 * time.Second) // of the bubble's clock
+			if asked++; asked == 2 { // The ciphertext exists by the second check.
+				time.Sleep(10 * time.Second) // simulated time
 			}
 			return nil
 		}})
@@ -476,7 +489,7 @@ func TestSealDropsLateAnswers(t *testing.T) {
 	})
 }
 
-// An operation that is none of the table's is refused.
+// An operation that is not in the table is rejected.
 func TestUnknownOperation(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	for _, op := range []*kms.Operation{nil, {Name: "Encrypt"}} {
@@ -489,7 +502,7 @@ func TestConflictIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, servicetest.Options{})
 		key := w.CreateKey(w.Alice)
-		// Somebody changes the key between each decision and its proposal.
+		// Change the key between each decision and its proposal.
 		proposals := 0
 		w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 			w.TouchKey(t, key)
@@ -507,8 +520,8 @@ func TestConflictIsBounded(t *testing.T) {
 	})
 }
 
-// TestNotUnderstoodIsRecorded hands over a call that a door could not read: it is refused as the door
-// said, on record, and not when the record cannot be written.
+// TestNotUnderstoodIsRecorded passes in a call that a door could not parse. The call is rejected with the door's error
+// and is audited. If the record cannot be written, that error is withheld.
 func TestNotUnderstoodIsRecorded(t *testing.T) {
 	n := newWorld(t, servicetest.Options{})
 	before := n.Recorded()
@@ -532,8 +545,8 @@ func TestNotUnderstoodIsRecorded(t *testing.T) {
 	}
 }
 
-// TestLongestBoundIsRemembered lowers the revocation bound twice: for as long as a lease under the
-// first may last, the view still says so.
+// TestLongestBoundIsRemembered lowers the revocation bound twice. The view must report the original bound for as long
+// as a lease under it can last.
 func TestLongestBoundIsRemembered(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	set := func(value string) {
@@ -561,8 +574,8 @@ func TestLongestBoundIsRemembered(t *testing.T) {
 	longest(3 * time.Second)
 }
 
-// TestLeaseCoversTheView lets a poll complete between the arrival of a request and its look at the lease:
-// what the lease then speaks of is decided on, not what was opened before.
+// TestLeaseCoversTheView completes a poll between a request's arrival and its lease check. The request must be decided
+// on the state that the lease covers, not on the earlier view.
 func TestLeaseCoversTheView(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -574,8 +587,8 @@ func TestLeaseCoversTheView(t *testing.T) {
 	servicetest.Want(t, "a request on a view older than the lease", err, kms.CodeKeyDisabled)
 }
 
-// TestRepeatIsAuthorizedAnew answers a repeat from the node's own memory, as the replica does without
-// a leader: without a confirmation nothing leaves, and with one the caller's rights of now count.
+// TestRepeatIsAuthorizedAnew serves a retry from the node's own memory, as a node does when there is no leader. Without
+// a confirmation no response is sent, and with a confirmation the caller's current permissions apply.
 func TestRepeatIsAuthorizedAnew(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	call := servicetest.Call(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{Description: "one"})
@@ -599,8 +612,8 @@ func TestRepeatIsAuthorizedAnew(t *testing.T) {
 	servicetest.Want(t, "the repeat once confirmed", do(n), kms.CodeUnauthenticated)
 }
 
-// TestSealedAfterTheChange seals the node between a change and its answer, past the grace for running
-// requests: the caller is not told that nothing happened.
+// TestSealedAfterTheChange seals the node between a change and its response, for longer than the grace period. The
+// caller must not be told that nothing happened.
 func TestSealedAfterTheChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, servicetest.Options{})

@@ -9,8 +9,9 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// throughout returns an operation's request about a key of another name, and of a ciphertext's key too.
-func throughout(op *kms.Operation, s *servicetest.Subject, name string) any {
+// requestNaming returns a valid request for op that refers to the key by name everywhere, including as the key of a
+// ciphertext.
+func requestNaming(op *kms.Operation, s *servicetest.Subject, name string) any {
 	other := *s
 	other.Name = name
 	request := servicetest.ValidRequests[op].Request(&other)
@@ -25,7 +26,7 @@ func throughout(op *kms.Operation, s *servicetest.Subject, name string) any {
 	return request
 }
 
-// actionsOf are the policy actions of an operation.
+// actionsOf returns the policy actions of an operation.
 func actionsOf(op *kms.Operation) string {
 	switch op {
 	case kms.OpReEncrypt:
@@ -36,15 +37,15 @@ func actionsOf(op *kms.Operation) string {
 	return op.Action
 }
 
-// Another account's key serves what the documentation of an operation says it may, if both accounts allow it, and
-// nothing else.
+// Another account's key can be used only for the operations that are documented as cross-account, and only if both
+// accounts allow it.
 func TestForeignKeys(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	doraARN := servicetest.IAMARN(servicetest.BobID, "user/dora")
 	dora := w.NewUserOf(t, w.Bob, "dora", "")
 	foreign := 0
 	for i, op := range kms.Operations {
-		if op.Resource != kms.ResourceKey || op == kms.OpRetireGrant { // which the grant says
+		if op.Resource != kms.ResourceKey || op == kms.OpRetireGrant { // The grant itself decides who may retire it.
 			continue
 		}
 		s := w.NewSubject(t, w.Alice, op, fmt.Sprintf("alias/foreign-%d", i))
@@ -55,14 +56,21 @@ func TestForeignKeys(t *testing.T) {
 			ok       bool
 		}{
 			{"neither", servicetest.Delegating(), servicetest.Permit("kms:None", "*"), false},
-			{"the key's account", servicetest.Delegating(servicetest.AllowTo(doraARN, "kms:*")), servicetest.Permit("kms:None", "*"), false},
-			{"the key's account, everyone", servicetest.Delegating(servicetest.AllowTo("*", "kms:*")), servicetest.Permit("kms:None", "*"), false},
+			{"the key's account", servicetest.Delegating(servicetest.AllowTo(doraARN, "kms:*")),
+				servicetest.Permit("kms:None", "*"), false},
+			{"the key's account, everyone", servicetest.Delegating(servicetest.AllowTo("*", "kms:*")),
+				servicetest.Permit("kms:None", "*"), false},
 			{"the caller's account", servicetest.Delegating(), servicetest.Permit("kms:* iam:*", "*"), false},
-			{"both, another action", servicetest.Delegating(servicetest.AllowTo(doraARN, "kms:None")), servicetest.Permit("kms:*", "*"), false},
-			{"both, another key", servicetest.Delegating(servicetest.AllowTo(doraARN, "kms:*")), servicetest.Permit("kms:*", servicetest.KeyARN("00000000-0000-4000-8000-000000000001")), false},
-			{"both, and a Deny", servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, "kms:*"), servicetest.DenyTo(doraARN, "kms:*")), servicetest.Permit("kms:*", "*"), false},
-			{"both", servicetest.Delegating(servicetest.AllowTo(doraARN, actionsOf(op))), servicetest.Permit(actionsOf(op), "*"), true},
-			{"both, by the account", servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, actionsOf(op))), servicetest.Permit(actionsOf(op), servicetest.KeyARN(s.ID)), true},
+			{"both, another action", servicetest.Delegating(servicetest.AllowTo(doraARN, "kms:None")),
+				servicetest.Permit("kms:*", "*"), false},
+			{"both, another key", servicetest.Delegating(servicetest.AllowTo(doraARN, "kms:*")),
+				servicetest.Permit("kms:*", servicetest.KeyARN("00000000-0000-4000-8000-000000000001")), false},
+			{"both, and a Deny", servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, "kms:*"),
+				servicetest.DenyTo(doraARN, "kms:*")), servicetest.Permit("kms:*", "*"), false},
+			{"both", servicetest.Delegating(servicetest.AllowTo(doraARN, actionsOf(op))),
+				servicetest.Permit(actionsOf(op), "*"), true},
+			{"both, by the account", servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, actionsOf(op))),
+				servicetest.Permit(actionsOf(op), servicetest.KeyARN(s.ID)), true},
 		} {
 			w.PutKeyPolicy(t, s.ID, row.key)
 			w.PutInline(t, w.Bob, kms.OpPutUserPolicy, "dora", row.identity)
@@ -71,7 +79,7 @@ func TestForeignKeys(t *testing.T) {
 				code = ""
 			}
 			name := op.Name + ", " + row.name
-			_, err := w.Do(dora, op, throughout(op, s, servicetest.KeyARN(s.ID)))
+			_, err := w.Do(dora, op, requestNaming(op, s, servicetest.KeyARN(s.ID)))
 			servicetest.Want(t, name, err, code)
 			if err == nil && op == kms.OpRevokeGrant {
 				servicetest.PrepareGrant(t, w.World, w.Alice, s)
@@ -79,37 +87,38 @@ func TestForeignKeys(t *testing.T) {
 			if code == "" {
 				continue
 			}
-			// What is not there is refused in the same words, whatever it is called.
+			// A key that does not exist gets the same error message, however it is named.
 			nowhere := "00000000-0000-4000-8000-000000000001"
 			if strings.HasPrefix(s.ID, "mrk-") {
 				nowhere = "mrk-00000000000000000000000000000001"
 			}
-			_, missing := w.Do(dora, op, throughout(op, s, servicetest.KeyARN(nowhere)))
+			_, missing := w.Do(dora, op, requestNaming(op, s, servicetest.KeyARN(nowhere)))
 			if missing == nil || strings.ReplaceAll(missing.Error(), nowhere, s.ID) != err.Error() {
 				t.Errorf("%s: %v, missing %v", name, err, missing)
 			}
 			head := strings.TrimSuffix(servicetest.KeyARN(""), "key/")
-			_, there := w.Do(dora, op, throughout(op, s, head+s.Alias))
-			_, not := w.Do(dora, op, throughout(op, s, head+"alias/none"))
-			if there == nil || not == nil || strings.ReplaceAll(not.Error(), "alias/none", s.Alias) != there.Error() || strings.Contains(there.Error(), s.ID) {
+			_, there := w.Do(dora, op, requestNaming(op, s, head+s.Alias))
+			_, not := w.Do(dora, op, requestNaming(op, s, head+"alias/none"))
+			if there == nil || not == nil || strings.ReplaceAll(not.Error(), "alias/none", s.Alias) != there.Error() ||
+				strings.Contains(there.Error(), s.ID) {
 				t.Errorf("%s, by alias: %v, missing %v", name, there, not)
 			}
 		}
-		// Its root needs no policy of its own.
+		// The other account's root needs no identity policy.
 		w.PutKeyPolicy(t, s.ID, servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, actionsOf(op))))
-		_, err := w.Do(w.Bob, op, throughout(op, s, servicetest.KeyARN(s.ID)))
+		_, err := w.Do(w.Bob, op, requestNaming(op, s, servicetest.KeyARN(s.ID)))
 		servicetest.Want(t, op.Name+" by the root", err, map[bool]kms.Code{false: kms.CodeAccessDenied}[op.Foreign])
 		if op.Foreign {
 			foreign++
-			// An id or alias without an account is one of the caller's own account.
+			// An ID or alias without an account refers to the caller's own account.
 			for _, name := range []string{s.ID, s.Alias} {
-				_, err := w.Do(w.Bob, op, throughout(op, s, name))
+				_, err := w.Do(w.Bob, op, requestNaming(op, s, name))
 				servicetest.Want(t, op.Name+" by "+name, err, kms.CodeNotFound)
 			}
 			if op == kms.OpRevokeGrant {
 				servicetest.PrepareGrant(t, w.World, w.Alice, s)
 			}
-			_, err := w.Do(w.Bob, op, throughout(op, s, strings.TrimSuffix(servicetest.KeyARN(""), "key/")+s.Alias))
+			_, err := w.Do(w.Bob, op, requestNaming(op, s, strings.TrimSuffix(servicetest.KeyARN(""), "key/")+s.Alias))
 			servicetest.Want(t, op.Name+" by alias ARN", err, "")
 		}
 	}
@@ -118,7 +127,8 @@ func TestForeignKeys(t *testing.T) {
 	}
 }
 
-// A ciphertext finds its key in whatever account, for whom both accounts let use it; it tells nobody else whose it is.
+// A ciphertext finds its key in any account, if both accounts allow the caller to use the key. Other callers do not
+// learn who owns the key.
 func TestForeignCiphertexts(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	second := w.Cluster.Node(servicetest.Options{})
@@ -138,7 +148,8 @@ func TestForeignCiphertexts(t *testing.T) {
 			none, nowhere := try(n, who, fake)
 			for what, pair := range map[string][2]error{"decrypt": {decrypt, none}, "re-encrypt": {reencrypt, nowhere}} {
 				servicetest.Want(t, what, pair[0], kms.CodeAccessDenied)
-				if pair[1] == nil || pair[0].Error() != pair[1].Error() || strings.Contains(pair[0].Error(), servicetest.AliceID) {
+				if pair[1] == nil || pair[0].Error() != pair[1].Error() ||
+					strings.Contains(pair[0].Error(), servicetest.AliceID) {
 					t.Errorf("%s: %v, of no key %v", what, pair[0], pair[1])
 				}
 			}
@@ -162,14 +173,15 @@ func TestForeignCiphertexts(t *testing.T) {
 	decrypt, reencrypt := try(w.Node, dora, blob)
 	servicetest.Want(t, "decrypt", decrypt, "")
 	servicetest.Want(t, "re-encrypt without the right", reencrypt, kms.CodeAccessDenied)
-	// A key in another state is named to who may use it only.
+	// Only callers who may use a key learn that it is disabled.
 	w.Must(t, w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
 	decrypt, _ = try(w.Node, dora, blob)
 	servicetest.Want(t, "a disabled key", decrypt, kms.CodeKeyDisabled)
 	alike(w.Bob)
 }
 
-// Who of the account has no rights learns nothing of what exists; who has them is told that it does not.
+// A user without permissions cannot learn which keys exist in the account. A user with permissions is told that a key
+// does not exist.
 func TestExistenceWithinAnAccount(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	carl := w.NewUserOf(t, w.Alice, "carl", "")
@@ -184,12 +196,16 @@ func TestExistenceWithinAnAccount(t *testing.T) {
 		if strings.HasPrefix(s.ID, "mrk-") {
 			nowhere = "mrk-00000000000000000000000000000001"
 		}
-		for _, identity := range []kms.PolicyDocument{servicetest.Permit("kms:None", "*"), servicetest.Policy(servicetest.Statement("Allow", "kms:*", "*"), servicetest.Statement("Deny", "kms:*", servicetest.KeyARN("*")))} {
+		for _, identity := range []kms.PolicyDocument{servicetest.Permit("kms:None", "*"),
+			servicetest.Policy(servicetest.Statement("Allow", "kms:*", "*"),
+				servicetest.Statement("Deny", "kms:*", servicetest.KeyARN("*")))} {
 			w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl", identity)
-			for there, not := range map[string]string{s.ID: nowhere, servicetest.KeyARN(s.ID): servicetest.KeyARN(nowhere), s.Alias: "alias/none", head + s.Alias: head + "alias/none"} {
-				_, err := w.Do(carl, op, throughout(op, s, there))
+			for there, not := range map[string]string{s.ID: nowhere,
+				servicetest.KeyARN(s.ID): servicetest.KeyARN(nowhere), s.Alias: "alias/none", head + s.Alias: head +
+					"alias/none"} {
+				_, err := w.Do(carl, op, requestNaming(op, s, there))
 				servicetest.Want(t, op.Name+" of "+there, err, kms.CodeAccessDenied)
-				_, missing := w.Do(carl, op, throughout(op, s, not))
+				_, missing := w.Do(carl, op, requestNaming(op, s, not))
 				if missing == nil {
 					t.Fatalf("%s of %s succeeds", op.Name, not)
 				}
@@ -199,23 +215,24 @@ func TestExistenceWithinAnAccount(t *testing.T) {
 				}
 			}
 		}
-		// Rights to the account's keys, in either way of giving them.
-		for _, identity := range []kms.PolicyDocument{servicetest.Permit("kms:*", "*"), servicetest.Permit("kms:*", servicetest.KeyARN("*"))} {
+		// Try both ways of granting access to all of the account's keys.
+		for _, identity := range []kms.PolicyDocument{servicetest.Permit("kms:*", "*"),
+			servicetest.Permit("kms:*", servicetest.KeyARN("*"))} {
 			w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl", identity)
 			for _, name := range []string{nowhere, servicetest.KeyARN(nowhere), "alias/none", head + "alias/none"} {
-				_, err := w.Do(carl, op, throughout(op, s, name))
+				_, err := w.Do(carl, op, requestNaming(op, s, name))
 				servicetest.Want(t, op.Name+" of "+name+" by who has rights", err, kms.CodeNotFound)
 			}
 		}
-		// Rights to that one key are none to others.
+		// Permissions on one key do not extend to other keys.
 		w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl", servicetest.Permit("kms:*", servicetest.KeyARN(s.ID)))
-		_, err := w.Do(carl, op, throughout(op, s, nowhere))
+		_, err := w.Do(carl, op, requestNaming(op, s, nowhere))
 		servicetest.Want(t, op.Name+" of another key", err, kms.CodeAccessDenied)
 	}
 }
 
-// An account that may use or describe another's key is not told who else does; a change by an alias holds only while the
-// alias, of the key's account, leads there.
+// An account that may use or describe another account's key is not told who else uses it. A change made through an
+// alias of the key's account succeeds only while the alias still points to that key.
 func TestWhatForeignersAreTold(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	first, second := w.CreateKey(w.Alice), w.CreateKey(w.Alice)
@@ -223,7 +240,8 @@ func TestWhatForeignersAreTold(t *testing.T) {
 		w.PutKeyPolicy(t, key, servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, "kms:*")))
 		w.Encrypt(t, w.Alice, key, servicetest.Message, nil)
 	}
-	if k := w.DescribeAs(t, w.Bob, servicetest.KeyARN(first)); k.LastUse != nil || len(k.RecentCallers) != 0 || k.ARN != servicetest.KeyARN(first) {
+	if k := w.DescribeAs(t, w.Bob, servicetest.KeyARN(first)); k.LastUse != nil || len(k.RecentCallers) != 0 ||
+		k.ARN != servicetest.KeyARN(first) {
 		t.Errorf("bob is told %+v", k)
 	}
 	if k := w.DescribeAs(t, w.Alice, first); k.LastUse == nil || len(k.RecentCallers) == 0 {
@@ -233,24 +251,30 @@ func TestWhatForeignersAreTold(t *testing.T) {
 	w.Must(t, w.Bob, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: w.CreateKey(w.Bob)})
 	other := w.Cluster.Node(servicetest.Options{})
 	w.Break(servicetest.BeforeFirstProposal(func() {
-		_, err := other.Do(w.Alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/a", TargetKeyID: second})
+		_, err := other.Do(w.Alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/a",
+			TargetKeyID: second})
 		servicetest.Want(t, "move", err, "")
 	}))
 	q := servicetest.GrantRequest(strings.Replace(servicetest.KeyARN("x"), "key/x", "alias/a", 1))
 	w.Must(t, w.Bob, kms.OpCreateGrant, q)
-	if a, b := w.Grants(t, &kms.ListGrantsRequest{KeyID: first}), w.Grants(t, &kms.ListGrantsRequest{KeyID: second}); len(a) != 0 || len(b) != 1 {
+	if a, b := w.Grants(t, &kms.ListGrantsRequest{KeyID: first}),
+		w.Grants(t, &kms.ListGrantsRequest{KeyID: second}); len(a) != 0 || len(b) != 1 {
 		t.Errorf("the grant came to the key that the alias had left: %v, %v", a, b)
 	}
 }
 
-// A replica is made in its own region: who may not make keys there makes none.
+// A replica key is created in its own region, so the caller needs permission to create keys in that region.
 func TestReplicasAreOfTheirRegion(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	key := w.NewKey(t, w.Alice, servicetest.RegionalKey).KeyID
-	for region, code := range map[string]kms.Code{servicetest.FirstRegion: kms.CodeAccessDenied, servicetest.SecondRegion: ""} {
-		carl := w.NewUserOf(t, w.Alice, "carl-"+region, servicetest.Policy(servicetest.Statement("Allow", "kms:ReplicateKey", "*"),
-			servicetest.Statement("Allow", "kms:CreateKey kms:TagResource", "*", `{"StringEquals":{"aws:RequestedRegion":"`+region+`"}}`)))
-		_, err := w.Do(carl, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: servicetest.SecondRegion, Tags: map[string]string{"a": "b"}})
+	for region, code := range map[string]kms.Code{servicetest.FirstRegion: kms.CodeAccessDenied,
+		servicetest.SecondRegion: ""} {
+		carl := w.NewUserOf(t, w.Alice, "carl-"+region,
+			servicetest.Policy(servicetest.Statement("Allow", "kms:ReplicateKey", "*"),
+				servicetest.Statement("Allow", "kms:CreateKey kms:TagResource", "*",
+					`{"StringEquals":{"aws:RequestedRegion":"`+region+`"}}`)))
+		_, err := w.Do(carl, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key,
+			ReplicaRegion: servicetest.SecondRegion, Tags: map[string]string{"a": "b"}})
 		servicetest.Want(t, "who may make keys in "+region, err, code)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// FuzzMarker lists with markers from outside: none but the service's own is taken.
+// FuzzMarker lists keys with arbitrary markers. Only markers that the service issued are accepted.
 func FuzzMarker(f *testing.F) {
 	c := servicetest.New(f)
 	n := c.Node(servicetest.Options{})
@@ -36,8 +36,8 @@ func FuzzMarker(f *testing.F) {
 	})
 }
 
-// FuzzDecrypt gives ciphertexts from outside to a node: what it did not make it does not open, and
-// every refusal is one of three.
+// FuzzDecrypt passes arbitrary ciphertexts to a node. Only ciphertexts that the node created may decrypt, and every
+// rejection has one of three codes.
 func FuzzDecrypt(f *testing.F) {
 	c := servicetest.New(f)
 	n := c.Node(servicetest.Options{})

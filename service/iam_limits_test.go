@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// Wrong proofs of identity are answered later and later after the first few; a right one never is, and one that is
-// refused for another reason neither.
+// After the first few attempts, wrong credentials get increasingly delayed responses. Correct credentials are never
+// delayed, even if the request is rejected for another reason.
 func TestBackoffOfWrongProofs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, servicetest.Options{Backoff: limit.NewBackoff(limit.BackoffConfig{Free: 2, First: time.Second, Longest: 4 * time.Second})})
@@ -49,7 +49,7 @@ func TestBackoffOfWrongProofs(t *testing.T) {
 	})
 }
 
-// The deadline of a door that has one ends no such wait, also when it was over before; a caller who goes away does.
+// A door's deadline does not end the delay, even if it has already passed. A caller who disconnects does end it.
 func TestBackoffOutlastsTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, servicetest.Options{Backoff: limit.NewBackoff(limit.BackoffConfig{Free: -1, First: time.Second, Longest: time.Second})})
@@ -74,7 +74,7 @@ func TestBackoffOutlastsTheDeadline(t *testing.T) {
 	})
 }
 
-// When too many answers wait already, the next is 429 at once and says when to try again.
+// If too many responses are already delayed, the next request gets an immediate 429 that says when to retry.
 func TestBackoffIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, servicetest.Options{Backoff: limit.NewBackoff(limit.BackoffConfig{Free: -1, First: time.Minute, Longest: time.Minute, WaitingPerSource: 1})})
@@ -97,7 +97,8 @@ func TestBackoffIsBounded(t *testing.T) {
 	})
 }
 
-// The quota is of an identity: all its access keys share it, all sessions of a role do, and nobody else.
+// A quota belongs to one identity. It is shared by all of a user's access keys, or all of a role's sessions, and by
+// nobody else.
 func TestQuotaOfIdentities(t *testing.T) {
 	c := servicetest.NewClock()
 	quota := limit.NewQuota(limit.QuotaConfig{PerSecond: 1, Burst: 3, Now: c.Now})
@@ -114,7 +115,8 @@ func TestQuotaOfIdentities(t *testing.T) {
 		a := must(kms.OpCreateAccessKey, &kms.IdentityRequest{Name: "u"}).(*kms.AccessKeyAnswer)
 		keys[i] = servicetest.Credentials{AccessKeyID: a.AccessKey.AccessKeyID, Secret: string(a.SecretAccessKey)}
 	}
-	must(kms.OpCreateRole, &kms.CreateRoleRequest{Name: "r", AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))})
+	must(kms.OpCreateRole, &kms.CreateRoleRequest{Name: "r",
+		AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))})
 	q := &kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/r"), RoleSessionName: "one"}
 	c.Millis.Store(servicetest.Epoch)
 	c.Advance(24 * time.Hour)
@@ -135,12 +137,13 @@ func TestQuotaOfIdentities(t *testing.T) {
 		}
 	}
 	for i, s := range []*kms.SessionAnswer{first, second, first, second} {
-		servicetest.Want(t, "a session", servicetest.WhoAmI(w.Node, s), map[bool]kms.Code{true: kms.CodeThrottled}[i == 3])
+		servicetest.Want(t, "a session", servicetest.WhoAmI(w.Node, s),
+			map[bool]kms.Code{true: kms.CodeThrottled}[i == 3])
 	}
 	_, err := w.Do(w.Bob, kms.OpGetCallerIdentity, &kms.Empty{})
 	servicetest.Want(t, "somebody else", err, "")
 	wrong := servicetest.Credentials{AccessKeyID: w.Root.AccessKeyID, Secret: "guessed"}
-	for range 5 { // nobody uses up the quota of another
+	for range 5 { // Wrong credentials do not use up another identity's quota.
 		_, err := w.Do(wrong, kms.OpGetCallerIdentity, &kms.Empty{})
 		servicetest.Want(t, "guessed", err, kms.CodeUnauthenticated)
 	}

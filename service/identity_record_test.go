@@ -31,7 +31,7 @@ func (w *world) lastRecord(t *testing.T) (r struct {
 	return r
 }
 
-// Whoever calls stands in the record as CloudTrail's userIdentity has it.
+// Every kind of caller appears in the audit record in the form of CloudTrail's userIdentity.
 func TestRecordedIdentities(t *testing.T) {
 	c := servicetest.NewClock()
 	w := newWorld(t, servicetest.Options{Now: c.Now})
@@ -39,17 +39,23 @@ func TestRecordedIdentities(t *testing.T) {
 	carl := w.NewCarl(t)
 	attributes := map[string]any{"mfaAuthenticated": "false"}
 	issuer := map[string]any{"type": "Role", "arn": role, "accountId": servicetest.AliceID, "userName": "r"}
-	root := map[string]any{"type": "Root", "arn": servicetest.IAMARN(servicetest.AliceID, "root"), "accountId": servicetest.AliceID, "accessKeyId": w.Alice.AccessKeyID}
-	user := map[string]any{"type": "IAMUser", "arn": servicetest.IAMARN(servicetest.AliceID, "user/carl"), "accountId": servicetest.AliceID, "userName": "carl"}
-	session := map[string]any{"type": "AssumedRole", "arn": "arn:aws:sts::" + servicetest.AliceID + ":assumed-role/r/build", "accountId": servicetest.AliceID,
+	root := map[string]any{"type": "Root", "arn": servicetest.IAMARN(servicetest.AliceID, "root"),
+		"accountId": servicetest.AliceID, "accessKeyId": w.Alice.AccessKeyID}
+	user := map[string]any{"type": "IAMUser", "arn": servicetest.IAMARN(servicetest.AliceID, "user/carl"),
+		"accountId": servicetest.AliceID, "userName": "carl"}
+	session := map[string]any{"type": "AssumedRole", "arn": "arn:aws:sts::" + servicetest.AliceID +
+		":assumed-role/r/build", "accountId": servicetest.AliceID,
 		"sessionContext": map[string]any{"sessionIssuer": issuer, "attributes": attributes}}
 	own := maps.Clone(user)
 	own["sessionContext"] = map[string]any{"attributes": attributes}
 	ca := servicetest.NewIssuingCA(t, c.Now())
-	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.PEM(), Mappings: []kms.CertificateMapping{{Role: "machine", CommonName: "*"}}})
+	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.PEM(),
+		Mappings: []kms.CertificateMapping{{Role: "machine", CommonName: "*"}}})
 	machine := w.NewRole(t, "machine", servicetest.AnchorTrust("a", ""), servicetest.AllowAll)
-	certified := map[string]any{"type": "AssumedRole", "arn": "arn:aws:sts::" + servicetest.AliceID + ":assumed-role/machine/abc123", "accountId": servicetest.AliceID,
-		"sessionContext": map[string]any{"sessionIssuer": map[string]any{"type": "Role", "arn": machine, "accountId": servicetest.AliceID, "userName": "machine"}, "attributes": attributes}}
+	certified := map[string]any{"type": "AssumedRole", "arn": "arn:aws:sts::" + servicetest.AliceID +
+		":assumed-role/machine/abc123", "accountId": servicetest.AliceID,
+		"sessionContext": map[string]any{"sessionIssuer": map[string]any{"type": "Role", "arn": machine,
+			"accountId": servicetest.AliceID, "userName": "machine"}, "attributes": attributes}}
 
 	by := func(who servicetest.Credentials, change func(*gate.Call)) func() error {
 		return func() error {
@@ -66,18 +72,21 @@ func TestRecordedIdentities(t *testing.T) {
 		call func() error
 		want map[string]any
 	}{
-		"root":        {by(w.Alice, nil), root},
-		"user":        {by(carl, nil), user},
-		"session":     {by(servicetest.Credentials{}, servicetest.Bearer(assumed.SessionToken)), session},
-		"own session": {by(servicetest.Credentials{}, servicetest.Bearer(w.SessionToken(t, carl, nil).SessionToken)), own},
-		"certificate": {by(servicetest.Credentials{}, servicetest.ByCertificate(servicetest.AliceID, ca.Client(t, "c", nil))), certified},
-		"nobody":      {func() error { by(servicetest.Credentials{}, nil)(); return nil }, map[string]any{"type": "Unknown"}},
+		"root":    {by(w.Alice, nil), root},
+		"user":    {by(carl, nil), user},
+		"session": {by(servicetest.Credentials{}, servicetest.Bearer(assumed.SessionToken)), session},
+		"own session": {by(servicetest.Credentials{}, servicetest.Bearer(w.SessionToken(t, carl, nil).SessionToken)),
+			own},
+		"certificate": {by(servicetest.Credentials{}, servicetest.ByCertificate(servicetest.AliceID,
+			ca.Client(t, "c", nil))), certified},
+		"nobody": {func() error { by(servicetest.Credentials{}, nil)(); return nil }, map[string]any{"type": "Unknown"}},
 	} {
 		servicetest.Want(t, name, row.call(), "")
 		got := w.lastRecord(t).UserIdentity
 		if context, ok := got["sessionContext"].(map[string]any); ok {
 			given := context["attributes"].(map[string]any)
-			if at, err := time.Parse(time.RFC3339, given["creationDate"].(string)); err != nil || c.Now().Sub(at).Abs() > time.Minute {
+			if at, err := time.Parse(time.RFC3339, given["creationDate"].(string)); err != nil ||
+				c.Now().Sub(at).Abs() > time.Minute {
 				t.Errorf("%s: the session was made at %v", name, given)
 			}
 			delete(given, "creationDate")
@@ -101,7 +110,7 @@ func TestRecordedIdentities(t *testing.T) {
 	}
 }
 
-// A web identity is known at its issuer only; its session says whose word it has.
+// A web identity exists only at its issuer, and the record of its session names that issuer.
 func TestRecordedWebIdentity(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	s := w.NewSubject(t, w.Alice, kms.OpAssumeRoleWithWebIdentity, "alias/web")
@@ -117,7 +126,8 @@ func TestRecordedWebIdentity(t *testing.T) {
 		!reflect.DeepEqual(got["credentials"], map[string]any{"accessKeyId": answer.AccessKeyID, "expiration": answer.Expiration.UTC().Format(time.RFC3339)}) {
 		t.Errorf("responseElements: %v", got)
 	}
-	_, err := servicetest.DoWithProof(w.Node, servicetest.Bearer(answer.SessionToken), kms.OpGetCallerIdentity, &kms.Empty{})
+	_, err := servicetest.DoWithProof(w.Node, servicetest.Bearer(answer.SessionToken), kms.OpGetCallerIdentity,
+		&kms.Empty{})
 	servicetest.Want(t, "the session", err, "")
 	context := w.lastRecord(t).UserIdentity["sessionContext"].(map[string]any)
 	if want := map[string]any{"federatedProvider": answer.Provider, "attributes": map[string]any{issuer + ":sub": subject}}; !reflect.DeepEqual(context["webIdFederationData"], want) {
@@ -125,7 +135,7 @@ func TestRecordedWebIdentity(t *testing.T) {
 	}
 }
 
-// The record tells what the connection was protected with, and which door took the call.
+// The audit record shows the connection's TLS details and the door that received the call.
 func TestRecordedConnection(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	call := servicetest.Call(w.Alice, kms.OpListKeys, &kms.ListRequest{})
@@ -139,7 +149,8 @@ func TestRecordedConnection(t *testing.T) {
 	}
 }
 
-// responses are the responseElements of the operations that have any: the names of the members, of objects behind a dot.
+// responses lists, for each operation that has responseElements, the names of their fields. Nested fields are written
+// with a dot.
 var responses = map[string]string{
 	"GetSecret":                   "version",
 	"PutSecret":                   "version",
@@ -187,7 +198,8 @@ var responses = map[string]string{
 	"UpdatePrimaryRegion":         "keyId",
 }
 
-// What changes something, and what gives credentials or a secret, tells in the record what came of it; what reads tells nothing.
+// The audit record has responseElements for operations that change something or return credentials or a secret. Other
+// reads have none.
 func TestResponseElements(t *testing.T) {
 	for _, op := range kms.Operations {
 		w := newWorld(t, servicetest.TwoRegions)

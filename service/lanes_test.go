@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// Whoever changes one key at the same time as others gets through: by either node, whatever is changed of it.
+// Concurrent changes to one key all succeed, through either node, whichever part of the key they change.
 func TestChangesOfOneKeyGetThrough(t *testing.T) {
 	p := servicetest.NewPair(t)
 	key := p.CreateKey(p.Alice)
@@ -24,9 +24,11 @@ func TestChangesOfOneKeyGetThrough(t *testing.T) {
 			for i := range changes {
 				var err error
 				if tag := fmt.Sprint("c", c); i%2 == 0 {
-					_, err = n.Do(p.Alice, kms.OpTagResource, &kms.TagResourceRequest{KeyID: key, Tags: map[string]string{tag: fmt.Sprint(i)}})
+					_, err = n.Do(p.Alice, kms.OpTagResource,
+						&kms.TagResourceRequest{KeyID: key, Tags: map[string]string{tag: fmt.Sprint(i)}})
 				} else {
-					_, err = n.Do(p.Alice, kms.OpUpdateKeyDescription, &kms.UpdateKeyDescriptionRequest{KeyID: key, Description: tag})
+					_, err = n.Do(p.Alice, kms.OpUpdateKeyDescription, &kms.UpdateKeyDescriptionRequest{KeyID: key,
+						Description: tag})
 				}
 				if err != nil {
 					t.Errorf("client %d, change %d: %v", c, i, err)
@@ -35,14 +37,16 @@ func TestChangesOfOneKeyGetThrough(t *testing.T) {
 		})
 	}
 	all.Wait()
-	tags := p.Must(t, p.Alice, kms.OpListResourceTags, &kms.KeyListRequest{KeyID: key}).(*kms.ListResourceTagsAnswer).Tags
+	tags := p.Must(t, p.Alice, kms.OpListResourceTags,
+		&kms.KeyListRequest{KeyID: key}).(*kms.ListResourceTagsAnswer).Tags
 	if len(tags) != clients {
 		t.Errorf("%d tags of %d clients", len(tags), clients)
 	}
 }
 
-// Those who change one key while the cluster does not answer do not take every place of the node: beyond an account's share they
-// are turned away at once, and who waited in vain is not told that others came first.
+// Changes that queue for one key while the cluster is unresponsive must not use up all of the node's request slots.
+// Requests beyond an account's share are refused at once, and a request that times out in the queue does not get a
+// conflict error.
 func TestFewWaitForOneKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, servicetest.Options{})
@@ -55,7 +59,7 @@ func TestFewWaitForOneKey(t *testing.T) {
 		let := sync.OnceFunc(func() { close(hang) })
 		defer let()
 		w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
-			if !met { // the first one meets another change, and then has the turn
+			if !met { // The first change hits a conflict, and so takes the lane.
 				met = true
 				w.TouchKey(t, key)
 				return
@@ -65,7 +69,7 @@ func TestFewWaitForOneKey(t *testing.T) {
 		first := make(chan error, 1)
 		go func() { first <- change(w.Alice, key) }()
 		synctest.Wait()
-		const share, beyond = 64, 5 // of one account, and more
+		const share, beyond = 64, 5 // one account's share, and the number of extra requests
 		answers := make(chan error, share+beyond)
 		for range share - 1 + beyond {
 			go func() { answers <- change(w.Alice, key) }()
@@ -77,7 +81,7 @@ func TestFewWaitForOneKey(t *testing.T) {
 		for range len(answers) {
 			servicetest.Want(t, "beyond the share", <-answers, kms.CodeThrottled)
 		}
-		time.Sleep(5 * time.Second) // of the bubble's clock
+		time.Sleep(5 * time.Second) // This advances the synctest bubble's fake clock.
 		synctest.Wait()
 		for range len(answers) {
 			servicetest.Want(t, "in vain", <-answers, kms.CodeUnavailable)

@@ -9,15 +9,15 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// full makes the node's audit sink fail from the moment on in which a change is made.
-func full(n *servicetest.Node, lost error) {
+// failAuditAfterChange makes the node's audit sink fail from the moment a change is applied.
+func failAuditAfterChange(n *servicetest.Node, lost error) {
 	n.Break(servicetest.Faults{AfterPropose: func(*fsm.Txn) error {
 		n.Break(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }})
 		return lost
 	}})
 }
 
-// recordsOf returns the records of an event since from.
+// recordsOf returns the audit records of an event, starting at index from.
 func recordsOf(n *servicetest.Node, from int, event string) (all []map[string]any) {
 	for _, rec := range n.Records()[from:] {
 		if rec["eventName"] == event {
@@ -27,14 +27,14 @@ func recordsOf(n *servicetest.Node, from int, event string) (all []map[string]an
 	return all
 }
 
-// A change that was made, or may have been, has its record although no record could be written in that moment: once. A repeat
-// under its idempotency key has one of its own.
+// A change that was made, or may have been, gets exactly one audit record even if no record could be written at the
+// time. A retry with the same idempotency key gets its own record.
 func TestAChangeIsOnRecordAfterAll(t *testing.T) {
 	for name, lost := range map[string]error{"made": nil, "outcome unknown": kms.Errorf(kms.CodeOutcomeUnknown, "The test loses the answer.")} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, servicetest.Options{})
 			from := w.Recorded()
-			full(w.Node, lost)
+			failAuditAfterChange(w.Node, lost)
 			call := servicetest.Call(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{Description: "once"})
 			call.IdempotencyKey, call.RequestID = "k", "the-first"
 			_, err := w.Service.Do(t.Context(), call)
@@ -45,7 +45,7 @@ func TestAChangeIsOnRecordAfterAll(t *testing.T) {
 				t.Fatal("records are written")
 			}
 			w.Break(servicetest.Faults{})
-			for range 2 { // what is late stands before the second
+			for range 2 { // The delayed record is written before the second call's record.
 				_, err = w.Do(w.Alice, kms.OpGetCallerIdentity, &kms.Empty{})
 				servicetest.Want(t, "once records are written again", err, "")
 			}
@@ -57,14 +57,15 @@ func TestAChangeIsOnRecordAfterAll(t *testing.T) {
 			_, err = w.Service.Do(t.Context(), call)
 			servicetest.Want(t, "the repeat", err, "")
 			all = recordsOf(w.Node, from, "CreateKey")
-			if len(all) != 2 || all[1]["requestID"] != "the-second" || all[1]["eventID"] == all[0]["eventID"] || len(w.Keys(t, w.Alice)) != 1 {
+			if len(all) != 2 || all[1]["requestID"] != "the-second" || all[1]["eventID"] == all[0]["eventID"] ||
+				len(w.Keys(t, w.Alice)) != 1 {
 				t.Errorf("the trail has %v", all)
 			}
 		})
 	}
 }
 
-// What was only asked for, and refused or not answered, has no record when none can be written: nothing was done.
+// A request that changed nothing gets no delayed audit record if its record cannot be written at the time.
 func TestNothingDoneIsNotOnRecord(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -84,7 +85,7 @@ func TestNothingDoneIsNotOnRecord(t *testing.T) {
 	}
 }
 
-// What the scheduler did has its record although none could be written in that moment.
+// Scheduled work gets its audit record even if no record could be written at the time.
 func TestScheduledWorkIsOnRecordAfterAll(t *testing.T) {
 	for name, lost := range map[string]error{"done": nil, "outcome unknown": kms.Errorf(kms.CodeOutcomeUnknown, "The test loses the answer.")} {
 		t.Run(name, func(t *testing.T) {
@@ -93,7 +94,7 @@ func TestScheduledWorkIsOnRecordAfterAll(t *testing.T) {
 			p.Advance(100 * servicetest.Day)
 			uncertain := 0
 			for range c.Events() {
-				full(p.Node, lost)
+				failAuditAfterChange(p.Node, lost)
 				if err := p.RunDue(t.Context()); err == nil {
 					t.Error("it could be recorded")
 				}
@@ -110,16 +111,17 @@ func TestScheduledWorkIsOnRecordAfterAll(t *testing.T) {
 	}
 }
 
-// So has a managed key that a call made.
+// A managed key that a call created gets its audit record even if no record could be written at the time.
 func TestAManagedKeyIsOnRecordAfterAll(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	from := w.Recorded()
-	full(w.Node, nil)
+	failAuditAfterChange(w.Node, nil)
 	_, err := w.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: servicetest.ManagedAlias, Plaintext: []byte("p")})
 	servicetest.Want(t, "its first use", err, kms.CodeAuditBlocked)
 	w.Break(servicetest.Faults{})
 	servicetest.Want(t, "healthy", w.Log.Healthy(), "")
-	if all := w.Records()[from:]; len(all) != 1 || all[0]["eventName"] != "CreateKey" || !strings.Contains(string(w.Lines()), w.DescribeAs(t, w.Alice, servicetest.ManagedAlias).KeyID) {
+	if all := w.Records()[from:]; len(all) != 1 || all[0]["eventName"] != "CreateKey" ||
+		!strings.Contains(string(w.Lines()), w.DescribeAs(t, w.Alice, servicetest.ManagedAlias).KeyID) {
 		t.Errorf("the trail has %v", all)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// What needs a level that is not taken is refused as a whole, and every door says why in its own words.
+// A request that needs a higher format level is refused entirely, and every door reports the reason in its own form.
 func TestLevelNotTakenThroughEveryDoor(t *testing.T) {
 	words := map[string]struct {
 		status int

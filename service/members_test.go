@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// excused are the members of requests that no audit record shows, and why.
+// excused lists the request fields that no audit record shows, with the reason for each.
 var excused = map[string]string{
 	"EncryptRequest.Plaintext":                                     "plaintext",
 	"DecryptRequest.CiphertextBlob":                                "ciphertext",
@@ -63,8 +63,8 @@ func excuse(request, member string) string {
 	return excused["*."+member]
 }
 
-// given gives members that the right requests of the walks leave out a value that the request is right with.
-var given = map[string]any{
+// fieldValues supplies valid values for the fields that the standard valid requests leave empty.
+var fieldValues = map[string]any{
 	"SearchKeysRequest.Query":            "orders",
 	"SearchKeysRequest.KeyState":         "Enabled",
 	"SearchKeysRequest.KeySpec":          "HMAC_256",
@@ -153,11 +153,12 @@ var given = map[string]any{
 	"Context":                             map[string][]string{"aws:SourceIp": {"192.0.2.77"}},
 }
 
-// alongside sets what goes with a member that given has.
-var alongside = map[string]func(q reflect.Value){
+// companionFields sets the other fields that a field in fieldValues requires.
+var companionFields = map[string]func(q reflect.Value){
 	"DryRunModifiers": func(q reflect.Value) {
 		q.FieldByName("DryRun").SetBool(true)
-		for _, member := range []string{"SourceKeyID", "KeyID"} { // of a request that leaves the key to the ciphertext
+		// Name the key in a request that would otherwise take it from the ciphertext.
+		for _, member := range []string{"SourceKeyID", "KeyID"} {
 			if f := q.FieldByName(member); f.IsValid() && f.String() == "" {
 				f.SetString("alias/a")
 			}
@@ -171,7 +172,7 @@ var alongside = map[string]func(q reflect.Value){
 	"RetireGrantRequest.GrantToken":        func(q reflect.Value) { q.FieldByName("KeyID").SetZero(); q.FieldByName("GrantID").SetZero() },
 }
 
-// leaves are the values of a decoded JSON text, each behind the name of its member.
+// leaves collects the leaf values of decoded JSON into all, by field name.
 func leaves(of any, name string, all map[string][]string) {
 	switch v := of.(type) {
 	case map[string]any:
@@ -187,7 +188,7 @@ func leaves(of any, name string, all map[string][]string) {
 	}
 }
 
-// words are the texts and numbers that a member of a request holds, as a record would show them.
+// words returns the strings and numbers in a request field, as an audit record would show them.
 func words(v reflect.Value) (all []string) {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
@@ -220,8 +221,8 @@ func words(v reflect.Value) (all []string) {
 	return all
 }
 
-// Every member of every operation's request is in its audit record, by its value, unless it is excused; what is excused is
-// in none.
+// The value of every field of every request appears in the audit record, unless the field is excused. Excused fields
+// never appear.
 func TestEveryMemberIsRecordedOrExcused(t *testing.T) {
 	w := newWorld(t, servicetest.Options{Regions: servicetest.TwoRegions.Regions})
 	key := w.CreateKey(w.Alice)
@@ -235,8 +236,8 @@ func TestEveryMemberIsRecordedOrExcused(t *testing.T) {
 			member := of.Field(i)
 			q := reflect.New(of)
 			q.Elem().Set(reflect.ValueOf(right).Elem())
-			mend(q.Interface())
-			give(q.Elem(), member)
+			fixRequest(q.Interface())
+			fillField(q.Elem(), member)
 			if q.Elem().Field(i).IsZero() {
 				t.Errorf("%s, %s.%s: the tests have no value for it", op.Name, of.Name(), member.Name)
 				continue
@@ -247,7 +248,7 @@ func TestEveryMemberIsRecordedOrExcused(t *testing.T) {
 				who = w.Root
 			}
 			if op == kms.OpSeal {
-				who = w.Alice // denied: the walk goes on
+				who = w.Alice // The call is denied, so that the test can continue with an unsealed node.
 			}
 			_, err := w.Do(who, op, q.Interface())
 			text := w.Lines()[before:]
@@ -288,24 +289,25 @@ func TestEveryMemberIsRecordedOrExcused(t *testing.T) {
 	}
 }
 
-// mend makes a request of the walks right in form, where one key cannot be of the right kind for all.
-func mend(request any) {
+// fixRequest makes a standard request well-formed in the cases where a single key cannot suit every operation.
+func fixRequest(request any) {
 	switch q := request.(type) {
 	case *kms.RevokeGrantRequest:
 		q.GrantID = strings.Repeat("0e", 32)
 	case *kms.RetireGrantRequest:
-		q.KeyID, q.GrantID = "arn:aws:kms:us-east-1:"+servicetest.AliceID+":key/00000000-0000-4000-8000-000000000001", strings.Repeat("0e", 32)
+		q.KeyID, q.GrantID = "arn:aws:kms:us-east-1:"+servicetest.AliceID+":key/00000000-0000-4000-8000-000000000001",
+			strings.Repeat("0e", 32)
 	case *kms.DeleteImportedKeyMaterialRequest:
 		q.KeyMaterialID = strings.Repeat("0e", 32)
 	}
 }
 
-// give gives a member a value, unless the request has one.
-func give(q reflect.Value, member reflect.StructField) {
+// fillField gives a field a value, unless the request already has one.
+func fillField(q reflect.Value, member reflect.StructField) {
 	f := q.FieldByIndex(member.Index)
-	value := given[q.Type().Name()+"."+member.Name]
+	value := fieldValues[q.Type().Name()+"."+member.Name]
 	if value == nil && f.IsZero() {
-		value = given[member.Name]
+		value = fieldValues[member.Name]
 	}
 	switch {
 	case value != nil:
@@ -316,13 +318,13 @@ func give(q reflect.Value, member reflect.StructField) {
 		excusedValue(f)
 	}
 	for _, name := range []string{member.Name, q.Type().Name() + "." + member.Name} {
-		if set := alongside[name]; set != nil {
+		if set := companionFields[name]; set != nil {
 			set(q)
 		}
 	}
 }
 
-// excusedValue gives a member that no record shows a value that would be found.
+// excusedValue sets an excused field to a canary value that would be detected in a record.
 func excusedValue(f reflect.Value) {
 	const canary = "canary of the members"
 	switch {

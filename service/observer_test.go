@@ -14,24 +14,24 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// observed writes down what a service tells its observer.
+// observed records the events that a service reports to its observer.
 type observed struct {
-	mu   sync.Mutex
-	told []string // guarded by mu
+	mu     sync.Mutex
+	events []string // guarded by mu
 }
 
 func (o *observed) note(format string, args ...any) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.told = append(o.told, fmt.Sprintf(format, args...))
+	o.events = append(o.events, fmt.Sprintf(format, args...))
 }
 
-// take returns what was told since the last time.
+// take returns the events recorded since the previous call.
 func (o *observed) take() []string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	told := o.told
-	o.told = nil
+	told := o.events
+	o.events = nil
 	return told
 }
 
@@ -51,7 +51,8 @@ func (o *observed) PendingDeletion(arn string) {
 }
 func (o *observed) Scheduled(event string, code kms.Code) { o.note("%s %q", event, code) }
 
-// Every call is told of once, by what it came to; a key counts as used by what is done, not by what is refused or only tried.
+// Every call is reported once, with its outcome. A key counts as used only by a successful operation, not by a refusal
+// or a dry run.
 func TestObserver(t *testing.T) {
 	o := &observed{}
 	c := servicetest.New(t)
@@ -93,7 +94,8 @@ func TestObserver(t *testing.T) {
 	}
 }
 
-// A key that is to be deleted is told of when somebody who may use it is refused for that, once a call, and else not.
+// A key that is pending deletion is reported once per call, and only when an authorized caller is refused for that
+// reason.
 func TestObserverOfKeysToBeDeleted(t *testing.T) {
 	o := &observed{}
 	c := servicetest.New(t)
@@ -117,20 +119,22 @@ func TestObserverOfKeysToBeDeleted(t *testing.T) {
 	if got := o.take(); !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
-	n.Break(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }}) // refused for another reason
+	// The call is now refused for another reason.
+	n.Break(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }})
 	do(kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x")})
 	if got := o.take(); !slices.Equal(got, []string{`Encrypt test "audit_blocked"`}) {
 		t.Errorf("%q", got)
 	}
 }
 
-// What is scheduled is told of when it is done, once, and when it failed.
+// Scheduled work is reported once when it succeeds, and also when it fails.
 func TestObserverOfScheduledWork(t *testing.T) {
 	o := &observed{}
 	c := servicetest.New(t)
 	n := c.Node(servicetest.Options{Observer: o})
 	key := n.CreateKey(c.Root)
-	if _, err := n.Do(c.Root, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: new(7)}); err != nil {
+	if _, err := n.Do(c.Root, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key,
+		PendingWindowInDays: new(7)}); err != nil {
 		t.Fatal(err)
 	}
 	o.take()
@@ -153,7 +157,7 @@ func TestObserverOfScheduledWork(t *testing.T) {
 	}
 }
 
-// A call that panics is counted, has a record and holds nothing any longer; the panic goes on to the door.
+// A call that panics is counted, is audited and releases everything it holds. The panic propagates to the door.
 func TestPanic(t *testing.T) {
 	o := &observed{}
 	var log bytes.Buffer

@@ -12,16 +12,16 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// A change conflicts with every record that its decision read, the ones it does not write too, and
-// is decided again on what is there then.
+// A change conflicts with changes to any record that its decision read, including records that it does not write, and
+// is then decided again on the new state.
 func TestConflictsWithWhatWasOnlyRead(t *testing.T) {
 	disabled := func(body any) { body.(*kms.Account).Disabled = true }
 	rows := []struct {
 		name   string
-		ref    func(ids catalog.IDs, key string, who servicetest.Credentials) fsm.Ref // nil: the key's policy
+		ref    func(ids catalog.IDs, key string, who servicetest.Credentials) fsm.Ref // nil means the key's policy
 		change func(any)
 		op     *kms.Operation
-		code   kms.Code // of the second decision
+		code   kms.Code // result of the second decision
 	}{
 		{"account", func(ids catalog.IDs, _ string, _ servicetest.Credentials) fsm.Ref {
 			return ids.Account(servicetest.AliceID)
@@ -73,7 +73,7 @@ func TestConflictsWithWhatWasOnlyRead(t *testing.T) {
 	}
 }
 
-// A key that was named by an alias is the key that the alias names when the change is made.
+// A change that names a key by alias applies to the key that the alias points to when the change is made.
 func TestAliasMovesUnderAChange(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	first, second := w.CreateKey(w.Alice), w.CreateKey(w.Alice)
@@ -93,8 +93,8 @@ func TestAliasMovesUnderAChange(t *testing.T) {
 	}
 }
 
-// Two writers of one alias: both decide that it is free, one gets it. The one that is first may
-// have the lower revision, from an older view.
+// Two writers both decide that an alias is free, and only one gets it. The first writer may have the lower revision,
+// because it decided on an older view.
 func TestTwoWriters(t *testing.T) {
 	for _, lagging := range []bool{false, true} {
 		w := newWorld(t, servicetest.Options{})
@@ -118,7 +118,7 @@ func TestTwoWriters(t *testing.T) {
 	}
 }
 
-// A limit holds against writers who all saw room for one more.
+// A limit holds even if several concurrent writers each saw room for one more.
 func TestLimitUnderRace(t *testing.T) {
 	w := newWorld(t, servicetest.Options{MaxKeys: 2})
 	w.CreateKey(w.Alice)
@@ -130,7 +130,7 @@ func TestLimitUnderRace(t *testing.T) {
 	servicetest.Want(t, "the third key", err, kms.CodeLimitExceeded)
 }
 
-// Creating keys in one account conflicts with nothing.
+// Concurrent key creations in one account do not conflict.
 func TestConcurrentCreatesDoNotConflict(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	before := w.Counts().Proposals
@@ -154,8 +154,8 @@ func TestConcurrentCreatesDoNotConflict(t *testing.T) {
 	}
 }
 
-// One idempotency key makes one change, whatever comes between, and is answered from what the first
-// request wrote.
+// One idempotency key makes one change, whatever happens in between. A retry gets its response from the records that
+// the first request wrote.
 func TestIdempotency(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	key, other := w.CreateKey(w.Alice), w.CreateKey(w.Alice)
@@ -169,71 +169,102 @@ func TestIdempotency(t *testing.T) {
 		return result.Answer, nil
 	}
 	second := w.Cluster.Node(servicetest.TwoRegions)
-	regional, external := w.NewKey(t, w.Alice, servicetest.RegionalKey).KeyID, &servicetest.Subject{Name: w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID}
+	regional, external := w.NewKey(t, w.Alice, servicetest.RegionalKey).KeyID,
+		&servicetest.Subject{Name: w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID}
 	servicetest.PrepareImport(t, w.World, w.Alice, external)
 	grant := &servicetest.Subject{ID: other}
 	servicetest.PrepareGrant(t, w.World, w.Alice, grant)
 	leaving := &servicetest.Subject{ID: other}
-	leaving.GrantID = w.Must(t, w.Alice, kms.OpCreateGrant, servicetest.GrantRequest(other)).(*kms.CreateGrantAnswer).GrantID
+	leaving.GrantID = w.Must(t, w.Alice, kms.OpCreateGrant,
+		servicetest.GrantRequest(other)).(*kms.CreateGrantAnswer).GrantID
 	w.Encrypt(t, w.Alice, other, "a use that the deletion tells of", nil)
 	byOther := func() any { return &kms.KeyRequest{KeyID: other} }
 	imported := func() any {
-		return &kms.ImportKeyMaterialRequest{KeyID: external.Name, ImportToken: external.Token, EncryptedKeyMaterial: external.Wrapped, ExpirationModel: kms.MaterialDoesNotExpire}
+		return &kms.ImportKeyMaterialRequest{KeyID: external.Name, ImportToken: external.Token,
+			EncryptedKeyMaterial: external.Wrapped, ExpirationModel: kms.MaterialDoesNotExpire}
 	}
 	type row struct {
 		who     servicetest.Credentials
 		op      *kms.Operation
 		request func() any
-		other   any // another request
+		other   any // a different request
 	}
 	rows := []row{
 		{w.Alice, kms.OpCreateKey, func() any {
 			return &kms.CreateKeyRequest{Description: "x", Tags: map[string]string{"a": "1", "b": "2"}}
 		}, &kms.CreateKeyRequest{Description: "x", Tags: map[string]string{"a": "1"}}},
-		{w.Alice, kms.OpCreateAlias, func() any { return &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: key} },
+		{w.Alice, kms.OpCreateAlias, func() any {
+			return &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: key}
+		},
 			&kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: other}},
-		{w.Alice, kms.OpUpdateAlias, func() any { return &kms.UpdateAliasRequest{AliasName: "alias/a", TargetKeyID: other} },
+		{w.Alice, kms.OpUpdateAlias, func() any {
+			return &kms.UpdateAliasRequest{AliasName: "alias/a", TargetKeyID: other}
+		},
 			&kms.UpdateAliasRequest{AliasName: "alias/b", TargetKeyID: other}},
-		{w.Alice, kms.OpDisableKey, func() any { return &kms.KeyRequest{KeyID: "alias/a"} }, &kms.KeyRequest{KeyID: other}},
+		{w.Alice, kms.OpDisableKey, func() any { return &kms.KeyRequest{KeyID: "alias/a"} },
+			&kms.KeyRequest{KeyID: other}},
 		{w.Alice, kms.OpEnableKey, func() any { return &kms.KeyRequest{KeyID: other} }, &kms.KeyRequest{KeyID: key}},
-		{w.Alice, kms.OpDeleteAlias, func() any { return &kms.DeleteAliasRequest{AliasName: "alias/a"} }, &kms.DeleteAliasRequest{AliasName: "alias/b"}},
-		{w.Alice, kms.OpUpdateKeyDescription, func() any { return &kms.UpdateKeyDescriptionRequest{KeyID: other, Description: "d"} },
+		{w.Alice, kms.OpDeleteAlias, func() any { return &kms.DeleteAliasRequest{AliasName: "alias/a"} },
+			&kms.DeleteAliasRequest{AliasName: "alias/b"}},
+		{w.Alice, kms.OpUpdateKeyDescription, func() any {
+			return &kms.UpdateKeyDescriptionRequest{KeyID: other, Description: "d"}
+		},
 			&kms.UpdateKeyDescriptionRequest{KeyID: other, Description: "e"}},
 		{w.Alice, kms.OpPutKeyPolicy, func() any {
 			return &kms.PutKeyPolicyRequest{KeyID: other, Policy: servicetest.DefaultPolicy(servicetest.AliceID)}
 		},
 			&kms.PutKeyPolicyRequest{KeyID: key, Policy: servicetest.DefaultPolicy(servicetest.AliceID)}},
-		{w.Alice, kms.OpTagResource, func() any { return &kms.TagResourceRequest{KeyID: other, Tags: map[string]string{"a": "b", "c": "d"}} },
+		{w.Alice, kms.OpTagResource, func() any {
+			return &kms.TagResourceRequest{KeyID: other, Tags: map[string]string{"a": "b", "c": "d"}}
+		},
 			&kms.TagResourceRequest{KeyID: other, Tags: map[string]string{"a": "b"}}},
-		{w.Alice, kms.OpUntagResource, func() any { return &kms.UntagResourceRequest{KeyID: other, TagKeys: []string{"a"}} },
+		{w.Alice, kms.OpUntagResource, func() any {
+			return &kms.UntagResourceRequest{KeyID: other, TagKeys: []string{"a"}}
+		},
 			&kms.UntagResourceRequest{KeyID: other, TagKeys: []string{"c"}}},
-		{w.Alice, kms.OpEnableKeyRotation, func() any { return &kms.EnableKeyRotationRequest{KeyID: other, RotationPeriodInDays: new(100)} },
+		{w.Alice, kms.OpEnableKeyRotation, func() any {
+			return &kms.EnableKeyRotationRequest{KeyID: other, RotationPeriodInDays: new(100)}
+		},
 			&kms.EnableKeyRotationRequest{KeyID: other, RotationPeriodInDays: new(101)}},
 		{w.Alice, kms.OpDisableKeyRotation, byOther, &kms.KeyRequest{KeyID: key}},
 		{w.Alice, kms.OpRotateKeyOnDemand, byOther, &kms.KeyRequest{KeyID: key}},
-		{w.Alice, kms.OpCreateGrant, func() any { return servicetest.GrantRequest(other) }, servicetest.GrantRequest(key)},
-		{w.Alice, kms.OpRevokeGrant, func() any { return &kms.RevokeGrantRequest{KeyID: other, GrantID: grant.GrantID} },
+		{w.Alice, kms.OpCreateGrant, func() any { return servicetest.GrantRequest(other) },
+			servicetest.GrantRequest(key)},
+		{w.Alice, kms.OpRevokeGrant, func() any {
+			return &kms.RevokeGrantRequest{KeyID: other, GrantID: grant.GrantID}
+		},
 			&kms.RevokeGrantRequest{KeyID: other, GrantID: leaving.GrantID}},
-		{w.Alice, kms.OpRetireGrant, func() any { return &kms.RetireGrantRequest{KeyID: other, GrantID: leaving.GrantID} },
+		{w.Alice, kms.OpRetireGrant, func() any {
+			return &kms.RetireGrantRequest{KeyID: other, GrantID: leaving.GrantID}
+		},
 			&kms.RetireGrantRequest{KeyID: other, GrantID: grant.GrantID}},
-		{w.Alice, kms.OpImportKeyMaterial, imported, &kms.ImportKeyMaterialRequest{KeyID: external.Name, ImportToken: external.Token,
-			EncryptedKeyMaterial: external.Wrapped, ExpirationModel: kms.MaterialDoesNotExpire, KeyMaterialDescription: "other"}},
-		{w.Alice, kms.OpDeleteImportedKeyMaterial, func() any { return &kms.DeleteImportedKeyMaterialRequest{KeyID: external.Name} },
+		{w.Alice, kms.OpImportKeyMaterial, imported, &kms.ImportKeyMaterialRequest{KeyID: external.Name,
+			ImportToken:          external.Token,
+			EncryptedKeyMaterial: external.Wrapped, ExpirationModel: kms.MaterialDoesNotExpire,
+			KeyMaterialDescription: "other"}},
+		{w.Alice, kms.OpDeleteImportedKeyMaterial, func() any {
+			return &kms.DeleteImportedKeyMaterialRequest{KeyID: external.Name}
+		},
 			&kms.DeleteImportedKeyMaterialRequest{KeyID: key}},
-		{w.Alice, kms.OpReplicateKey, func() any { return &kms.ReplicateKeyRequest{KeyID: regional, ReplicaRegion: servicetest.SecondRegion} },
+		{w.Alice, kms.OpReplicateKey, func() any {
+			return &kms.ReplicateKeyRequest{KeyID: regional, ReplicaRegion: servicetest.SecondRegion}
+		},
 			&kms.ReplicateKeyRequest{KeyID: regional, ReplicaRegion: servicetest.SecondRegion, Description: "other"}},
 		{w.Alice, kms.OpUpdatePrimaryRegion, func() any {
 			return &kms.UpdatePrimaryRegionRequest{KeyID: regional, PrimaryRegion: servicetest.SecondRegion}
 		},
 			&kms.UpdatePrimaryRegionRequest{KeyID: regional, PrimaryRegion: servicetest.FirstRegion}},
-		{w.Alice, kms.OpScheduleKeyDeletion, func() any { return &kms.ScheduleKeyDeletionRequest{KeyID: other, PendingWindowInDays: new(8)} },
+		{w.Alice, kms.OpScheduleKeyDeletion, func() any {
+			return &kms.ScheduleKeyDeletionRequest{KeyID: other, PendingWindowInDays: new(8)}
+		},
 			&kms.ScheduleKeyDeletionRequest{KeyID: other, PendingWindowInDays: new(9)}},
 		{w.Alice, kms.OpCancelKeyDeletion, byOther, &kms.KeyRequest{KeyID: key}},
 		{w.Root, kms.OpResetKeyPolicy, func() any {
 			return &kms.ResetKeyPolicyRequest{KeyID: key, KeyShares: []kms.SensitiveString{w.KeyShare()}}
 		}, &kms.ResetKeyPolicyRequest{KeyID: other, KeyShares: []kms.SensitiveString{w.KeyShare()}}},
 		{w.Root, kms.OpCreateAccount, func() any { return &kms.CreateAccountRequest{Name: "n"} }, &kms.CreateAccountRequest{Name: "m"}},
-		{w.Root, kms.OpDisableAccount, func() any { return &kms.AccountRequest{AccountID: servicetest.BobID} }, &kms.AccountRequest{AccountID: servicetest.AliceID}},
+		{w.Root, kms.OpDisableAccount, func() any { return &kms.AccountRequest{AccountID: servicetest.BobID} },
+			&kms.AccountRequest{AccountID: servicetest.AliceID}},
 		{w.Root, kms.OpPutSetting, func() any { return &kms.PutSettingRequest{Name: kms.SettingRevocationBound, Value: "5s"} },
 			&kms.PutSettingRequest{Name: kms.SettingRevocationBound, Value: "6s"}},
 	}
@@ -241,7 +272,7 @@ func TestIdempotency(t *testing.T) {
 		if op.Mutates {
 			s := w.NewSubject(t, w.Alice, op, "alias/"+op.Name)
 			next := row{w.Alice, op, func() any { return r.Request(s) }, differing(r, s)}
-			if op == kms.OpCreateAccountAlias { // in the place of the one that another is to delete
+			if op == kms.OpCreateAccountAlias { // This alias replaces the alias that another row is going to delete.
 				rows = append(rows, next)
 			} else {
 				rows = append([]row{next}, rows...)
@@ -270,11 +301,11 @@ func TestIdempotency(t *testing.T) {
 		servicetest.Want(t, row.op.Name+", another request", err, kms.CodeIdempotencyMismatch)
 	}
 	for _, op := range kms.Operations {
-		if op.Mutates && !seen[op] && !slices.Contains(acting, op) && servicetest.ExpectedCode(op) == "" {
+		if op.Mutates && !seen[op] && !slices.Contains(adminOps, op) && servicetest.ExpectedCode(op) == "" {
 			t.Errorf("%s has no row", op.Name)
 		}
 	}
-	// Another principal's key of the same spelling is another key.
+	// The same idempotency key from another principal counts as a different key.
 	carol := w.CreateAccount("555555555555")
 	_, err := do(w.Node, carol, kms.OpCreateKey, "id", &kms.CreateKeyRequest{})
 	servicetest.Want(t, "another principal", err, "")
@@ -283,25 +314,26 @@ func TestIdempotency(t *testing.T) {
 	}
 }
 
-// differing returns another request of an operation, on what has another name.
+// differing returns a different request for the same operation, which refers to an object with another name.
 func differing(r servicetest.ValidRequest, s *servicetest.Subject) any {
 	other := *s
 	other.Identity = "other"
 	return r.Request(&other)
 }
 
-// freshToken reports whether two answers name the same grant with different tokens.
+// freshToken reports whether two responses name the same grant with different tokens.
 func freshToken(again, first any) bool {
 	a, ok := again.(*kms.CreateGrantAnswer)
 	return ok && a.GrantID == first.(*kms.CreateGrantAnswer).GrantID && a.GrantToken != first.(*kms.CreateGrantAnswer).GrantToken
 }
 
-// A retry whose first request was applied but not answered finds it, in spite of what came after:
-// the alias exists, but it is the retry's own.
+// If the first request was applied but its response was lost, the retry succeeds. It does not fail because the alias
+// exists, since the first request created that alias.
 func TestRetryAfterUnknownOutcome(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
-	call := servicetest.Call(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: key})
+	call := servicetest.Call(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a",
+		TargetKeyID: key})
 	call.IdempotencyKey = "id"
 	w.Break(servicetest.Faults{AfterPropose: func(*fsm.Txn) error {
 		return kms.Errorf(kms.CodeOutcomeUnknown, "The leader did not answer.")
@@ -323,7 +355,7 @@ func TestRetryAfterUnknownOutcome(t *testing.T) {
 	servicetest.Want(t, "the alias stays deleted", err, kms.CodeNotFound)
 }
 
-// A retry is an access: the rights to it are decided again.
+// A retry is authorized again, like any other access.
 func TestRetryIsAuthorizedAgain(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -340,7 +372,9 @@ func TestRetryIsAuthorizedAgain(t *testing.T) {
 	servicetest.Want(t, "retry after the account was disabled", err, kms.CodeUnauthenticated)
 }
 
-// acting are the changes that the cluster makes by itself: doing them again changes nothing more, so no key of a retry counts.
-var acting = []*kms.Operation{kms.OpSeal, kms.OpAllowMember, kms.OpRemoveMember, kms.OpPromoteMember, kms.OpDemoteMember, kms.OpTransferLeadership,
+// adminOps lists the changes that the cluster layer makes itself. Repeating them changes nothing more, so they ignore
+// idempotency keys.
+var adminOps = []*kms.Operation{kms.OpSeal, kms.OpAllowMember, kms.OpRemoveMember, kms.OpPromoteMember,
+	kms.OpDemoteMember, kms.OpTransferLeadership,
 	kms.OpTakeLevel, kms.OpHoldLevel,
 	kms.OpMergeSnapshot, kms.OpStageSnapshot, kms.OpRestoreSnapshot, kms.OpReleaseRestored, kms.OpRelease}

@@ -10,7 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// Whatever a caller says at length, in each text of each operation's request that is otherwise right, its audit record is short.
+// An audit record stays short even if the caller puts a very long value in any string field of an otherwise valid
+// request.
 func TestRecordsAreShort(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	const long, most = 64 << 10, 8 << 10
@@ -42,13 +43,14 @@ func TestRecordsAreShort(t *testing.T) {
 	}
 }
 
-// What is recorded of a session that anybody may ask for was looked at first.
+// Anyone may request a session, so the session name is validated before it is recorded.
 func TestUnfitSessionNamesAreNotRecorded(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	for name, shown := range map[string]bool{"good-name": true, "no name": false, strings.Repeat("x", 1<<20): false} {
 		before := len(w.Lines())
 		_, err := w.Do(servicetest.Credentials{}, kms.OpAssumeRoleWithWebIdentity,
-			&kms.AssumeRoleWithWebIdentityRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/r"), RoleSessionName: name, WebIdentityToken: "a.b.c"})
+			&kms.AssumeRoleWithWebIdentityRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/r"),
+				RoleSessionName: name, WebIdentityToken: "a.b.c"})
 		if record := w.Lines()[before:]; err == nil || bytes.Contains(record, []byte(`"roleSessionName":`)) != shown {
 			t.Errorf("%.20s: %v, recorded %.2000s", name, err, record)
 		}

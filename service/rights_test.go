@@ -8,7 +8,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// rightOf returns the request of an operation; what only AWS's clients ask for has that of another with the same message.
+// rightOf returns the request for an operation. An operation that only AWS clients use gets the request of another
+// operation with the same message type.
 func rightOf(t *testing.T, all map[*kms.Operation]any, op *kms.Operation) any {
 	t.Helper()
 	if all[op] != nil {

@@ -9,7 +9,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// A node that is sealed while a read waits for the leader catches up in its records only. The read's view stays old.
+// TestReadThatIsConfirmedWhileTheNodeIsSealed covers a node that is sealed while a read waits for the leader. Only the
+// node's records catch up, and the read's view stays stale.
 func TestReadThatIsConfirmedWhileTheNodeIsSealed(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -17,7 +18,7 @@ func TestReadThatIsConfirmedWhileTheNodeIsSealed(t *testing.T) {
 	w.Must(t, w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
 	n.Break(servicetest.Faults{Confirm: func() error {
 		go n.Catalog.Seal()
-		_ = n.Catalog.WaitOpened(context.Background(), math.MaxUint64) // until sealing has begun
+		_ = n.Catalog.WaitOpened(context.Background(), math.MaxUint64) // Wait until sealing has begun.
 		return nil
 	}})
 	_, err := n.Do(w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key})

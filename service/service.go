@@ -1,5 +1,5 @@
-// Package service puts the operations of all subjects (packages keys, crypto, secrets, identities and cluster) behind the gate, and does what a node
-// does by itself.
+// Package service registers the operations of packages keys, crypto, secrets, iam, operator and merge with the gate. It
+// also provides a node's background tasks.
 package service
 
 import (
@@ -32,11 +32,12 @@ func New(c gate.Config) *Service {
 	return &Service{gate.New(c, t)}
 }
 
-// RunDue does what is due of keys. The leader calls it again and again; a node that does not lead does nothing. It
-// returns the first error, after it has tried the other keys.
+// RunDue carries out the key rotations, expiries and deletions that are due. The leader calls it periodically; on other
+// nodes it does nothing. If a key fails, RunDue continues with the other keys and returns the first error.
 func (s *Service) RunDue(ctx context.Context) error { return keys.RunDue(ctx, s.Gate) }
 
-// Held counts the deletions that wait for a release, among the limit keys that are due first. It is 0 while sealed.
+// Held returns the number of deletions that are waiting for an operator's release. It examines at most limit keys, in
+// order of due time, and returns 0 while the node is sealed.
 func (s *Service) Held(limit int) int {
 	view := s.Catalog.View()
 	if view == nil {
@@ -45,12 +46,13 @@ func (s *Service) Held(limit int) int {
 	return len(keys.Held(view, s.Node.Seen(view.State()), s.Node.Clock(), limit))
 }
 
-// Reseal seals records anew that are sealed under keys which a rekey has replaced. The leader calls it again and again.
+// Reseal re-encrypts records that are still encrypted under keys that a rekey replaced. The leader calls it
+// periodically.
 func (s *Service) Reseal(ctx context.Context) error { return operator.Reseal(ctx, s.Gate) }
 
-// WriteUsage writes what this node remembers of the use of keys and access keys since it was last called. A node calls it once
-// an hour and before it is sealed or stops. What could not be written is remembered for the next time, and so
-// are uses that come while it writes.
+// WriteUsage stores the usage of keys and access keys that this node has recorded since the last call. A node calls it
+// hourly, and before it is sealed or stopped. Usage that cannot be written, or that occurs during the write, is kept
+// for the next call.
 func (s *Service) WriteUsage(ctx context.Context) error {
 	if err := keys.WriteUsage(ctx, s.Gate); err != nil {
 		return err
@@ -58,19 +60,19 @@ func (s *Service) WriteUsage(ctx context.Context) error {
 	return iam.WriteUsage(ctx, s.Gate)
 }
 
-// NewRootAccessKey gives the root of an account an access key in the place of all that it had, for callers with a threshold of the
-// cluster's key shares.
+// NewRootAccessKey replaces all access keys of an account's root user with one new access key. The caller must present
+// a threshold of the cluster's key shares.
 func (s *Service) NewRootAccessKey(ctx context.Context, account string, shares []string) (string, secret.Bytes, error) {
 	return iam.NewRootAccessKey(ctx, s.Gate, account, shares)
 }
 
-// AuditAnchor returns what the cluster keeps of this node's audit trail. The first time, it makes the node's audit key.
-// The caller wipes the seed.
+// AuditAnchor returns the cluster's record of this node's audit trail. The first call creates the node's audit key. The
+// caller must wipe the seed.
 func (s *Service) AuditAnchor(ctx context.Context) (*kms.AuditAnchor, error) {
 	return operator.AuditAnchor(ctx, s.Gate)
 }
 
-// AnchorAudit replaces this node's anchor by a later head of its trail.
+// AnchorAudit advances this node's audit anchor to a later head of its trail.
 func (s *Service) AnchorAudit(ctx context.Context, head chain.Head) error {
 	return operator.AnchorAudit(ctx, s.Gate, head)
 }

@@ -10,9 +10,15 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// What an operation does with a key that is Enabled, Disabled, PendingDeletion, PendingReplicaDeletion,
-// PendingImport: + succeeds, d is disabled, p is pending (replica) deletion, n is not pending deletion, i is pending
-// import, x says that the origin is EXTERNAL; - cannot be: nobody imports such a key.
+// inStates gives the result of each operation on a key that is Enabled, Disabled, PendingDeletion,
+// PendingReplicaDeletion or PendingImport, with one character per state:
+//   - "+": the operation succeeds
+//   - "d": the key is disabled
+//   - "p": the key is pending (replica) deletion
+//   - "n": the key is not pending deletion
+//   - "i": the key is pending import
+//   - "x": the key's origin is EXTERNAL
+//   - "-": impossible, because such a key cannot be imported
 var inStates = map[*kms.Operation]string{
 	kms.OpDescribeKey: "+++++", kms.OpGetKeyLastUsage: "+++++", kms.OpGetKeyPolicy: "+++++", kms.OpListKeyPolicies: "+++++",
 	kms.OpListResourceTags: "+++++", kms.OpWhoCan: "+++++", kms.OpGetKeyRotationStatus: "+++++", kms.OpListKeyRotations: "+++++", kms.OpListGrants: "+++++",
@@ -27,7 +33,8 @@ var inStates = map[*kms.Operation]string{
 	kms.OpDeriveSharedSecret: "+dppi", kms.OpEncapsulate: "+dpp-", kms.OpDecapsulate: "+dpp-",
 }
 
-// Every operation that acts on a key succeeds or is refused in the words of AWS KMS, as the key's state says.
+// TestEveryOperationInEveryState checks that every operation on a key succeeds, or fails with AWS KMS's message,
+// according to the key's state.
 func TestEveryOperationInEveryState(t *testing.T) {
 	for _, op := range kms.Operations {
 		row, acts := inStates[op]
@@ -35,7 +42,7 @@ func TestEveryOperationInEveryState(t *testing.T) {
 			if op.Resource == kms.ResourceAlias {
 				t.Errorf("%s has no row", op.Name)
 			}
-			continue // TestImportInEveryState
+			continue // TestImportInEveryState covers these operations.
 		}
 		if !acts {
 			t.Errorf("%s has no row", op.Name)
@@ -52,24 +59,26 @@ func TestEveryOperationInEveryState(t *testing.T) {
 				switch q := request.(type) {
 				case *kms.DecryptRequest:
 					q.KeyID = s.Name
-				case *kms.ReEncryptRequest: // from it; to it is below
+				case *kms.ReEncryptRequest: // This tests the key as the source. The destination is tested below.
 					q.SourceKeyID, q.KeyID = s.Name, w.CreateKey(w.Alice)
 				case *kms.PutKeyPolicyRequest:
 					q.Policy = servicetest.DefaultPolicy(servicetest.AliceID)
 				}
-				w.judged(t, op, request, s, row[i], state)
+				w.checkInState(t, op, request, s, row[i], state)
 				if op == kms.OpReEncrypt {
 					other := w.CreateKey(w.Alice)
-					q := &kms.ReEncryptRequest{KeyID: s.Name, CiphertextBlob: w.Encrypt(t, w.Alice, other, servicetest.Message, nil)}
-					w.judged(t, op, q, s, row[i], state)
+					q := &kms.ReEncryptRequest{KeyID: s.Name, CiphertextBlob: w.Encrypt(t, w.Alice, other,
+						servicetest.Message, nil)}
+					w.checkInState(t, op, q, s, row[i], state)
 				}
 			})
 		}
 	}
 }
 
-// judged calls an operation and compares what comes of it with a cell of inStates.
-func (w *world) judged(t *testing.T, op *kms.Operation, request any, s *servicetest.Subject, cell byte, state kms.KeyState) {
+// checkInState calls an operation and compares the result with a cell of inStates.
+func (w *world) checkInState(t *testing.T, op *kms.Operation, request any, s *servicetest.Subject, cell byte,
+	state kms.KeyState) {
 	t.Helper()
 	arn := "arn:aws:kms:" + servicetest.FirstRegion + ":" + servicetest.AliceID + ":key/" + s.ID
 	pending := " is pending deletion."
@@ -97,14 +106,16 @@ func (w *world) judged(t *testing.T, op *kms.Operation, request any, s *servicet
 	}
 }
 
-// The operations that bring material, with one wrapping key: it is taken by keys that wait for it, are enabled or
-// disabled, and by none on its way out.
+// TestImportInEveryState checks the import operations, with a single wrapping key. Keys that are pending import,
+// enabled or disabled accept material, and keys pending deletion do not.
 func TestImportInEveryState(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
-	s := w.NewSubject(t, w.Alice, kms.OpImportKeyMaterial, "alias/a") // one that is pending import, with a token
+	// a key that is pending import, with an import token
+	s := w.NewSubject(t, w.Alice, kms.OpImportKeyMaterial, "alias/a")
 	state := func(want kms.KeyState) {
 		t.Helper()
-		if got := w.Must(t, w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: s.Name}).(*kms.KeyAnswer).Key.KeyState; got != want {
+		if got := w.Must(t, w.Alice, kms.OpDescribeKey,
+			&kms.DescribeKeyRequest{KeyID: s.Name}).(*kms.KeyAnswer).Key.KeyState; got != want {
 			t.Fatalf("the key is %s, want %s", got, want)
 		}
 	}
@@ -150,10 +161,13 @@ func TestImportInEveryState(t *testing.T) {
 	}
 }
 
-// An alias leaves a key that is on its way out, and moves between keys of one kind only.
+// TestAliasesMoveBetweenKeysOfOneKind checks that an alias can be moved away from a key pending deletion, and moves
+// only between keys of the same kind.
 func TestAliasesMoveBetweenKeysOfOneKind(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	symmetric, signing, mac, agreement := w.NewKey(t, w.Alice, servicetest.SymmetricKey).KeyID, w.NewKey(t, w.Alice, servicetest.SigningKey).KeyID, w.NewKey(t, w.Alice, servicetest.MACKey).KeyID, w.NewKey(t, w.Alice, servicetest.AgreementKey).KeyID
+	symmetric, signing, mac, agreement := w.NewKey(t, w.Alice, servicetest.SymmetricKey).KeyID,
+		w.NewKey(t, w.Alice, servicetest.SigningKey).KeyID, w.NewKey(t, w.Alice, servicetest.MACKey).KeyID,
+		w.NewKey(t, w.Alice, servicetest.AgreementKey).KeyID
 	rsa := w.NewKey(t, w.Alice, &kms.CreateKeyRequest{KeySpec: kms.RSA2048, KeyUsage: kms.EncryptDecrypt}).KeyID
 	p384 := w.NewKey(t, w.Alice, &kms.CreateKeyRequest{KeySpec: kms.ECCNISTP384, KeyUsage: kms.SignVerify}).KeyID
 	for i, first := range []string{symmetric, signing, mac, agreement, rsa} {
@@ -174,8 +188,9 @@ func TestAliasesMoveBetweenKeysOfOneKind(t *testing.T) {
 	servicetest.Want(t, "to a key that is pending deletion", err, kms.CodeInvalidState)
 	w.Must(t, w.Alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/b", TargetKeyID: signing})
 
-	// A managed key has the one alias that it was made for.
-	managed := w.Must(t, w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: "alias/aws/test"}).(*kms.KeyAnswer).Key.KeyID
+	// A managed key has only the alias that it was created for.
+	managed := w.Must(t, w.Alice, kms.OpDescribeKey,
+		&kms.DescribeKeyRequest{KeyID: "alias/aws/test"}).(*kms.KeyAnswer).Key.KeyID
 	_, err = w.Do(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/z", TargetKeyID: managed})
 	servicetest.Want(t, "an alias of a managed key", err, kms.CodeAccessDenied)
 	_, err = w.Do(w.Alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/a", TargetKeyID: managed})

@@ -10,8 +10,9 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// Whoever asks for it learns who has not got the change yet, whatever it is; nobody else waits but for what takes rights away.
-// Sealing waits for nobody: a node that is sealed has nothing left to ask with.
+// TestEveryChangeWaitsForWhoAsks checks that any change can wait for all nodes on request, and then reports the nodes
+// that lack it. By default, only changes that revoke permissions wait. Sealing never waits, because a sealed node can
+// no longer ask the others.
 func TestEveryChangeWaitsForWhoAsks(t *testing.T) {
 	for _, op := range kms.Operations {
 		if !op.Mutates || servicetest.ExpectedCode(op) != "" {
@@ -24,7 +25,7 @@ func TestEveryChangeWaitsForWhoAsks(t *testing.T) {
 				waits := 0
 				w.Break(servicetest.Faults{AwaitAll: func(context.Context, uint64) ([]string, error) {
 					waits++
-					return []string{"node-2"}, nil // it hangs
+					return []string{"node-2"}, nil // This node hangs.
 				}})
 				call := servicetest.Call(w.Root, op, servicetest.ValidRequests[op].Request(s))
 				call.Wait = mode
@@ -42,8 +43,8 @@ func TestEveryChangeWaitsForWhoAsks(t *testing.T) {
 	}
 }
 
-// A node without its lease answers nothing from its own state, however old an answer may be: what it knows of the caller's rights
-// is as old.
+// TestUnconfirmedReadsNeedTheLease checks that a node without a lease serves no read from its own state, even a read
+// that allows stale data, because its view of the caller's permissions is stale too.
 func TestUnconfirmedReadsNeedTheLease(t *testing.T) {
 	for _, op := range kms.Operations {
 		if op.Mutates || op.Open {
@@ -68,7 +69,8 @@ func TestUnconfirmedReadsNeedTheLease(t *testing.T) {
 				_, err := w.Service.Do(t.Context(), call)
 				return err
 			}
-			if op.Resource == kms.ResourceRole || op == kms.OpGetSessionToken { // a session outlives the state that it was issued on
+			// A session outlives the state on which it was issued.
+			if op.Resource == kms.ResourceRole || op == kms.OpGetSessionToken {
 				servicetest.Want(t, "a session", read(2), kms.CodeCannotConfirm)
 				return
 			}

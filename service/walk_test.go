@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// secretsOf returns every byte string and secret text of a request or answer.
+// secretsOf returns every byte string and secret text in a request or response.
 func secretsOf(v reflect.Value) (all []string) {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
@@ -44,8 +44,9 @@ func secretsOf(v reflect.Value) (all []string) {
 	return all
 }
 
-// Every operation of the table is served, or refused although it is right; its answer has the table's type, and it is
-// audited once, under its own name, without any secret.
+// TestEveryOperation checks that every operation in the table is served, or is refused as unsupported despite a valid
+// request. The response has the type in the table, and the call is audited once, under its own name, without any
+// secret.
 func TestEveryOperation(t *testing.T) {
 	for _, op := range kms.Operations {
 		t.Run(op.Name, func(t *testing.T) {
@@ -64,7 +65,7 @@ func TestEveryOperation(t *testing.T) {
 			}
 			for _, v := range []any{request, answer} {
 				if v == nil {
-					continue // of a refusal
+					continue // A refusal has no response.
 				}
 				for _, secret := range append(secretsOf(reflect.ValueOf(v)), w.Root.Secret) {
 					if servicetest.Shows(w.Lines(), secret) {
@@ -88,7 +89,8 @@ func TestEveryOperation(t *testing.T) {
 	}
 }
 
-// Whoever owns a key names it by id, ARN, alias or alias ARN; what makes or lists aliases takes no alias.
+// TestEveryFormOfAName checks that a key's owner can name it by id, ARN, alias or alias ARN. The operations that create
+// or list aliases do not accept an alias.
 func TestEveryFormOfAName(t *testing.T) {
 	for _, op := range kms.Operations {
 		if op.Resource != kms.ResourceKey && op.Resource != kms.ResourceAlias && op != kms.OpListAliases {
@@ -99,7 +101,8 @@ func TestEveryFormOfAName(t *testing.T) {
 			for i, form := range []string{"id", "arn", "alias", "alias arn"} {
 				s := w.NewSubject(t, w.Alice, op, fmt.Sprintf("alias/%d", i))
 				arn := "arn:aws:kms:" + servicetest.FirstRegion + ":" + servicetest.AliceID + ":"
-				s.Name = map[string]string{"id": s.ID, "arn": arn + "key/" + s.ID, "alias": s.Alias, "alias arn": arn + s.Alias}[form]
+				s.Name = map[string]string{"id": s.ID, "arn": arn + "key/" + s.ID, "alias": s.Alias, "alias arn": arn +
+					s.Alias}[form]
 				request := servicetest.ValidRequests[op].Request(s)
 				switch q := request.(type) {
 				case *kms.DecryptRequest:
@@ -125,7 +128,8 @@ func TestEveryFormOfAName(t *testing.T) {
 				_, err := w.Do(w.Alice, op, request)
 				servicetest.Want(t, form, err, code)
 				records := w.Records()
-				if last := fmt.Sprint(records[len(records)-1]["resources"]); code == "" && op.Resource == kms.ResourceKey && !strings.Contains(last, "key/"+s.ID) {
+				if last := fmt.Sprint(records[len(records)-1]["resources"]); code == "" &&
+					op.Resource == kms.ResourceKey && !strings.Contains(last, "key/"+s.ID) {
 					t.Errorf("by %s the audit record has the resources %s", form, last)
 				}
 			}
@@ -133,7 +137,8 @@ func TestEveryFormOfAName(t *testing.T) {
 	}
 }
 
-// A request of another type, or one that names no key, is refused by every operation, once audited.
+// TestEveryOperationRefusesWhatIsMalformed checks that every operation refuses a request of the wrong type or without a
+// key, and audits the refusal once.
 func TestEveryOperationRefusesWhatIsMalformed(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	type stranger struct{ KeyID string }
@@ -152,7 +157,8 @@ func TestEveryOperationRefusesWhatIsMalformed(t *testing.T) {
 		if op.Resource != kms.ResourceKey {
 			continue
 		}
-		for _, name := range []string{"nonsense", "", "arn:aws:kms:" + servicetest.FirstRegion + ":" + servicetest.AliceID + ":key/x", "arn:aws:kms:" + servicetest.FirstRegion + ":1:key/x",
+		for _, name := range []string{"nonsense", "", "arn:aws:kms:" + servicetest.FirstRegion + ":" +
+			servicetest.AliceID + ":key/x", "arn:aws:kms:" + servicetest.FirstRegion + ":1:key/x",
 			strings.Repeat("x", 2049), "alias/", "ALIAS/a", "\x00", "mrk-00000000000000000000000000000000 "} {
 			request := servicetest.Requests(name, "alias/a", []byte("x"))[op]
 			if q, ok := request.(*kms.DecryptRequest); ok {
@@ -170,20 +176,21 @@ func TestEveryOperationRefusesWhatIsMalformed(t *testing.T) {
 	}
 }
 
-// No caller without a valid identity learns anything from any operation, and each refusal is
-// confirmed and audited.
+// TestEveryOperationNeedsIdentity checks that a caller without a valid identity learns nothing from any operation, and
+// that each refusal is confirmed and audited.
 func TestEveryOperationNeedsIdentity(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
 	ciphertext := w.Encrypt(t, w.Alice, key, "p", nil)
 	messages := map[string]bool{}
 	for _, who := range []servicetest.Credentials{
-		{}, {AccessKeyID: w.Alice.AccessKeyID, Secret: "wrong"}, {AccessKeyID: "AKIAAAAAAAAAAAAAAAAA", Secret: w.Alice.Secret},
+		{}, {AccessKeyID: w.Alice.AccessKeyID, Secret: "wrong"},
+		{AccessKeyID: "AKIAAAAAAAAAAAAAAAAA", Secret: w.Alice.Secret},
 	} {
 		for op, request := range servicetest.Requests(key, "alias/a", ciphertext) {
 			records, confirmed := w.Recorded(), w.Counts().Confirmations
 			_, err := w.Do(who, op, request)
-			if op.Open { // the token in the request is no identity either
+			if op.Open { // The token in the request is not a valid identity either.
 				servicetest.Want(t, op.Name, err, kms.CodeInvalidIdentityToken)
 				continue
 			}
@@ -202,7 +209,8 @@ func TestEveryOperationNeedsIdentity(t *testing.T) {
 	}
 }
 
-// Two tenants cannot see each other: walk every operation with each form of the other's names.
+// TestTenantsCannotSeeEachOther calls every operation with each form of another tenant's names, and checks that nothing
+// leaks.
 func TestTenantsCannotSeeEachOther(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	key := w.CreateKey(w.Alice)
@@ -214,10 +222,11 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 
 	for i, op := range kms.Operations {
 		if op == kms.OpSeal {
-			continue // denied below with the other cluster operations; here it would end the walk
+			continue // Seal is tested below with the other cluster operations. Here it could end the test early.
 		}
 		theirs := w.NewSubject(t, w.Alice, op, fmt.Sprintf("alias/theirs-%d", i))
-		for form, name := range map[string]string{"id": theirs.ID, "arn": account + "key/" + theirs.ID, "alias arn": account + theirs.Alias} {
+		for form, name := range map[string]string{"id": theirs.ID, "arn": account + "key/" + theirs.ID,
+			"alias arn": account + theirs.Alias} {
 			ask := func(name string) (any, error) {
 				s := *theirs
 				s.Name = name
@@ -231,35 +240,38 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 				return w.Do(w.Bob, op, request)
 			}
 			answer, err := ask(name)
-			if slices.Contains(servicetest.Unserved, op) { // the same for everybody
+			if slices.Contains(servicetest.Unserved, op) { // Every caller gets the same refusal.
 				servicetest.Want(t, op.Name, err, kms.CodeUnsupported)
 				continue
 			}
 			switch op {
 			case kms.OpCreateKey, kms.OpUpdateSecret, kms.OpListKeys, kms.OpGenerateRandom, kms.OpGetCallerIdentity, kms.OpGetSessionToken, kms.OpListRetirableGrants, kms.OpGetResources, kms.OpSearchKeys, kms.OpDescribeCustomKeyStores:
 				servicetest.Want(t, op.Name, err, "")
-				if text := fmt.Sprintf("%+v", answer); strings.Contains(text, theirs.ID) || strings.Contains(text, servicetest.AliceID) {
+				if text := fmt.Sprintf("%+v", answer); strings.Contains(text, theirs.ID) ||
+					strings.Contains(text, servicetest.AliceID) {
 					t.Errorf("%s shows the other tenant: %s", op.Name, text)
 				}
 				continue
 			}
-			if op == kms.OpLookupEvents && form != "alias arn" { // asking costs nothing, and tells nothing
+			if op == kms.OpLookupEvents && form != "alias arn" { // The lookup succeeds, but reveals nothing.
 				servicetest.Want(t, op.Name, err, "")
 				if events := answer.(*kms.LookupEventsAnswer).Events; len(events) != 0 {
 					t.Errorf("%s by %s shows the other tenant: %s", op.Name, form, events)
 				}
 				continue
 			}
-			if op == kms.OpAssumeRoleWithWebIdentity { // who has the token is who it says
+			if op == kms.OpAssumeRoleWithWebIdentity { // The token, not the tenant, identifies the caller.
 				servicetest.Want(t, op.Name, err, "")
 				continue
 			}
 			if op.Resource == kms.ResourceIdentity && (op.Created && op != kms.OpCreateAccessKey || strings.HasPrefix(op.Name, "List") && op.RequestType().Name() != "IdentityRequest" && op.RequestType().Name() != "PolicyRequest") {
-				// The names of an account are its own: the other's are free in it, and not listed.
+				// Each account has its own namespace, so the other tenant's names are available here and are not
+				// listed.
 				if code := kms.CodeOf(err); code != "" && code != kms.CodeAlreadyExists {
 					t.Errorf("%s by %s: %v", op.Name, form, err)
 				}
-				if text := fmt.Sprintf("%+v", answer); err == nil && strings.Contains(text, "iam::"+servicetest.AliceID+":user/") {
+				if text := fmt.Sprintf("%+v", answer); err == nil &&
+					strings.Contains(text, "iam::"+servicetest.AliceID+":user/") {
 					t.Errorf("%s shows the other tenant: %s", op.Name, text)
 				}
 				continue
@@ -272,7 +284,7 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 			if code != kms.CodeAccessDenied && code != kms.CodeNotFound && code != kms.CodeValidation && code != kms.CodeInvalidKeyID && code != kms.CodeInvalidARN {
 				t.Errorf("%s by %s: %v", op.Name, form, err)
 			}
-			// What does not exist is refused in the same words as what exists elsewhere.
+			// A missing resource gives the same message as a resource of another account.
 			if form == "alias arn" || op.Resource != kms.ResourceKey || op == kms.OpDecrypt || op == kms.OpReEncrypt {
 				continue
 			}
@@ -284,7 +296,7 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 	}
 	var err error
 
-	// The other's ciphertext, under no name and under one's own.
+	// Decrypt the other tenant's ciphertext, first without a key id and then with bob's own key.
 	_, err = w.Do(w.Bob, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext})
 	servicetest.Want(t, "decrypt", err, kms.CodeAccessDenied)
 	_, err = w.Do(w.Bob, kms.OpDecrypt, &kms.DecryptRequest{KeyID: own, CiphertextBlob: ciphertext})
@@ -292,7 +304,7 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 	_, err = w.Do(w.Bob, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: own, CiphertextBlob: ciphertext})
 	servicetest.Want(t, "re-encrypt", err, kms.CodeAccessDenied)
 
-	// The same alias name is another alias.
+	// The same alias name in another account is a different alias.
 	_, err = w.Do(w.Bob, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/secret-name", TargetKeyID: own})
 	servicetest.Want(t, "alias of the same name", err, "")
 	answer, err := w.Do(w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: "alias/secret-name"})
@@ -302,7 +314,7 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 	}
 }
 
-// Actions on the cluster are for the operator account alone.
+// TestClusterOperationsAreTheOperators checks that only the operator account may call operations on the cluster.
 func TestClusterOperationsAreTheOperators(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	for op, request := range servicetest.Requests("k", "alias/a", nil) {

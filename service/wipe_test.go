@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// eachSensitive calls do with every kms.Sensitive of an answer.
+// eachSensitive calls do with every kms.Sensitive in a response.
 func eachSensitive(v reflect.Value, path string, do func(path string, v reflect.Value)) {
 	if v.Type() == reflect.TypeFor[kms.Sensitive]() {
 		do(path, v)
@@ -35,9 +35,9 @@ func eachSensitive(v reflect.Value, path string, do func(path string, v reflect.
 	}
 }
 
-// filled returns an answer of a type in which every pointer points to something and every slice but those of
-// bytes has an element.
-func filled(t reflect.Type) reflect.Value {
+// filledValue returns a value of type t in which every pointer is non-nil, and every slice other than a byte slice has
+// an element.
+func filledValue(t reflect.Type) reflect.Value {
 	v := reflect.New(t)
 	fill(v.Elem(), 0)
 	return v
@@ -67,17 +67,18 @@ func fill(v reflect.Value, depth int) {
 	}
 }
 
-// holdsSensitive reports whether answers of an operation have a secret.
+// holdsSensitive reports whether the response of an operation contains a secret.
 func holdsSensitive(op *kms.Operation) (has bool) {
-	eachSensitive(filled(op.AnswerType()), "", func(string, reflect.Value) { has = true })
+	eachSensitive(filledValue(op.AnswerType()), "", func(string, reflect.Value) { has = true })
 	return has
 }
 
-// Every secret of every type of answer is overwritten: a new one cannot be forgotten.
+// TestEverySecretOfAnAnswerIsWiped checks that every secret in every response type is wiped, so that a new secret field
+// cannot be forgotten.
 func TestEverySecretOfAnAnswerIsWiped(t *testing.T) {
 	var all int
 	for _, op := range kms.Operations {
-		v := filled(op.AnswerType())
+		v := filledValue(op.AnswerType())
 		gate.WipeAnswer(v.Interface())
 		eachSensitive(v, op.Name, func(path string, v reflect.Value) {
 			if all++; strings.Trim(string(v.Bytes()), "\x00") != "" {
@@ -91,7 +92,8 @@ func TestEverySecretOfAnAnswerIsWiped(t *testing.T) {
 	gate.WipeAnswer(nil)
 }
 
-// An answer that its audit record or the lease keeps back is overwritten.
+// TestAnAnswerKeptBackIsWiped checks that a response is wiped if it is withheld because of a failed audit record or a
+// lost lease.
 func TestAnAnswerKeptBackIsWiped(t *testing.T) {
 	lost := kms.Errorf(kms.CodeNoLease, "The node has not heard from the leader.")
 	w := newWorld(t, servicetest.TwoRegions)
@@ -124,7 +126,7 @@ func TestAnAnswerKeptBackIsWiped(t *testing.T) {
 		}
 		var asked int
 		if length, wiped := ask(servicetest.Faults{Lease: func() error {
-			if asked++; asked > 1 { // it holds until the answer is made
+			if asked++; asked > 1 { // The lease holds until the response is built.
 				return lost
 			}
 			return nil
@@ -134,6 +136,6 @@ func TestAnAnswerKeptBackIsWiped(t *testing.T) {
 		if length, wiped := ask(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }}, kms.CodeAuditBlocked); (length == 0) != without || !wiped {
 			t.Errorf("%s: without a record, %d bytes of secrets are overwritten: %t", op.Name, length, wiped)
 		}
-		w.Must(t, w.Alice, kms.OpGetCallerIdentity, &kms.Empty{}) // records are written again
+		w.Must(t, w.Alice, kms.OpGetCallerIdentity, &kms.Empty{}) // Audit records can be written again.
 	}
 }

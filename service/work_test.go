@@ -12,7 +12,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// Who has policies that take long is refused, and told why; who is allowed by another policy first is not.
+// TestPoliciesThatTakeTooLong checks that a caller whose policies are too slow to evaluate is refused with a reason,
+// unless another policy allows the request first.
 func TestPoliciesThatTakeTooLong(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key, dora := w.CreateKey(w.Alice), w.NewUser(t, "dora", "")
@@ -34,19 +35,21 @@ func TestPoliciesThatTakeTooLong(t *testing.T) {
 	servicetest.Want(t, "a policy that allows", err, "")
 }
 
-// A listing that decides for many ends its page when that took long, and goes on behind its marker.
+// TestWhoCanEndsItsPage checks that WhoCan ends a page early if its decisions take too long, and resumes at its marker.
 func TestWhoCanEndsItsPage(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
-	// The condition's key has 1000 values in the policy and many in the request, none equal.
+	// The condition key has 1000 values in the policy and many in the request, and none of them match.
 	values := make([]string, 900)
 	for i := range values {
 		values[i] = fmt.Sprint(i)
 	}
-	slow := servicetest.Permit("kms:Encrypt", "*", `{"StringNotEquals":{"kms:KeySpec":["`+strings.Join(values, `","`)+`"]}}`)
+	slow := servicetest.Permit("kms:Encrypt", "*", `{"StringNotEquals":{"kms:KeySpec":["`+strings.Join(values,
+		`","`)+`"]}}`)
 	w.NewGroup(t, "slow", "")
 	for i := range servicetest.MaxAttached {
-		w.Must(t, w.Alice, kms.OpAttachGroupPolicy, &kms.AttachPolicyRequest{Name: "slow", PolicyARN: w.NewPolicy(t, fmt.Sprint("slow-", i), forbidden(slow, i))})
+		w.Must(t, w.Alice, kms.OpAttachGroupPolicy, &kms.AttachPolicyRequest{Name: "slow",
+			PolicyARN: w.NewPolicy(t, fmt.Sprint("slow-", i), neverAllowing(slow, i))})
 	}
 	const users = 300
 	for i := range users {
@@ -56,7 +59,8 @@ func TestWhoCanEndsItsPage(t *testing.T) {
 	}
 	found, pages := 0, 0
 	for marker := ""; pages == 0 || marker != ""; pages++ {
-		a := w.Must(t, w.Alice, kms.OpWhoCan, &kms.WhoCanRequest{KeyID: key, Action: "kms:Encrypt", Limit: 1000, Marker: marker}).(*kms.WhoCanAnswer)
+		a := w.Must(t, w.Alice, kms.OpWhoCan, &kms.WhoCanRequest{KeyID: key, Action: "kms:Encrypt", Limit: 1000,
+			Marker: marker}).(*kms.WhoCanAnswer)
 		found, marker = found+len(a.Allowed), a.NextMarker
 	}
 	if found != users+1 || pages < 2 {
@@ -64,34 +68,39 @@ func TestWhoCanEndsItsPage(t *testing.T) {
 	}
 }
 
-// forbidden returns a policy like another one that never allows, but for the last.
-func forbidden(document kms.PolicyDocument, i int) kms.PolicyDocument {
+// neverAllowing returns a variant of document that never allows anything. The last policy of a group is returned
+// unchanged.
+func neverAllowing(document kms.PolicyDocument, i int) kms.PolicyDocument {
 	if i == servicetest.MaxAttached-1 {
 		return document
 	}
 	return kms.PolicyDocument(strings.Replace(string(document), "StringNotEquals", "StringEquals", 1))
 }
 
-// A key whose policy takes too much work does not keep the others from being listed.
+// TestSlowPolicyHidesItsKeyOnly checks that a key whose policy is too expensive does not prevent other keys from being
+// listed.
 func TestSlowPolicyHidesItsKeyOnly(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	tags := map[string]string{"a": "b"}
 	w.NewKey(t, w.Alice, &kms.CreateKeyRequest{Tags: tags})
 	slow := w.NewKey(t, w.Alice, &kms.CreateKeyRequest{Tags: tags}).KeyID
 	for i := range 10 {
-		w.Must(t, w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: fmt.Sprintf("alias/%d%s", i, strings.Repeat("a", 240)), TargetKeyID: slow})
+		w.Must(t, w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: fmt.Sprintf("alias/%d%s", i,
+			strings.Repeat("a", 240)), TargetKeyID: slow})
 	}
-	w.Must(t, w.Alice, kms.OpPutKeyPolicy, &kms.PutKeyPolicyRequest{KeyID: slow, Policy: kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[
-		{"Effect":"Allow","Principal":{"AWS":"` + servicetest.IAMARN(servicetest.AliceID, "root") + `"},"Action":"kms:*","Resource":"*"},
+	w.Must(t, w.Alice, kms.OpPutKeyPolicy, &kms.PutKeyPolicyRequest{KeyID: slow, Policy: kms.PolicyDocument(
+		`{"Version":"2012-10-17","Statement":[
+		{"Effect":"Allow","Principal":{"AWS":"` + servicetest.IAMARN(servicetest.AliceID,
+			"root") + `"},"Action":"kms:*","Resource":"*"},
 		{"Effect":"Deny","Principal":"*","Action":"kms:ListResourceTags","Resource":"*","Condition":{"ForAnyValue:StringLike":{"kms:ResourceAliases":["` +
-		strings.Repeat(`*?b*","`, 300) + `*?b*"]}}}]}`)})
+			strings.Repeat(`*?b*","`, 300) + `*?b*"]}}}]}`)})
 	a := w.Must(t, w.Alice, kms.OpGetResources, &kms.GetResourcesRequest{}).(*kms.GetResourcesAnswer)
 	if len(a.ResourceTagMappingList) != 1 {
 		t.Errorf("%d keys are listed", len(a.ResourceTagMappingList))
 	}
 }
 
-// Nobody works for a caller who has left.
+// TestLoopsEndWithTheirCaller checks that long operations stop when the caller's context ends.
 func TestLoopsEndWithTheirCaller(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.NewKey(t, w.Alice, &kms.CreateKeyRequest{Tags: map[string]string{"a": "b"}}).KeyID
@@ -99,7 +108,8 @@ func TestLoopsEndWithTheirCaller(t *testing.T) {
 		kms.OpWhoCan:       &kms.WhoCanRequest{KeyID: key, Action: "kms:Encrypt"},
 		kms.OpGetResources: &kms.GetResourcesRequest{},
 
-		kms.OpSimulatePrincipalPolicy: &kms.SimulateRequest{PrincipalARN: servicetest.AliceRoot, Action: "kms:Encrypt", Resource: key},
+		kms.OpSimulatePrincipalPolicy: &kms.SimulateRequest{PrincipalARN: servicetest.AliceRoot, Action: "kms:Encrypt",
+			Resource: key},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
 		w.Break(servicetest.Faults{Confirm: func() error { cancel(); return nil }})
@@ -114,7 +124,8 @@ func hostileLogin(t testing.TB, w *world) func() error {
 	issuer := oidctest.New(t)
 	w.TrustIssuer(t, issuer)
 	compared := strings.TrimSuffix(strings.Repeat(`"${ISSUER:z}",`, 100), ",")
-	w.NewRole(t, "hostile", servicetest.WebTrust(servicetest.AliceID, issuer.URL(), `{"ForAnyValue:StringLike":{"ISSUER:g":[`+compared+`]}}`), "")
+	w.NewRole(t, "hostile", servicetest.WebTrust(servicetest.AliceID, issuer.URL(),
+		`{"ForAnyValue:StringLike":{"ISSUER:g":[`+compared+`]}}`), "")
 	claims := map[string]any{"aud": "lockstep", "sub": "s", "g": strings.Split(strings.Repeat("a", 2000), "")}
 	for i := range 240 {
 		claims[fmt.Sprintf("c%03d", i)] = ""
@@ -126,7 +137,8 @@ func hostileLogin(t testing.TB, w *world) func() error {
 	}
 }
 
-// Strangers may log in: what a token says costs no more than what a request says.
+// TestLoginsAreBounded checks that a token's claims cannot cause more work than a request can, because unauthenticated
+// callers can attempt a login.
 func TestLoginsAreBounded(t *testing.T) {
 	login := hostileLogin(t, newWorld(t, servicetest.Options{}))
 	least := time.Hour
@@ -135,7 +147,7 @@ func TestLoginsAreBounded(t *testing.T) {
 		servicetest.Want(t, "login", login(), kms.CodeLimitExceeded)
 		least = min(least, time.Since(start))
 	}
-	if least > 200*time.Millisecond { // it takes 5 or 10
+	if least > 200*time.Millisecond { // A login normally takes 5 to 10 ms.
 		t.Errorf("a login takes %v", least)
 	}
 }
@@ -149,8 +161,9 @@ func BenchmarkLoginHostile(b *testing.B) {
 	}
 }
 
-// BenchmarkEncryptPolicies is an encryption with the longest context by a user with the most and longest policies that the limits
-// allow, of ordinary values and of such as are made to take long, beside one of a user with one policy.
+// BenchmarkEncryptPolicies measures an encryption with the longest context, by a user with the most and longest
+// policies that the limits allow. It uses both ordinary and deliberately slow values, and compares with a user who has
+// one policy.
 func BenchmarkEncryptPolicies(b *testing.B) {
 	w := newWorld(b, servicetest.Options{Sink: discard{}})
 	key := w.CreateKey(w.Alice)
@@ -168,10 +181,11 @@ func BenchmarkEncryptPolicies(b *testing.B) {
 			w.FillGroups(b, row.name, row.document)
 		}
 		if row.name != "hostile" {
-			w.PutPolicy(b, "user/", row.name, servicetest.Policy(servicetest.Statement("Allow", "kms:Encrypt", "*"), servicetest.Statement("Deny", "kms:Decrypt", "*")))
+			w.PutPolicy(b, "user/", row.name, servicetest.Policy(servicetest.Statement("Allow", "kms:Encrypt", "*"),
+				servicetest.Statement("Deny", "kms:Decrypt", "*")))
 		}
 		call := servicetest.Call(who, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: make([]byte, 4096), EncryptionContext: row.context})
-		_, _ = w.Service.Do(b.Context(), call) // which compiles the policies
+		_, _ = w.Service.Do(b.Context(), call) // The first call compiles the policies.
 		b.Run(row.name, func(b *testing.B) {
 			for b.Loop() {
 				if _, err := w.Service.Do(b.Context(), call); (err != nil) != (row.name == "hostile") {

@@ -18,15 +18,15 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/platform"
 )
 
-// The layout of a data directory (mode 0700, files 0600):
+// A data directory has mode 0700, and its files have mode 0600. It contains:
 //
-//	lock        flock(2) held by the one process that uses the directory; its text names the holder
-//	node.json   identity, see node
-//	epoch.json  which cluster of that id the log belongs to, see epochs
-//	held.json   what operators have sealed on purpose, see Held
+//	lock        flock(2) held by the process that uses the directory; its text names that process
+//	node.json   the node's identity; see nodeIdentity
+//	epoch.json  the epoch to which the log belongs; see epochs
+//	held.json   whether an operator has sealed the node or the cluster; see Held
 //	raft/       raft.db (OpenLog) and snapshots/ (OpenSnapshots)
 //
-// Other packages keep further files beside these.
+// Other packages store additional files in the directory.
 const (
 	lockFile = "lock"
 	nodeFile = "node.json"
@@ -38,10 +38,10 @@ const (
 // ErrLocked is wrapped by Open when another process holds the data directory.
 var ErrLocked = errors.New("the data directory is in use")
 
-// node is the content of node.json. It is replaced as a whole, atomically and durably.
-type node struct {
-	Format    int    `json:"format"`               // 1
-	NodeID    string `json:"node_id"`              // 32 hex digits, random, made once
+// nodeIdentity is the content of node.json. The file is always replaced as a whole, atomically and durably.
+type nodeIdentity struct {
+	Format    int    `json:"format"`               // always 1
+	NodeID    string `json:"node_id"`              // 32 random hex digits, generated once
 	ClusterID string `json:"cluster_id,omitempty"` // hex, once known
 }
 
@@ -51,16 +51,16 @@ type Dir struct {
 	lock *os.File // immutable after Open
 
 	mu     sync.Mutex
-	node   node   // guarded by mu
-	epochs epochs // guarded by mu
+	node   nodeIdentity // guarded by mu
+	epochs epochs       // guarded by mu
 
-	held    atomic.Pointer[Held] // see held.go
-	holding sync.Mutex           // held while its file is written
+	held       atomic.Pointer[Held] // see held.go
+	heldFileMu sync.Mutex           // locked while held.json is written
 }
 
-// Open opens the data directory dir and locks it against every other process. A directory that
-// does not exist is created, mode 0700; one that others may enter is closed to them. A fresh
-// directory gets a random node id, which names this incarnation of the node for ever.
+// Open opens the data directory dir and locks it against other processes. It creates a missing directory with mode
+// 0700, and removes group and other permissions from an existing directory. A new directory gets a random node ID,
+// which permanently identifies this incarnation of the node.
 func Open(dir string) (*Dir, error) {
 	path, err := filepath.Abs(dir)
 	if err != nil {
@@ -98,7 +98,7 @@ func (d *Dir) Path() string { return d.path }
 // RaftDir returns the directory for OpenLog and OpenSnapshots.
 func (d *Dir) RaftDir() string { return filepath.Join(d.path, raftDir) }
 
-// NodeID returns the random incarnation of this node, 32 hex digits.
+// NodeID returns the random ID of this incarnation of the node, as 32 hex digits.
 func (d *Dir) NodeID() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -112,8 +112,8 @@ func (d *Dir) ClusterID() string {
 	return d.node.ClusterID
 }
 
-// SetClusterID durably binds the directory to the cluster with that id (hex, at most 64 digits).
-// Binding it again to the same id does nothing; another id is refused.
+// SetClusterID durably binds the directory to the cluster with the given ID, which is at most 64 hex digits. Setting
+// the same ID again has no effect, and a different ID is rejected.
 func (d *Dir) SetClusterID(id string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -136,16 +136,16 @@ func (d *Dir) SetClusterID(id string) error {
 	}
 }
 
-// Close releases the lock. The stores in the directory are closed before.
+// Close releases the lock. The stores in the directory must be closed first.
 func (d *Dir) Close() error {
-	// A process that is just being started from this one has a copy of every descriptor until it becomes another
-	// program, and would keep the lock for as long.
+	// Unlock explicitly. A child process that is being started holds a copy of every descriptor until it calls exec,
+	// and would keep the lock until then.
 	unlocked := platform.UnlockFile(d.lock)
 	return errors.Join(unlocked, d.lock.Close())
 }
 
-// createNode gives a fresh directory its identity. A directory with Raft state but no identity
-// has lost it: a new one would let an old log speak for a node that never voted for it.
+// createNode generates the identity of a new directory. It rejects a directory that has Raft state but has lost its
+// identity, because a new identity would attribute the old log and votes to a node that never made them.
 func (d *Dir) createNode() error {
 	_, noLog := os.Stat(d.RaftDir())
 	if _, noEpoch := os.Stat(filepath.Join(d.path, epochFile)); noLog == nil || noEpoch == nil {
@@ -153,7 +153,7 @@ func (d *Dir) createNode() error {
 	}
 	var id [16]byte
 	rand.Read(id[:])
-	n := node{Format: 1, NodeID: hex.EncodeToString(id[:])}
+	n := nodeIdentity{Format: 1, NodeID: hex.EncodeToString(id[:])}
 	if err := saveFile(filepath.Join(d.path, nodeFile), n); err != nil {
 		return err
 	}
@@ -161,7 +161,8 @@ func (d *Dir) createNode() error {
 	return nil
 }
 
-// makePrivate creates path with mode 0700, durably, or takes the rights of group and others away.
+// makePrivate durably creates the directory path with mode 0700 or, if it exists, removes its group and other
+// permissions.
 func makePrivate(path string) error {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && info.IsDir() {
@@ -170,7 +171,7 @@ func makePrivate(path string) error {
 	switch {
 	case err != nil:
 		return fmt.Errorf("data directory: %w", err)
-	case info == nil: // it is new
+	case info == nil: // The directory was just created.
 		return nil
 	case !info.IsDir():
 		return fmt.Errorf("data directory %s is not a directory", path)
@@ -183,7 +184,7 @@ func makePrivate(path string) error {
 	return nil
 }
 
-// lockDir takes the lock of the data directory at path without waiting. flag is for os.OpenFile.
+// lockDir locks the data directory at path without waiting. The flag is passed to os.OpenFile.
 func lockDir(path string, flag int) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(path, lockFile), flag, 0o600)
 	if err != nil {
@@ -213,20 +214,20 @@ func writeAt(f *os.File, b []byte) error {
 	return err
 }
 
-func loadNode(dir string) (node, error) {
+func loadNode(dir string) (nodeIdentity, error) {
 	path := filepath.Join(dir, nodeFile)
 	b, err := readSmall(path)
 	if err != nil {
-		return node{}, err
+		return nodeIdentity{}, err
 	}
 	n, err := parseNode(b)
 	if err != nil {
-		return node{}, damagedFile(path, err)
+		return nodeIdentity{}, damagedFile(path, err)
 	}
 	return n, nil
 }
 
-// readSmall reads a file of which no more than maxNodeFile bytes are looked at.
+// readSmall reads a file that should be at most maxNodeFile bytes long. It stops one byte past that limit.
 func readSmall(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -236,24 +237,24 @@ func readSmall(path string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, maxNodeFile+1))
 }
 
-func parseNode(b []byte) (node, error) {
-	var n node
+func parseNode(b []byte) (nodeIdentity, error) {
+	var n nodeIdentity
 	dec := json.NewDecoder(bytes.NewReader(b))
 	dec.DisallowUnknownFields()
 	if len(b) > maxNodeFile {
-		return node{}, errors.New("too large")
+		return nodeIdentity{}, errors.New("too large")
 	}
 	if err := dec.Decode(&n); err != nil {
-		return node{}, err
+		return nodeIdentity{}, err
 	}
 	if _, err := dec.Token(); err != io.EOF {
-		return node{}, errors.New("trailing data")
+		return nodeIdentity{}, errors.New("trailing data")
 	}
 	if n.Format != 1 {
-		return node{}, fmt.Errorf("format %d is not known", n.Format)
+		return nodeIdentity{}, fmt.Errorf("format %d is not known", n.Format)
 	}
 	if len(n.NodeID) != 32 || !validHex(n.NodeID) || !validHex(n.ClusterID) {
-		return node{}, errors.New("a damaged node or cluster id")
+		return nodeIdentity{}, errors.New("a damaged node or cluster id")
 	}
 	return n, nil
 }
@@ -263,7 +264,8 @@ func validHex(s string) bool {
 	return err == nil && len(s) <= 64 && s == strings.ToLower(s)
 }
 
-// saveFile replaces a file by the JSON of v so that after a crash the old or the new one is there, whole.
+// saveFile atomically replaces a file with the JSON encoding of v. After a crash, the file has either its complete old
+// content or its complete new content.
 func saveFile(path string, v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {

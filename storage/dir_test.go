@@ -22,15 +22,15 @@ func openDir(t testing.TB, path string) *Dir {
 	return d
 }
 
-// soundDir returns an open data directory and its path.
-func soundDir(t testing.TB) (*Dir, string) {
+// newDataDir returns an open data directory and its path.
+func newDataDir(t testing.TB) (*Dir, string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "data")
 	return openDir(t, path), path
 }
 
 func TestDirKeepsItsIdentity(t *testing.T) {
-	d, path := soundDir(t)
+	d, path := newDataDir(t)
 	id := d.NodeID()
 	if len(id) != 32 || !validHex(id) {
 		t.Fatalf("node id %q", id)
@@ -50,13 +50,13 @@ func TestDirKeepsItsIdentity(t *testing.T) {
 	if d.NodeID() != id || d.ClusterID() != "00ff" {
 		t.Errorf("after a restart: %s, %s", d.NodeID(), d.ClusterID())
 	}
-	if other, _ := soundDir(t); other.NodeID() == id {
+	if other, _ := newDataDir(t); other.NodeID() == id {
 		t.Error("two directories with one node id")
 	}
 }
 
 func TestDirRemembersEpochs(t *testing.T) {
-	d, path := soundDir(t)
+	d, path := newDataDir(t)
 	is := func(began, newest uint64) {
 		t.Helper()
 		if b, n := d.Epochs(); b != began || n != newest {
@@ -76,7 +76,7 @@ func TestDirRemembersEpochs(t *testing.T) {
 	is(5, 9)
 	again()
 	is(5, 9)
-	must(t, d.SetEpochs(12, 0)) // it was recovered
+	must(t, d.SetEpochs(12, 0)) // as after a recovery
 	again()
 	is(12, 12)
 	must(t, d.Close())
@@ -107,7 +107,7 @@ func TestDirIsPrivate(t *testing.T) {
 }
 
 func TestSecondProcessIsRefusedByName(t *testing.T) {
-	d, path := soundDir(t)
+	d, path := newDataDir(t)
 	_, err := Open(path)
 	if !errors.Is(err, ErrLocked) || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), fmt.Sprint("process ", os.Getpid())) {
 		t.Errorf("a second Open: %v", err)
@@ -119,7 +119,8 @@ func TestSecondProcessIsRefusedByName(t *testing.T) {
 	openDir(t, path)
 }
 
-// A child that is being started has copies of this process's descriptors for a moment. They do not keep the lock.
+// A child process briefly holds copies of this process's descriptors while it starts. The copies must not keep the
+// lock.
 func TestLockEndsWithClose(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "data")
 	d, err := Open(path)
@@ -186,7 +187,7 @@ func TestFsck(t *testing.T) {
 		name   string
 		damage func(t *testing.T, path string)
 		opts   FsckOptions
-		want   string // in a problem; "": sound
+		want   string // text expected in a problem; "" if there is none
 	}{
 		{name: "sound"},
 		{name: "a damaged entry", want: "entry 13", damage: func(t *testing.T, path string) {
@@ -224,7 +225,7 @@ func TestFsck(t *testing.T) {
 			Snapshot: func(r io.Reader) error { return errors.New("digest differs") }}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d, path := soundDir(t)
+			d, path := newDataDir(t)
 			l := openLog(t, d.RaftDir(), LogOptions{})
 			must(t, l.StoreLogs(entries(1, 20)))
 			must(t, l.StoreLog(&raft.Log{Index: 21, Term: 1, Type: raft.LogNoop}))
@@ -250,7 +251,7 @@ func TestFsck(t *testing.T) {
 }
 
 func TestFsckOfAnEmptyNode(t *testing.T) {
-	d, path := soundDir(t)
+	d, path := newDataDir(t)
 	must(t, d.Close())
 	if r, err := Fsck(path, FsckOptions{}); err != nil || len(r.Problems) != 0 || r.Entries != 0 {
 		t.Errorf("%+v, %v", r, err)
@@ -260,7 +261,7 @@ func TestFsckOfAnEmptyNode(t *testing.T) {
 	}
 }
 
-// Whichever bit of the small files flips, the directory is what it was, or is refused with advice.
+// After any single bit flip in the small files, the directory either reads as before or is refused with advice.
 func TestEveryBitOfTheIdentity(t *testing.T) {
 	path := t.TempDir()
 	d, err := Open(path)

@@ -7,21 +7,21 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raft-boltdb keeps no checksum, so an entry is stored with one at the end of its Extensions,
-// which costs no copy of the data:
+// The raft-boltdb store keeps no checksums, so each entry gets a checksum at the end of its Extensions, which avoids
+// copying the data:
 //
 //	extensions | CRC-32C, 4 bytes, big endian
 //
-// and the checksum covers
+// The checksum covers:
 //
 //	index 8 | term 8 | type 1 | appended-at seconds 8 | nanoseconds 4 | len(data) 8 | data | extensions
 //
-// A value of the stable store is stored as
+// A value in the stable store is stored as:
 //
 //	value | CRC-32C of (len(key) 8 | key | value), 4 bytes, big endian
 //
-// A checksum finds accidents, not attacks: who can write the file can compute it. Peers and
-// operators are authenticated elsewhere, and record bodies carry their own AEAD tags.
+// The checksums detect accidents, not attacks, because anyone who can write the file can compute them. Peers and
+// operators are authenticated elsewhere, and record bodies have their own AEAD tags.
 const crcSize = 4
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli) // immutable
@@ -39,9 +39,9 @@ func entryCRC(log *raft.Log, extensions []byte) uint32 {
 	return crc32.Update(crc, castagnoli, extensions)
 }
 
-// sealEntries returns copies of logs that carry checksums. Raft shares logs with its replication
-// goroutines, so they are never changed themselves.
-func sealEntries(logs []*raft.Log) []*raft.Log {
+// checksumEntries returns copies of logs with checksums added. The originals must not be modified, because Raft shares
+// them with its replication goroutines.
+func checksumEntries(logs []*raft.Log) []*raft.Log {
 	size := 0
 	for _, log := range logs {
 		size += len(log.Extensions) + crcSize
@@ -60,8 +60,8 @@ func sealEntries(logs []*raft.Log) []*raft.Log {
 	return sealed
 }
 
-// openEntry verifies what was read at index and takes the checksum off again.
-func openEntry(index uint64, log *raft.Log) error {
+// verifyEntry verifies the entry that was read at index and strips its checksum.
+func verifyEntry(index uint64, log *raft.Log) error {
 	n := len(log.Extensions) - crcSize
 	switch {
 	case n < 0:
@@ -86,12 +86,12 @@ func valueCRC(key, value []byte) uint32 {
 	return crc32.Update(crc, castagnoli, value)
 }
 
-func sealValue(key, value []byte) []byte {
+func checksumValue(key, value []byte) []byte {
 	sealed := append(make([]byte, 0, len(value)+crcSize), value...)
 	return binary.BigEndian.AppendUint32(sealed, valueCRC(key, value))
 }
 
-func openValue(key, sealed []byte) ([]byte, error) {
+func verifyValue(key, sealed []byte) ([]byte, error) {
 	n := len(sealed) - crcSize
 	if n < 0 || binary.BigEndian.Uint32(sealed[n:]) != valueCRC(key, sealed[:n]) {
 		return nil, &CorruptError{Detail: "the checksum of the stable value " + string(key) + " does not fit"}

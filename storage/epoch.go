@@ -11,14 +11,16 @@ import (
 
 const epochFile = "epoch.json"
 
-// epochs is the content of epoch.json. It is a file of its own since release 1 refuses a node.json with more in it.
+// epochs is the content of epoch.json. It is a separate file because release 1 rejects unknown fields in node.json.
 type epochs struct {
-	Began  uint64 `json:"began"`            // the epoch in which the log in this directory began; 0: not known
-	Newest uint64 `json:"newest,omitempty"` // the latest that was heard of, when that is a later one
+	Began  uint64 `json:"began"`            // the epoch in which this directory's log began; 0 if unknown
+	Newest uint64 `json:"newest,omitempty"` // the latest epoch heard of, if it is later than Began
 
-	Recovered bool `json:"recovered,omitempty"` // a person has begun the epoch here, and the node has not started in it yet
+	// an operator's recovery began the epoch, and the node has not yet started in it
+	Recovered bool `json:"recovered,omitempty"`
 
-	// One wrong bit in an epoch would leave all other nodes behind. node.json can have no checksum, so this file vouches for it.
+	// The file has a checksum, because one flipped bit in an epoch would make all other nodes look outdated. It repeats
+	// the IDs from node.json, which cannot have a checksum, so that they are verified too.
 	NodeID    string `json:"node_id,omitempty"`
 	ClusterID string `json:"cluster_id,omitempty"`
 	Sum       uint32 `json:"sum,omitempty"` // CRC-32C of the other values
@@ -28,38 +30,40 @@ func (e epochs) sum() uint32 {
 	return crc32.Checksum(fmt.Appendln(nil, e.Began, e.Newest, e.Recovered, e.NodeID, e.ClusterID), castagnoli)
 }
 
-// Epochs returns the epoch in which the log in this directory began, 0 while that is not known, and the latest that SetEpochs was told of.
+// Epochs returns the epoch in which this directory's log began, or 0 if that is unknown, and the latest epoch passed to
+// SetEpochs.
 func (d *Dir) Epochs() (began, newest uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.epochs.Began, max(d.epochs.Began, d.epochs.Newest)
 }
 
-// SetEpochs notes durably in which epoch the log in this directory began, and an epoch that was heard of. Neither goes back.
+// SetEpochs durably records the epoch in which this directory's log began and an epoch that the node has heard of.
+// Neither value ever decreases.
 func (d *Dir) SetEpochs(began, heard uint64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.saveEpochs(epochs{Began: max(began, d.epochs.Began), Newest: max(heard, d.epochs.Newest), Recovered: d.epochs.Recovered})
 }
 
-// Recovered reports whether SetRecovered was told so.
+// Recovered returns the value last passed to SetRecovered.
 func (d *Dir) Recovered() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.epochs.Recovered
 }
 
-// SetRecovered notes durably whether the epoch in which the log began is still to be started by this node: a person has made the directory a
-// cluster of its own.
-func (d *Dir) SetRecovered(open bool) error {
+// SetRecovered durably records whether an operator has recovered this directory into a cluster of its own, in whose
+// epoch the node has yet to start.
+func (d *Dir) SetRecovered(recovered bool) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	next := d.epochs
-	next.Recovered = open
+	next.Recovered = recovered
 	return d.saveEpochs(next)
 }
 
-// saveEpochs replaces epoch.json. d.mu is held.
+// saveEpochs replaces epoch.json. The caller must hold d.mu.
 func (d *Dir) saveEpochs(next epochs) error {
 	if next.Newest <= next.Began {
 		next.Newest = 0
@@ -75,8 +79,9 @@ func (d *Dir) saveEpochs(next epochs) error {
 	return nil
 }
 
-// loadEpochs reads epoch.json and holds the identity against it. A directory that has none is of release 1, or was never a member.
-func loadEpochs(dir string, n node) (epochs, error) {
+// loadEpochs reads epoch.json and checks that its IDs match n. The file is missing if the directory is from release 1
+// or its node was never a member.
+func loadEpochs(dir string, n nodeIdentity) (epochs, error) {
 	path := filepath.Join(dir, epochFile)
 	b, err := readSmall(path)
 	if errors.Is(err, fs.ErrNotExist) {

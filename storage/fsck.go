@@ -15,21 +15,21 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// Advice says what to do about a damaged data directory. Following it destroys no data, whatever state the other members are in.
+// Advice tells the operator how to handle a damaged data directory. Following it destroys no data, whatever the state
+// of the other members.
 const Advice = "move the data directory away and keep it, then start the node with an empty one: it joins as new and takes the state from the other members; " +
 	"where no other member has the state, restore a backup"
 
-func advised(err error) error { return fmt.Errorf("%w; %s", err, Advice) }
+func withAdvice(err error) error { return fmt.Errorf("%w; %s", err, Advice) }
 
-// CheckStart says whether log and snapshots together hold every entry that a start needs. It is
-// called before raft.NewRaft, which panics over an entry that is missing and starts from nothing
-// when every snapshot is damaged.
+// CheckStart checks that the log and the snapshots together hold every entry that is needed to start. Call it before
+// raft.NewRaft, which panics on a missing entry and starts with an empty state if every snapshot is damaged.
 func CheckStart(l *LogStore, s *SnapshotStore) error {
 	l.mu.Lock()
 	tail := l.tail
 	l.mu.Unlock()
 	if err := checkStart(tail, s); err != nil {
-		return advised(err)
+		return withAdvice(err)
 	}
 	return nil
 }
@@ -63,42 +63,44 @@ func checkStart(tail span, s *SnapshotStore) error {
 	case tail.from > from+1:
 		return errors.Join(fmt.Errorf("the raft entries %d to %d are neither in the log nor in an intact snapshot", from+1, tail.from-1), damaged)
 	}
-	// A leader's snapshot, and that of a recovery, have entries that are in no log here. The one before cannot stand in for them.
+	// A snapshot from a leader or from a recovery covers entries that are not in this log, so an older snapshot cannot
+	// replace it.
 	for _, id := range ids {
-		if later := placeOf(id); slices.Compare(later[:2], placeOf(chosen)[:2]) > 0 && later[1] > tail.to {
+		if later := parseSnapshotID(id); slices.Compare(later[:2], parseSnapshotID(chosen)[:2]) > 0 &&
+			later[1] > tail.to {
 			return errors.Join(fmt.Errorf("the snapshot %s cannot be used, and the raft log does not reach to its last entry", s.path(id)), damaged)
 		}
 	}
 	return nil
 }
 
-// FsckOptions gives Fsck what it cannot know itself. A nil func leaves that part out.
+// FsckOptions supplies the checks that Fsck cannot perform itself. A nil function skips its check.
 type FsckOptions struct {
 	Snapshot func(r io.Reader) error               // verifies the state in a snapshot
 	Command  func(index uint64, data []byte) error // decodes the data of a command entry
 }
 
-// Report is what Fsck found. Problems is empty when the directory is sound.
+// Report holds the findings of Fsck. Problems is empty if the directory is intact.
 type Report struct {
 	NodeID, ClusterID string
-	First, Last       uint64 // indexes in the log; 0: it is empty
-	LastTerm          uint64 // of the last intact entry
-	Entries           int    // in the log, all intact unless Problems says otherwise
+	First, Last       uint64 // first and last index in the log; 0 if it is empty
+	LastTerm          uint64 // term of the last intact entry
+	Entries           int    // number of intact entries in the log
 	Commands          int    // entries that are commands
 	Gaps              []Gap  // runs of missing indexes between First and Last
 	Snapshots         []SnapshotReport
 	Problems          []string
 }
 
-// Gap is a run of indexes that the log does not hold. It is sound when a snapshot covers it.
+// Gap is a range of indexes that is missing from the log. A gap is harmless if a snapshot covers it.
 type Gap struct{ From, To uint64 }
 
 // SnapshotReport describes one snapshot file.
 type SnapshotReport struct {
 	ID          string
 	Index, Term uint64
-	Size        int64  // of the state, bytes
-	Problem     string // "": intact
+	Size        int64  // size of the state, in bytes
+	Problem     string // "" if the snapshot is intact
 }
 
 func (r *Report) problem(err error) {
@@ -107,9 +109,8 @@ func (r *Report) problem(err error) {
 	}
 }
 
-// Fsck verifies a data directory that no node uses: identity, every page and entry of the log, and
-// every snapshot. It changes nothing. The error says that the check could not be made; what it
-// found is in the Report.
+// Fsck verifies a data directory that no node is using: its identity, every page and entry of the log, and every
+// snapshot. It modifies nothing. An error means that the check could not be run; damage is listed in the Report.
 func Fsck(dir string, o FsckOptions) (Report, error) {
 	lock, err := lockDir(dir, os.O_RDONLY)
 	if err != nil {
@@ -143,14 +144,14 @@ func Fsck(dir string, o FsckOptions) (Report, error) {
 	return r, nil
 }
 
-// checkLog verifies the entries in the found spans.
+// checkLog verifies the log entries in the given spans.
 func (r *Report) checkLog(path string, found []span, o FsckOptions) error {
 	r.First, r.Last = found[0].from, found[len(found)-1].to
 	for i := 1; i < len(found); i++ {
 		r.Gaps = append(r.Gaps, Gap{From: found[i-1].to + 1, To: found[i].from - 1})
 	}
 	var bolt *raftboltdb.BoltStore
-	if err := guarded(func() (err error) {
+	if err := recoverBolt(func() (err error) {
 		bolt, err = raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{ReadOnly: true, Timeout: time.Second}})
 		return err
 	}); err != nil {

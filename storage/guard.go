@@ -14,18 +14,19 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/tick"
 )
 
-// write is one write under way. Its fields are guarded by LogStore.mu.
-type write struct {
+// pendingWrite is one write in progress. Its fields are guarded by LogStore.mu.
+type pendingWrite struct {
 	what  string
-	ticks int // of the watchdog since it began
+	ticks int // watchdog ticks since the write began
 	hung  bool
 }
 
-// write runs f, the only one at a time, under the watchdog, and latches its first failure.
+// write runs f under the hang watchdog, serialized with all other writes. The first failure is recorded permanently and
+// stops all later writes.
 func (l *LogStore) write(what string, f func() error) error {
-	w := &write{what: what}
+	w := &pendingWrite{what: what}
 	l.mu.Lock()
-	if err := l.refusal(); err != nil {
+	if err := l.checkWritableLocked(); err != nil {
 		l.mu.Unlock()
 		return err
 	}
@@ -37,52 +38,52 @@ func (l *LogStore) write(what string, f func() error) error {
 	l.mu.Unlock()
 
 	l.writing.Lock()
-	err := l.refusalNow() // the write before this one may have failed
+	err := l.checkWritable() // The previous write may have failed in the meantime.
 	refused := err != nil
 	if !refused {
-		err = guarded(f)
+		err = recoverBolt(f)
 		refused = errors.Is(err, ErrDiskLow)
 	}
 	l.writing.Unlock()
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.inflight = slices.DeleteFunc(l.inflight, func(other *write) bool { return other == w })
-	if w.hung && !slices.ContainsFunc(l.inflight, func(other *write) bool { return other.hung }) {
+	l.inflight = slices.DeleteFunc(l.inflight, func(other *pendingWrite) bool { return other == w })
+	if w.hung && !slices.ContainsFunc(l.inflight, func(other *pendingWrite) bool { return other.hung }) {
 		l.hung = nil
 		l.signal()
 	}
 	if err != nil && !refused {
 		err = fmt.Errorf("%s: %w", what, err)
-		l.latch(err)
+		l.markFailed(err)
 	}
 	return err
 }
 
-// refusal returns why no write may begin; mu is held.
-func (l *LogStore) refusal() error {
+// checkWritableLocked returns the reason why no write may begin, or nil. The caller holds mu.
+func (l *LogStore) checkWritableLocked() error {
 	if l.closed {
 		return ErrClosed
 	}
 	return l.failed
 }
 
-func (l *LogStore) refusalNow() error {
+func (l *LogStore) checkWritable() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.refusal()
+	return l.checkWritableLocked()
 }
 
-// latch keeps the first failure for ever; mu is held.
-func (l *LogStore) latch(err error) {
+// markFailed records the store's first failure permanently. The caller holds mu.
+func (l *LogStore) markFailed(err error) {
 	if l.failed == nil && !l.closed {
 		l.failed = fmt.Errorf("%w: %w", ErrFailed, err)
 		l.signal()
 	}
 }
 
-// readFailed latches an error of a read other than one that comes from closing the store.
-func (l *LogStore) readFailed(err error) error {
+// noteReadError marks the store as failed because of a read error, unless the error was caused by closing the store.
+func (l *LogStore) noteReadError(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -91,19 +92,20 @@ func (l *LogStore) readFailed(err error) error {
 	if l.closed {
 		return ErrClosed
 	}
-	l.latch(err)
+	l.markFailed(err)
 	return err
 }
 
-// Arm is called once raft.NewRaft has returned. Raft panics when a term cannot be stored or a
-// committed entry cannot be read, and a panic ends the process and so seals it. From Arm on such a
-// call does not return its error: its goroutine waits until Release and then ends
-// (runtime.Goexit). The node has been told through OnTrouble, and goes on serving crypto until its
-// lease ends. So after Arm, GetLog, Set and SetUint64 are for Raft's goroutines alone; others use Peek.
+// Arm must be called once raft.NewRaft has returned. Raft panics if it cannot store a term or read a committed entry,
+// and a panic would end the process and so seal the node. After Arm, such a failing call does not return. Its goroutine
+// blocks until Release and then exits (runtime.Goexit). The node learns of the failure through OnTrouble, and keeps
+// serving cryptography until its lease ends.
+//
+// After Arm, only Raft's goroutines may call GetLog, Set and SetUint64. Other goroutines use Peek.
 func (l *LogStore) Arm() { l.armed.Store(true) }
 
-// Release ends the goroutines that Arm made wait, and those that would wait later. It is called
-// after raft.Raft.Shutdown and before its future is waited for. It may be called more than once.
+// Release ends the goroutines that are blocked because of Arm, and any that would block later. Call it after
+// raft.Raft.Shutdown and before waiting for the shutdown's future. It may be called more than once.
 func (l *LogStore) Release() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -113,7 +115,7 @@ func (l *LogStore) Release() {
 	}
 }
 
-func (l *LogStore) park(err error) error {
+func (l *LogStore) parkOnError(err error) error {
 	if err == nil || !l.armed.Load() {
 		return err
 	}
@@ -122,8 +124,8 @@ func (l *LogStore) park(err error) error {
 	return err
 }
 
-// Close releases what waits and closes the store. It does not wait for a write that hangs: then it
-// returns ErrDiskHung and the file stays open until the process ends.
+// Close calls Release and closes the store. It does not wait for a hung write. In that case it returns ErrDiskHung, and
+// the file stays open until the process ends.
 func (l *LogStore) Close() error {
 	l.Release()
 	l.mu.Lock()
@@ -138,11 +140,11 @@ func (l *LogStore) Close() error {
 	if busy {
 		return fmt.Errorf("%w: %s is left open", ErrDiskHung, l.path)
 	}
-	return guarded(l.bolt.Close)
+	return recoverBolt(l.bolt.Close)
 }
 
-// Trouble returns why the store does not take every write now, or nil: the latched failure before
-// a hang before low space.
+// Trouble returns the reason why the store does not accept all writes now, or nil. A permanent failure takes precedence
+// over a hung write, and a hung write over low disk space.
 func (l *LogStore) Trouble() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -152,13 +154,13 @@ func (l *LogStore) Trouble() error {
 	case l.hung != nil:
 		return l.hung
 	default:
-		return l.low
+		return l.lowSpaceErr
 	}
 }
 
-// guarded runs f and turns into an error what bbolt makes of a damaged file or of a page that
-// cannot be read: a panic, or a fault in the memory map.
-func guarded(f func() error) (err error) {
+// recoverBolt runs f and converts a panic or a memory-map fault into an error. bbolt reacts in these ways to a damaged
+// file or an unreadable page.
+func recoverBolt(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
@@ -168,8 +170,8 @@ func guarded(f func() error) (err error) {
 	return f()
 }
 
-// checkSpace refuses commands while the disk is low. Writing anew what was just truncated passes:
-// Raft forgets where its log ends when that is refused, and needs a restart to find out.
+// checkSpace refuses commands while disk space is low. It allows rewriting entries that were just truncated, because
+// Raft loses track of the end of its log if that write is refused, and recovers only with a restart.
 func (l *LogStore) checkSpace(logs []*raft.Log) error {
 	isCommand := func(log *raft.Log) bool { return log.Type == raft.LogCommand }
 	if !slices.ContainsFunc(logs, isCommand) {
@@ -182,25 +184,26 @@ func (l *LogStore) checkSpace(logs []*raft.Log) error {
 	if l.truncated {
 		return nil
 	}
-	return l.low
+	return l.lowSpaceErr
 }
 
-// noteSpace updates low from a look at the free space; mu is held. A look that failed says nothing.
+// noteSpace updates l.lowSpaceErr from a measurement of the free space. A failed measurement changes nothing. The
+// caller holds mu.
 func (l *LogStore) noteSpace(free uint64, err error) {
 	mark := l.options.LowWater
 	switch {
 	case err != nil:
 		l.options.Logger.Warn("cannot tell the free disk space", "error", err)
-	case l.low == nil && free < mark:
-		l.low = fmt.Errorf("%w: %d bytes for %s, under the mark of %d", ErrDiskLow, free, l.path, mark)
+	case l.lowSpaceErr == nil && free < mark:
+		l.lowSpaceErr = fmt.Errorf("%w: %d bytes for %s, under the mark of %d", ErrDiskLow, free, l.path, mark)
 		l.signal()
-	case l.low != nil && free >= mark+mark/4:
-		l.low = nil
+	case l.lowSpaceErr != nil && free >= mark+mark/4:
+		l.lowSpaceErr = nil
 		l.signal()
 	}
 }
 
-// watch is the watchdog's goroutine: it counts ticks while writes are under way.
+// watch runs the watchdog, which counts ticks while writes are in progress.
 func (l *LogStore) watch() {
 	for {
 		ticks := l.options.Ticks
@@ -216,7 +219,8 @@ func (l *LogStore) watch() {
 	}
 }
 
-// nextTick sets the watchdog's own timer. While nothing is written it rests until the next look at the free space.
+// nextTick sets the watchdog's own timer. While no write is in progress, the watchdog sleeps until the next check of
+// the free space.
 func (l *LogStore) nextTick() <-chan time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -240,12 +244,12 @@ func (l *LogStore) tick() {
 			}
 		}
 	}
-	if l.resting { // this tick stands for those that were left out
+	if l.resting { // This tick also accounts for the ticks that were skipped.
 		l.ticks += probeTicks - 1 - l.ticks%probeTicks
 	}
 	if l.ticks++; l.ticks%probeTicks == 0 && !l.probing {
 		l.probing = true
-		go l.probe(l.ticks%shrinkTicks == 0) // statfs may hang too, and the watchdog must not
+		go l.probe(l.ticks%shrinkTicks == 0) // statfs may hang too, and must not block the watchdog.
 	}
 }
 
@@ -256,13 +260,13 @@ func (l *LogStore) probe(hour bool) {
 	defer l.mu.Unlock()
 	l.probing = false
 	l.noteSpace(free, err)
-	if l.idle = min(l.idle, idle); hour {
-		l.shrinkSoon(l.idle)
-		l.idle = math.MaxInt
+	if l.minFreeBytes = min(l.minFreeBytes, idle); hour {
+		l.maybeShrink(l.minFreeBytes)
+		l.minFreeBytes = math.MaxInt
 	}
 }
 
-// signal wakes notify; it never blocks.
+// signal wakes the notify goroutine without blocking.
 func (l *LogStore) signal() {
 	select {
 	case l.wake <- struct{}{}:
@@ -270,8 +274,8 @@ func (l *LogStore) signal() {
 	}
 }
 
-// notify is the goroutine of the callbacks. It compares what was told last with what is, so the
-// last call always tells the present state.
+// notify is the goroutine that calls OnTrouble and OnRecovered. It compares the last reported state with the current
+// one, so the last callback always reflects the current state.
 func (l *LogStore) notify() {
 	var told error
 	for {

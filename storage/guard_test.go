@@ -20,15 +20,15 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
-// TestEveryFlippedByteOfAnEntryIsFound flips, in a log of equal entries, byte i of what is stored
-// for entry i. An entry must be reported, or come back as it was stored.
+// TestEveryFlippedByteOfAnEntryIsFound flips byte i of stored entry i in a log of equal entries. Each entry must be
+// reported as corrupt or be read back unchanged.
 func TestEveryFlippedByteOfAnEntryIsFound(t *testing.T) {
-	d, dir := soundDir(t)
+	d, dir := newDataDir(t)
 	same := func(i uint64) *raft.Log {
 		return &raft.Log{Index: i, Term: 3, Type: raft.LogCommand, Data: []byte("some data"), AppendedAt: time.Unix(1e9, 5)}
 	}
 	l := openLog(t, d.RaftDir(), LogOptions{})
-	const n = 255 // one msgpack width for every index
+	const n = 255 // Every index has the same msgpack width.
 	for i := uint64(128); i <= n; i++ {
 		must(t, l.StoreLog(same(i)))
 	}
@@ -94,8 +94,8 @@ func TestFlippedBitInTheFileIsFound(t *testing.T) {
 	}
 }
 
-// TestDamagedPagesAreAnError overwrites page after page of raft.db: opening it is an error or
-// yields sound entries, and never ends the process.
+// TestDamagedPagesAreAnError overwrites each page of raft.db in turn. Opening the file must fail or yield intact
+// entries, and must never crash the process.
 func TestDamagedPagesAreAnError(t *testing.T) {
 	dir := t.TempDir()
 	l := openLog(t, dir, LogOptions{})
@@ -128,7 +128,7 @@ func TestDamagedPagesAreAnError(t *testing.T) {
 	if refused == 0 {
 		t.Error("no damage was noticed")
 	}
-	for part := 2; part <= 64; part *= 2 { // what is cut off lies in the memory map and faults
+	for part := 2; part <= 64; part *= 2 { // Reading the truncated part of the memory map causes a fault.
 		must(t, os.WriteFile(path, sound[:len(sound)/part], 0o600))
 		l, err := OpenLog(dir, LogOptions{Ticks: make(chan time.Time)})
 		if err == nil {
@@ -261,7 +261,7 @@ func TestHungWriteIsToldByTicksAlone(t *testing.T) {
 		t.Fatalf("beyond 3 s: %v", err)
 	}
 	wait.Until(t, "OnTrouble was told", func() bool { return len(r.told.all()) == 1 })
-	writes.Go(func() { // a second write waits behind the hung one and must not end the trouble early
+	writes.Go(func() { // A second write waits behind the hung write and must not clear the trouble early.
 		if err := r.Set([]byte("k"), []byte("v")); err != nil {
 			t.Error(err)
 		}
@@ -277,7 +277,7 @@ func TestHungWriteIsToldByTicksAlone(t *testing.T) {
 		t.Errorf("after recovery: %v", err)
 	}
 	must(t, r.GetLog(2, new(raft.Log)))
-	for range 2 * defaultHangTicks { // ticks without a write are nothing
+	for range 2 * defaultHangTicks { // Ticks with no write in progress do not count.
 		r.tick()
 	}
 	if n := len(r.told.all()); n != 2 {
@@ -372,19 +372,19 @@ func TestLowWaterMark(t *testing.T) {
 		calls := r.told.all()
 		return len(calls) == 1 && errors.Is(calls[0], ErrDiskLow)
 	})
-	// What elections and compaction write still passes.
+	// Writes for elections and compaction still succeed.
 	must(t, r.StoreLog(&raft.Log{Index: 6, Term: 9, Type: raft.LogNoop}))
 	must(t, r.SetUint64([]byte("CurrentTerm"), 9))
 	must(t, r.DeleteRange(1, 2))
-	// A truncated end may be written anew, once.
+	// A truncated tail may be rewritten, once.
 	must(t, r.DeleteRange(5, 6))
 	must(t, r.StoreLogs(entries(5, 6)))
-	must(t, r.DeleteRange(3, 6)) // all that is left after a compaction
+	must(t, r.DeleteRange(3, 6)) // all the entries left after the compaction
 	must(t, r.StoreLogs(entries(3, 6)))
 	if err := r.StoreLog(entry(7)); !errors.Is(err, ErrDiskLow) {
 		t.Errorf("after the end was rewritten: %v", err)
 	}
-	// At the mark it is still low; a quarter above it has recovered, and the watchdog notices.
+	// The disk still counts as low at the mark. It recovers a quarter above the mark, and the watchdog notices.
 	free.Store(1249)
 	if err := r.StoreLog(entry(7)); !errors.Is(err, ErrDiskLow) {
 		t.Errorf("just above the mark: %v", err)
@@ -435,7 +435,7 @@ func TestClosedStore(t *testing.T) {
 	}
 }
 
-// TestArmedStoreParksInsteadOfPanicking checks the calls whose errors Raft panics over.
+// TestArmedStoreParksInsteadOfPanicking checks the calls whose errors would make Raft panic.
 func TestArmedStoreParksInsteadOfPanicking(t *testing.T) {
 	for name, do := range map[string]func(*rig){
 		"SetUint64": func(r *rig) { r.SetUint64([]byte("CurrentTerm"), 2) },
@@ -472,7 +472,7 @@ func TestArmedStoreParksInsteadOfPanicking(t *testing.T) {
 	}
 }
 
-// TestPeekReturnsWhereGetLogParks checks that others than Raft get the error, which is latched all the same.
+// TestPeekReturnsWhereGetLogParks checks that callers other than Raft get the error, and that it is still latched.
 func TestPeekReturnsWhereGetLogParks(t *testing.T) {
 	r := openRig(t)
 	must(t, r.StoreLog(entry(1)))
@@ -491,8 +491,8 @@ func TestPeekReturnsWhereGetLogParks(t *testing.T) {
 	}
 }
 
-// TestRaftOutlivesAFailedDisk runs a real Raft on the store: when its disk fails neither the
-// process ends, though every election must store a term, nor does Shutdown hang.
+// TestRaftOutlivesAFailedDisk runs a real Raft on the store. When the disk fails, the process must not crash, although
+// every election has to store a term, and Shutdown must not hang.
 func TestRaftOutlivesAFailedDisk(t *testing.T) {
 	r := openRig(t)
 	snapshots, err := OpenSnapshots(t.TempDir(), 2, nil)
@@ -515,7 +515,10 @@ func TestRaftOutlivesAFailedDisk(t *testing.T) {
 	if err := node.Apply([]byte("two"), time.Second).Error(); !errors.Is(err, broken) {
 		t.Fatalf("Apply on a failed disk: %v", err)
 	}
-	wait.Until(t, "the trouble was told", func() bool { return errors.Is(r.Trouble(), broken) && len(r.told.all()) == 1 })
+	wait.Until(t, "the trouble was told", func() bool {
+		return errors.Is(r.Trouble(), broken) &&
+			len(r.told.all()) == 1
+	})
 	wait.Until(t, "it leads no more", func() bool { return node.State() != raft.Leader })
 	stopped := node.Shutdown()
 	r.Release()
@@ -534,36 +537,36 @@ func TestCallbacksMayBlock(t *testing.T) {
 		t.Fatal("no error")
 	}
 	wait.Until(t, "OnTrouble was called", func() bool { return len(r.told.all()) == 1 })
-	r.tick() // neither writes nor the watchdog wait for it
+	r.tick() // Neither writes nor the watchdog wait for the callback.
 	if err := r.StoreLog(entry(1)); !errors.Is(err, ErrFailed) {
 		t.Error(err)
 	}
 	close(release)
 }
 
-// FuzzEntry checks that no entry passes but one whose checksum was made for it.
+// FuzzEntry checks that an entry is accepted only with its own checksum.
 func FuzzEntry(f *testing.F) {
 	f.Add(uint64(1), uint64(1), byte(0), []byte("data"), []byte("ext"))
 	f.Add(uint64(1<<63), uint64(0), byte(5), []byte(nil), []byte(nil))
 	f.Fuzz(func(t *testing.T, index, term uint64, kind byte, data, extensions []byte) {
 		log := raft.Log{Index: index, Term: term, Type: raft.LogType(kind), Data: data, Extensions: extensions}
-		sealed := *sealEntries([]*raft.Log{&log})[0]
+		sealed := *checksumEntries([]*raft.Log{&log})[0]
 		given := log
-		if err := openEntry(index, &given); err == nil {
-			again := sealEntries([]*raft.Log{&given})[0]
+		if err := verifyEntry(index, &given); err == nil {
+			again := checksumEntries([]*raft.Log{&given})[0]
 			if string(again.Extensions) != string(extensions) {
 				t.Error("an entry passed whose checksum is not its own")
 			}
 		}
-		if err := openEntry(index, &sealed); err != nil || string(sealed.Extensions) != string(extensions) {
+		if err := verifyEntry(index, &sealed); err != nil || string(sealed.Extensions) != string(extensions) {
 			t.Errorf("its own checksum: %v", err)
 		}
-		changed := *sealEntries([]*raft.Log{&log})[0]
+		changed := *checksumEntries([]*raft.Log{&log})[0]
 		changed.Term++
-		if err := openEntry(index, &changed); err == nil {
+		if err := verifyEntry(index, &changed); err == nil {
 			t.Error("another term passed")
 		}
-		if v, err := openValue(data, extensions); err == nil && string(sealValue(data, v)) != string(extensions) {
+		if v, err := verifyValue(data, extensions); err == nil && string(checksumValue(data, v)) != string(extensions) {
 			t.Error("a value passed whose checksum is not its own")
 		}
 	})

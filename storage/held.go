@@ -9,17 +9,20 @@ import (
 	"path/filepath"
 )
 
-// heldFile has what operators have sealed on purpose.
+// heldFile is the name of the file that records deliberate sealing by operators.
 const heldFile = "held.json"
 
-// Held is what operators have sealed on purpose: it opens with key shares alone.
+// Held records what operators have sealed deliberately. Such a node can be unsealed only with key shares.
 type Held struct {
-	Node    bool  `json:"node"`    // this node
-	Cluster bool  `json:"cluster"` // every node; key shares that unseal one of them end that for those that were not sealed themselves
-	At      int64 `json:"at"`      // log time, ms, since which Cluster is so: of what two nodes know the later counts
+	Node bool `json:"node"` // this node was sealed
+	// All nodes were sealed. Unsealing one node with key shares lifts this for the nodes that were not also sealed
+	// individually.
+	Cluster bool `json:"cluster"`
+	// Log time in ms at which Cluster got its value. If two nodes disagree, the later value wins.
+	At int64 `json:"at"`
 }
 
-// Held returns what is sealed on purpose.
+// Held returns the record of deliberate sealing.
 func (d *Dir) Held() Held { return *d.held.Load() }
 
 // Hold updates the record of deliberate sealing. The change applies immediately, and survives a restart once write has succeeded.
@@ -34,29 +37,30 @@ func (d *Dir) Hold(change func(Held) Held) (write func() error) {
 }
 
 func (d *Dir) writeHeld() error {
-	d.holding.Lock()
-	defer d.holding.Unlock()
-	return saveFile(filepath.Join(d.path, heldFile), d.Held().summed())
+	d.heldFileMu.Lock()
+	defer d.heldFileMu.Unlock()
+	return saveFile(filepath.Join(d.path, heldFile), d.Held().withChecksum())
 }
 
-// summedHeld is the content of the file. A wrong date would spread, since the later one counts.
-type summedHeld struct {
+// checksummedHeld is the content of heldFile. It has a checksum because a corrupt timestamp could spread to other
+// nodes, since the later timestamp wins.
+type checksummedHeld struct {
 	Held
-	Sum uint32 `json:"sum"` // CRC-32C of the other values
+	Sum uint32 `json:"sum"` // CRC-32C of the other fields
 }
 
-func (h Held) summed() summedHeld {
-	return summedHeld{h, crc32.Checksum(fmt.Appendln(nil, h.Node, h.Cluster, h.At), castagnoli)}
+func (h Held) withChecksum() checksummedHeld {
+	return checksummedHeld{h, crc32.Checksum(fmt.Appendln(nil, h.Node, h.Cluster, h.At), castagnoli)}
 }
 
-// loadHeld returns what the file says. One that cannot be read says that the node was sealed.
+// loadHeld reads heldFile. An unreadable file is taken to mean that the node was sealed.
 func loadHeld(dir string) Held {
 	b, err := readSmall(filepath.Join(dir, heldFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return Held{}
 	}
-	var h summedHeld
-	if err != nil || json.Unmarshal(b, &h) != nil || h.Sum != 0 && h != h.summed() {
+	var h checksummedHeld
+	if err != nil || json.Unmarshal(b, &h) != nil || h.Sum != 0 && h != h.withChecksum() {
 		return Held{Node: true}
 	}
 	return h.Held

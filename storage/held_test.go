@@ -42,5 +42,5 @@ func TestHold(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(path, heldFile), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	reopened(Held{Node: true}) // what cannot be read opens nothing
+	reopened(Held{Node: true}) // An unreadable file counts as a hold on the node.
 }

@@ -22,50 +22,50 @@ import (
 const (
 	logFile = "raft.db"
 
-	defaultLowWater  = 64 << 20               // bytes free
-	defaultTick      = 100 * time.Millisecond // of the watchdog
+	defaultLowWater  = 64 << 20               // bytes of free disk space
+	defaultTick      = 100 * time.Millisecond // interval of the watchdog
 	defaultHangTicks = 30                     // 3 s
-	probeTicks       = 10                     // free space is looked at every second
-	deleteChunk      = 4096                   // entries deleted in one bolt transaction
+	probeTicks       = 10                     // free space is checked every second
+	deleteChunkSize  = 4096                   // entries deleted in one bolt transaction
 )
 
-// Store is what lies under the guards of a LogStore; tests wrap it to inject faults.
+// Store is the underlying store that a LogStore protects with its checks. Tests wrap it to inject faults.
 type Store interface {
 	raft.LogStore
 	raft.StableStore
 }
 
-// LogOptions configures OpenLog. The zero value is what a node runs with, callbacks aside.
+// LogOptions configures OpenLog. Apart from the callbacks, a node uses the zero value.
 type LogOptions struct {
-	// LowWater is the free space in bytes under which commands are refused; default 64 MiB. They
-	// are taken again when a quarter more than that is free.
+	// LowWater is the free space in bytes below which commands are refused. The default is 64 MiB. Commands are
+	// accepted again once the free space is 25% above this mark.
 	LowWater uint64
-	// Free reports the free bytes of the file system that holds path; default statfs(2).
+	// Free returns the free bytes of the file system that holds path. The default uses statfs(2).
 	Free func(path string) (uint64, error)
-	// Ticks drives the hang watchdog; default every 100 ms during writes. A process that was paused gets
-	// one tick for the whole pause, so a pause is no hang.
+	// Ticks drives the hang watchdog. By default it ticks every 100 ms during writes. A paused process gets only one
+	// tick for the whole pause, so a pause is not mistaken for a hang.
 	Ticks <-chan time.Time
-	// HangTicks is the number of ticks a write may see before it counts as hung; default 30.
+	// HangTicks is the number of ticks after which a write counts as hung. The default is 30.
 	HangTicks int
-	// Wrap, when set, replaces the bolt store by a wrapper around it, beneath every guard.
+	// Wrap, if set, wraps the bolt store. The wrapper sits below all of the LogStore's checks.
 	Wrap func(Store) Store
-	// OnTrouble is told that a write hangs (ErrDiskHung), that one failed or corruption was met
-	// (ErrFailed, the latter with a *CorruptError in it), or that commands are refused for want of
-	// space (ErrDiskLow); again when one trouble gives way to another. OnRecovered is told that
-	// there is none any more, which never follows ErrFailed. Both are called in order, one at a
-	// time, from a goroutine of their own, and may block.
+	// OnTrouble is called when a write hangs (ErrDiskHung), when a write fails or corruption is found (ErrFailed,
+	// wrapping a *CorruptError for corruption), or when commands are refused for lack of space (ErrDiskLow). It is
+	// called again when one problem replaces another. OnRecovered is called when no problem remains, which never
+	// happens after ErrFailed. Both are called in order, one at a time, from a dedicated goroutine, and may block.
 	OnTrouble   func(error)
 	OnRecovered func()
-	// OnAppend is told how long it took to store a batch of so many entries durably. It does not block.
+	// OnAppend is called with the time that it took to store a batch durably, and the number of entries. It must not
+	// block.
 	OnAppend func(took time.Duration, entries int)
-	Logger   *slog.Logger // default: discard
+	Logger   *slog.Logger // nil discards the log
 
-	noSync      bool              // for tests that restart many stores: nothing is durable
-	shrinkAbove int64             // bytes of the file that is made smaller; default shrinkAbove
-	step        func(what string) // for tests: told before each step of that which persists something
+	noSync      bool              // skips fsync, for tests that restart many stores
+	shrinkAbove int64             // file size above which the file may be shrunk; default defaultShrinkAbove
+	step        func(what string) // test hook, called before each step of shrinking that writes to disk
 }
 
-// Errors of the log store; each is wrapped together with what happened.
+// These are the errors of the log store. Each is returned wrapped with details.
 var (
 	ErrDiskLow  = errors.New("too little free disk space")
 	ErrDiskHung = errors.New("a disk write hangs")
@@ -73,9 +73,9 @@ var (
 	ErrClosed   = errors.New("the log store is closed")
 )
 
-// CorruptError says that what was read is not what was stored.
+// CorruptError reports that the data read differs from the data stored.
 type CorruptError struct {
-	Index  uint64 // Raft index of the entry; 0: not an entry
+	Index  uint64 // Raft index of the entry; 0 if the damage is not in an entry
 	Detail string
 }
 
@@ -87,44 +87,45 @@ func (e *CorruptError) Error() string {
 	return fmt.Sprintf("raft log entry %d is corrupt: %s", e.Index, e.Detail)
 }
 
-// LogStore is the Raft log and stable store of one node: raft-boltdb behind the guards that
-// the package documentation lists. It implements raft.LogStore and raft.StableStore, and is not a
-// raft.MonotonicLogStore: a gap between an installed snapshot and older entries is allowed.
+// LogStore is the Raft log and stable store of one node. It wraps raft-boltdb with the checks that the package
+// documentation lists. It implements raft.LogStore and raft.StableStore. It is not a raft.MonotonicLogStore, because it
+// allows a gap between an installed snapshot and older entries.
 type LogStore struct {
-	path    string     // of the bolt file
+	path    string     // path of the bolt file
 	options LogOptions // with defaults filled in
 
-	swapping sync.RWMutex          // held for each read, and while a smaller file takes the place of the file, which is a write too
-	store    Store                 // changes under swapping: the bolt store, or Options.Wrap of it
-	bolt     *raftboltdb.BoltStore // changes under swapping
+	// read-locked for each read, and locked while shrink (which counts as a write) swaps the file
+	swapping sync.RWMutex
+	store    Store                 // the bolt store, or its wrapper from LogOptions.Wrap; replaced under swapping
+	bolt     *raftboltdb.BoltStore // replaced under swapping
 
 	armed    atomic.Bool
 	released chan struct{} // closed by Release
-	wake     chan struct{} // buffered 1: the trouble may have changed
+	wake     chan struct{} // has capacity 1; signals that Trouble may have changed
 	done     chan struct{} // closed by Close
 
-	writing turn // of the one write that is under way; taken before mu
+	writing chanLock // held by the write in progress; acquired before mu
 
-	mu         sync.Mutex
-	inflight   []*write    // guarded by mu: writes under way or waiting for writing
-	failed     error       // guarded by mu: the first failure or corruption, for ever
-	low        error       // guarded by mu: set while commands are refused for want of space
-	hung       error       // guarded by mu: set while a write hangs
-	probing    bool        // guarded by mu: a look at the free space is under way
-	ticks      int         // guarded by mu
-	timer      *time.Timer // set under mu: of the watchdog
-	resting    bool        // guarded by mu: the timer leaves ticks out
-	tail       span        // guarded by mu
-	truncated  bool        // guarded by mu: the end of the log was cut off to be written anew
-	written    uint64      // guarded by mu: the lowest entry that was written since a copy of the log last asked
-	idle       int         // guarded by mu: the fewest bytes of free pages in this hour
-	shrinking  bool        // guarded by mu
-	closed     bool        // guarded by mu
-	isReleased bool        // guarded by mu
+	mu            sync.Mutex
+	inflight      []*pendingWrite // guarded by mu; writes that are running or waiting for the writing lock
+	failed        error           // guarded by mu; the first failure or corruption, never cleared
+	lowSpaceErr   error           // guarded by mu; set while commands are refused for lack of space
+	hung          error           // guarded by mu; set while a write hangs
+	probing       bool            // guarded by mu; a check of the free space is running
+	ticks         int             // guarded by mu
+	timer         *time.Timer     // the watchdog's timer; reset under mu
+	resting       bool            // guarded by mu; the watchdog is skipping ticks because nothing is being written
+	tail          span            // guarded by mu
+	truncated     bool            // guarded by mu; the end of the log was truncated and is about to be rewritten
+	lowestWritten uint64          // guarded by mu; lowest index written since a running logCopy last checked
+	minFreeBytes  int             // guarded by mu; minimum bytes in free pages during the current hour
+	shrinking     bool            // guarded by mu
+	closed        bool            // guarded by mu
+	isReleased    bool            // guarded by mu
 }
 
-// OpenLog opens or creates the store in dir (Dir.RaftDir) and verifies every entry in it, so that
-// a damaged log is named here rather than met by Raft.
+// OpenLog opens or creates the store in dir (Dir.RaftDir). It verifies every entry, so that a damaged log is reported
+// here and not later inside Raft.
 func OpenLog(dir string, o LogOptions) (*LogStore, error) {
 	setDefaults(&o)
 	if err := makePrivate(dir); err != nil {
@@ -133,7 +134,7 @@ func OpenLog(dir string, o LogOptions) (*LogStore, error) {
 	path := filepath.Join(dir, logFile)
 	failed := func(err error) error {
 		if errors.As(err, new(*CorruptError)) {
-			err = advised(err)
+			err = withAdvice(err)
 		}
 		return fmt.Errorf("raft log %s: %w", path, err)
 	}
@@ -149,8 +150,9 @@ func OpenLog(dir string, o LogOptions) (*LogStore, error) {
 		return nil, failed(err)
 	}
 	l := &LogStore{
-		store: store, bolt: bolt, path: path, options: o, idle: math.MaxInt, timer: time.NewTimer(defaultTick),
-		writing: make(turn, 1), released: make(chan struct{}), wake: make(chan struct{}, 1), done: make(chan struct{}),
+		store: store, bolt: bolt, path: path, options: o, minFreeBytes: math.MaxInt, timer: time.NewTimer(defaultTick),
+		writing: make(chanLock, 1), released: make(chan struct{}), wake: make(chan struct{}, 1),
+		done: make(chan struct{}),
 	}
 	if n := len(found); n > 0 {
 		l.tail = found[n-1]
@@ -162,7 +164,7 @@ func OpenLog(dir string, o LogOptions) (*LogStore, error) {
 
 // openStore opens or creates a bolt file.
 func openStore(path string, o LogOptions) (store Store, bolt *raftboltdb.BoltStore, err error) {
-	err = guarded(func() (err error) {
+	err = recoverBolt(func() (err error) {
 		bolt, err = raftboltdb.New(raftboltdb.Options{Path: path, NoSync: o.noSync, BoltOptions: &bbolt.Options{
 			NoGrowSync:     o.noSync,
 			Timeout:        time.Second,
@@ -180,12 +182,12 @@ func openStore(path string, o LogOptions) (store Store, bolt *raftboltdb.BoltSto
 	return bolt, bolt, nil
 }
 
-// turn is a lock for what may take long: unlike one of package sync it lets the time of a testing/synctest bubble go on for
-// who waits.
-type turn chan struct{}
+// chanLock is a lock for operations that may take long. Unlike with a sync.Mutex, time in a testing/synctest bubble
+// keeps advancing while a goroutine waits for it.
+type chanLock chan struct{}
 
-func (t turn) Lock()   { t <- struct{}{} }
-func (t turn) Unlock() { <-t }
+func (t chanLock) Lock()   { t <- struct{}{} }
+func (t chanLock) Unlock() { <-t }
 
 func setDefaults(o *LogOptions) {
 	if o.LowWater == 0 {
@@ -195,7 +197,7 @@ func setDefaults(o *LogOptions) {
 		o.Free = freeSpace
 	}
 	if o.shrinkAbove == 0 {
-		o.shrinkAbove = shrinkAbove
+		o.shrinkAbove = defaultShrinkAbove
 	}
 	if o.HangTicks == 0 {
 		o.HangTicks = defaultHangTicks
@@ -210,7 +212,8 @@ func freeSpace(path string) (uint64, error) {
 	return free, err
 }
 
-// Space returns how many bytes of the file system that holds path are free for this process, and how many it has.
+// Space returns the bytes available to this process on the file system that holds path, and the total size of that file
+// system.
 func Space(path string) (free, size uint64, err error) {
 	if free, size, err = platform.Space(path); err != nil {
 		return 0, 0, fmt.Errorf("statfs %s: %w", path, err)
@@ -218,7 +221,7 @@ func Space(path string) (free, size uint64, err error) {
 	return free, size, nil
 }
 
-// LogSize returns the bytes of the Raft log's file in a data directory. It asks the file system, which may hang.
+// LogSize returns the size of the Raft log's file in a data directory. It calls the file system, which may hang.
 func LogSize(dir string) (int64, error) {
 	info, err := os.Stat(filepath.Join(dir, raftDir, logFile))
 	if err != nil {
@@ -227,28 +230,28 @@ func LogSize(dir string) (int64, error) {
 	return info.Size(), nil
 }
 
-// LogStats is what bolt says of the log's file.
+// LogStats holds bolt's statistics for the log's file.
 type LogStats = bbolt.Stats
 
-// Stats returns what bolt says of the log's file, from memory.
+// Stats returns bolt's statistics for the log's file. It reads only from memory.
 func (l *LogStore) Stats() LogStats {
 	l.swapping.RLock()
 	defer l.swapping.RUnlock()
 	return l.bolt.Stats()
 }
 
-// reading runs f, which reads the store, and turns into an error what bbolt makes of a damaged file.
-func (l *LogStore) reading(f func(Store) error) error {
+// withStore runs f, which reads from the store. It converts bbolt's panics on a damaged file into errors.
+func (l *LogStore) withStore(f func(Store) error) error {
 	l.swapping.RLock()
 	defer l.swapping.RUnlock()
-	return guarded(func() error { return f(l.store) })
+	return recoverBolt(func() error { return f(l.store) })
 }
 
-// read reads and verifies one entry: raft.ErrLogNotFound, a *CorruptError, or nil.
+// read reads and verifies one entry. It returns raft.ErrLogNotFound, a *CorruptError, or nil.
 func (l *LogStore) read(index uint64, log *raft.Log) error {
-	err := l.reading(func(s Store) error { return s.GetLog(index, log) })
+	err := l.withStore(func(s Store) error { return s.GetLog(index, log) })
 	if err == nil {
-		return openEntry(index, log)
+		return verifyEntry(index, log)
 	}
 	if errors.Is(err, raft.ErrLogNotFound) {
 		return err
@@ -257,30 +260,30 @@ func (l *LogStore) read(index uint64, log *raft.Log) error {
 }
 
 // FirstIndex implements raft.LogStore.
-func (l *LogStore) FirstIndex() (uint64, error) { return l.bound(Store.FirstIndex) }
+func (l *LogStore) FirstIndex() (uint64, error) { return l.readBoundIndex(Store.FirstIndex) }
 
 // LastIndex implements raft.LogStore.
-func (l *LogStore) LastIndex() (uint64, error) { return l.bound(Store.LastIndex) }
+func (l *LogStore) LastIndex() (uint64, error) { return l.readBoundIndex(Store.LastIndex) }
 
-func (l *LogStore) bound(get func(Store) (uint64, error)) (index uint64, err error) {
-	err = l.reading(func(s Store) (err error) {
+func (l *LogStore) readBoundIndex(get func(Store) (uint64, error)) (index uint64, err error) {
+	err = l.withStore(func(s Store) (err error) {
 		index, err = get(s)
 		return err
 	})
-	return index, l.readFailed(err)
+	return index, l.noteReadError(err)
 }
 
-// GetLog implements raft.LogStore. An entry that is not what was stored, or that has vanished from
-// the middle of the log, is a *CorruptError and the end of all writes.
+// GetLog implements raft.LogStore. An entry that is corrupt, or is missing from the middle of the log, gives a
+// *CorruptError and stops all further writes.
 func (l *LogStore) GetLog(index uint64, log *raft.Log) error {
 	err := l.Peek(index, log)
 	if errors.Is(err, raft.ErrLogNotFound) {
 		return err
 	}
-	return l.park(err)
+	return l.parkOnError(err)
 }
 
-// Peek is GetLog for goroutines that are not Raft's: after Arm, too, it returns its error.
+// Peek is like GetLog, for goroutines other than Raft's. It returns its error even after Arm.
 func (l *LogStore) Peek(index uint64, log *raft.Log) error {
 	err := l.read(index, log)
 	if errors.Is(err, raft.ErrLogNotFound) {
@@ -289,11 +292,11 @@ func (l *LogStore) Peek(index uint64, log *raft.Log) error {
 			return err
 		}
 	}
-	return l.readFailed(err)
+	return l.noteReadError(err)
 }
 
-// confirmMissing tells an entry that is rightly absent from one that must be there. A write may be
-// between the two, so what looks wrong is looked at again while no write is under way.
+// confirmMissing distinguishes an entry that is legitimately absent from an entry that must exist. A concurrent write
+// can cause a false alarm, so it repeats the read while holding the write lock.
 func (l *LogStore) confirmMissing(index uint64, log *raft.Log, notFound error) error {
 	if !l.expects(index) {
 		return notFound
@@ -316,14 +319,14 @@ func (l *LogStore) expects(index uint64) bool {
 // StoreLog implements raft.LogStore.
 func (l *LogStore) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs implements raft.LogStore: it returns nil when all logs are durable. While the disk is
-// low it refuses, before anything is written, a batch that holds a command; what elections write
-// still passes, so that leases outlive the shortage.
+// StoreLogs implements raft.LogStore. It returns nil once all logs are durable. While disk space is low, it refuses a
+// batch that contains a command, before writing anything. The entries that elections write are still accepted, so that
+// leases survive the shortage.
 func (l *LogStore) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
 	}
-	sealed := sealEntries(logs)
+	sealed := checksumEntries(logs)
 	return l.write("storing entries", func() error {
 		if err := l.checkSpace(logs); err != nil {
 			return err
@@ -338,16 +341,16 @@ func (l *LogStore) StoreLogs(logs []*raft.Log) error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		for _, log := range logs {
-			l.tail.stored(log.Index)
-			l.written = min(l.written, log.Index)
+			l.tail.noteStored(log.Index)
+			l.lowestWritten = min(l.lowestWritten, log.Index)
 		}
 		l.truncated = false
 		return nil
 	})
 }
 
-// DeleteRange implements raft.LogStore. It deletes in chunks, so that appends pass in between; from
-// the end that leaves the rest without a gap should the process die on the way.
+// DeleteRange implements raft.LogStore. It deletes in chunks, so that appends can run in between. It starts at the
+// outer end of the range, so that the remaining log has no gap if the process dies midway.
 func (l *LogStore) DeleteRange(from, to uint64) error {
 	first, err := l.FirstIndex()
 	if err != nil {
@@ -357,15 +360,16 @@ func (l *LogStore) DeleteRange(from, to uint64) error {
 	if err != nil {
 		return err
 	}
-	suffix := from >= first && to >= last // also the whole log, which may be just what follows a snapshot
+	// This includes deleting the whole log, which may consist only of the entries after a snapshot.
+	suffix := from >= first && to >= last
 	from, to = max(from, first), min(to, last)
 	for err == nil && from <= to && to != 0 {
 		lo, hi := from, to
 		if suffix {
-			lo = max(from, to-min(to, deleteChunk-1))
+			lo = max(from, to-min(to, deleteChunkSize-1))
 			to = lo - 1
 		} else {
-			hi = min(to, from+deleteChunk-1)
+			hi = min(to, from+deleteChunkSize-1)
 			from = hi + 1
 		}
 		err = l.write("deleting entries", func() error { return l.deleteChunk(lo, hi, suffix) })
@@ -375,7 +379,7 @@ func (l *LogStore) DeleteRange(from, to uint64) error {
 
 func (l *LogStore) deleteChunk(from, to uint64, suffix bool) error {
 	l.mu.Lock()
-	l.tail.deleted(from, to)
+	l.tail.noteDeleted(from, to)
 	l.truncated = l.truncated || suffix
 	l.mu.Unlock()
 	return l.store.DeleteRange(from, to)
@@ -383,14 +387,14 @@ func (l *LogStore) deleteChunk(from, to uint64, suffix bool) error {
 
 // Set implements raft.StableStore.
 func (l *LogStore) Set(key, value []byte) error {
-	return l.park(l.write("storing "+string(key), func() error {
-		return l.store.Set(key, sealValue(key, value))
+	return l.parkOnError(l.write("storing "+string(key), func() error {
+		return l.store.Set(key, checksumValue(key, value))
 	}))
 }
 
-// Get implements raft.StableStore; the error for a key that was never set reads "not found".
+// Get implements raft.StableStore. The error for a key that was never set reads "not found".
 func (l *LogStore) Get(key []byte) (value []byte, err error) {
-	err = l.reading(func(s Store) (err error) {
+	err = l.withStore(func(s Store) (err error) {
 		value, err = s.Get(key)
 		return err
 	})
@@ -398,9 +402,9 @@ func (l *LogStore) Get(key []byte) (value []byte, err error) {
 		return nil, err
 	}
 	if err == nil {
-		value, err = openValue(key, value)
+		value, err = verifyValue(key, value)
 	}
-	return value, l.readFailed(err)
+	return value, l.noteReadError(err)
 }
 
 // SetUint64 implements raft.StableStore.

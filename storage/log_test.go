@@ -18,14 +18,14 @@ import (
 	"pgregory.net/rapid"
 )
 
-// faults is a Store that does what a test tells it to.
+// faults is a Store into which a test can inject faults.
 type faults struct {
 	Store
 	mu   sync.Mutex
 	hang chan struct{}         // guarded by mu: writes wait until it is closed
 	fail error                 // guarded by mu: writes return it
-	get  func(*raft.Log) error // guarded by mu: what GetLog makes of an entry
-	seen int                   // guarded by mu: writes that got here
+	get  func(*raft.Log) error // guarded by mu: applied to each entry that GetLog reads
+	seen int                   // guarded by mu: number of writes received
 }
 
 func (f *faults) set(change func()) {
@@ -70,19 +70,19 @@ func (f *faults) GetLog(index uint64, log *raft.Log) error {
 	return err
 }
 
-// told records what the callbacks are told.
-type told struct {
+// callbackLog records the calls of the callbacks.
+type callbackLog struct {
 	mu    sync.Mutex
-	calls []error // guarded by mu; nil: OnRecovered
+	calls []error // guarded by mu; nil stands for a call of OnRecovered
 }
 
-func (c *told) add(err error) {
+func (c *callbackLog) add(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.calls = append(c.calls, err)
 }
 
-func (c *told) all() []error {
+func (c *callbackLog) all() []error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.calls)
@@ -92,12 +92,12 @@ func (c *told) all() []error {
 type rig struct {
 	*LogStore
 	faults *faults
-	told   *told
+	told   *callbackLog
 }
 
 func openRig(t testing.TB, change ...func(*LogOptions)) *rig {
 	t.Helper()
-	r := &rig{faults: &faults{}, told: &told{}}
+	r := &rig{faults: &faults{}, told: &callbackLog{}}
 	o := LogOptions{
 		Ticks: make(chan time.Time),
 		Wrap: func(s Store) Store {
@@ -143,7 +143,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// tamper changes a closed store's bolt file beneath every guard.
+// tamper edits the bolt file of a closed store directly, bypassing all checks.
 func tamper(t testing.TB, dir, bucket string, change func(b *bbolt.Bucket) error) {
 	t.Helper()
 	db, err := bbolt.Open(filepath.Join(dir, logFile), 0o600, &bbolt.Options{NoSync: true, Timeout: time.Second})
@@ -191,7 +191,7 @@ func TestEntriesComeBackAsStored(t *testing.T) {
 	}
 }
 
-// Each batch that is stored is told of with its size, one that is refused is not; and bolt counts what it did.
+// Each stored batch is reported with its size, and a refused batch is not. Bolt's statistics count the writes.
 func TestAppendsAreObserved(t *testing.T) {
 	var told []int
 	free := uint64(1 << 40)
@@ -313,7 +313,7 @@ func TestLogModel(t *testing.T) {
 }
 
 func TestDeleteRangeInChunks(t *testing.T) {
-	const n = 2*deleteChunk + 10
+	const n = 2*deleteChunkSize + 10
 	for _, c := range []struct {
 		name        string
 		from, to    uint64
@@ -339,7 +339,7 @@ func TestDeleteRangeInChunks(t *testing.T) {
 			if r.faults.seen != c.writes {
 				t.Errorf("%d transactions, want %d", r.faults.seen, c.writes)
 			}
-			for _, i := range []uint64{1, 5, 6, deleteChunk, n - 5, n - 4, n} {
+			for _, i := range []uint64{1, 5, 6, deleteChunkSize, n - 5, n - 4, n} {
 				err := r.GetLog(i, new(raft.Log))
 				if want := c.first != 0 && c.first <= i && i <= c.last; (err == nil) != want {
 					t.Errorf("entry %d: %v", i, err)
@@ -390,7 +390,7 @@ func BenchmarkStoreLogs(b *testing.B) {
 	}
 }
 
-// BenchmarkOpenLog reports what verifying 20,000 entries of 512 bytes costs a start.
+// BenchmarkOpenLog measures the startup cost of verifying 20,000 entries of 512 bytes.
 func BenchmarkOpenLog(b *testing.B) {
 	dir := b.TempDir()
 	l := openLog(b, dir, LogOptions{})

@@ -14,11 +14,11 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// treeFile makes a data directory whose log has branches over branches, entries of several pages, and free pages. With a list of
-// those, as tools of others leave it, that is a page too.
+// treeFile creates a data directory whose log has nested branch pages, entries that span several pages, and free pages.
+// If freelist is set, the file also has a freelist page, as third-party tools leave it.
 func treeFile(t testing.TB, entriesTo uint64, freelist bool) (dir string, raw []byte) {
 	t.Helper()
-	d, dir := soundDir(t)
+	d, dir := newDataDir(t)
 	l := openLog(t, d.RaftDir(), LogOptions{noSync: true})
 	must(t, l.SetUint64([]byte("CurrentTerm"), 42))
 	must(t, l.Set([]byte("LastVoteCand"), []byte("n1")))
@@ -38,7 +38,7 @@ func treeFile(t testing.TB, entriesTo uint64, freelist bool) (dir string, raw []
 	return dir, raw
 }
 
-// contents is everything that a log gives Raft.
+// contents returns everything that Raft can read from a log.
 func contents(t testing.TB, l *LogStore) (all []any) {
 	t.Helper()
 	first, err := l.FirstIndex()
@@ -57,8 +57,8 @@ func contents(t testing.TB, l *LogStore) (all []any) {
 	return append(all, term, string(vote))
 }
 
-// TestFlippedBitsOfEveryPage flips bit after bit in pages of every kind. Each is an error that says what to do, of the start and of
-// Fsck, or the log has all that it had.
+// TestFlippedBitsOfEveryPage flips single bits in pages of every kind. Either startup and Fsck fail with an error that
+// says what to do, or the log's contents are unchanged.
 func TestFlippedBitsOfEveryPage(t *testing.T) {
 	for _, freelist := range []bool{false, true} {
 		dir, sound := treeFile(t, 4000, freelist)
@@ -71,16 +71,17 @@ func TestFlippedBitsOfEveryPage(t *testing.T) {
 		size := os.Getpagesize()
 		kinds, opened := map[string]int{}, map[string]int{}
 		for at := 0; at < len(sound); at += size {
-			kind := map[uint16]string{branchPage: "branch", leafPage: "leaf", 4: "meta", freelistPage: "freelist"}[native.Uint16(sound[at+8:])]
-			if native.Uint64(sound[at:]) != uint64(at/size) {
+			kind := map[uint16]string{branchPage: "branch", leafPage: "leaf", 4: "meta",
+				freelistPage: "freelist"}[nativeEndian.Uint16(sound[at+8:])]
+			if nativeEndian.Uint64(sound[at:]) != uint64(at/size) {
 				kind = "overflow"
 			}
-			again := freelist && kind != "meta" && kind != "freelist" // the first file had the same tree
+			again := freelist && kind != "meta" && kind != "freelist" // The first file had the same tree.
 			if kinds[kind]++; kinds[kind] > 3 || again && kinds[kind] > 1 {
 				continue
 			}
 			for bit, step := 0, 1; bit < 8*size; bit += step {
-				if bit == 8*64 { // the head and the first elements whole, then some
+				if bit == 8*64 { // Flip every bit of the header and the first elements, then only a sample.
 					step = 2039
 				}
 				b := sound
@@ -90,7 +91,8 @@ func TestFlippedBitsOfEveryPage(t *testing.T) {
 				switch {
 				case err != nil && !errors.As(err, &corrupt):
 					t.Errorf("%s page at %d, bit %d: %v", kind, at, bit, err)
-				case err == nil && bit%5 == 0 && opened[kind] < 5 || err != nil && bit == 17: // the real thing for some of them
+				case err == nil && bit%5 == 0 && opened[kind] < 5 || err != nil && bit == 17:
+					// Run the full check on a sample.
 					opened[kind]++
 					must(t, os.WriteFile(path, b, 0o600))
 					checkFlipped(t, dir, want, err != nil)
@@ -126,7 +128,8 @@ func checkFlipped(t *testing.T, dir string, want []any, refused bool) {
 	}
 }
 
-// TestNewestTransactionIsNotForgotten damages the meta page of the last transaction, which bbolt would pass over for the one before.
+// TestNewestTransactionIsNotForgotten damages the meta page of the last transaction. On its own, bbolt would fall back
+// to the previous transaction.
 func TestNewestTransactionIsNotForgotten(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, logFile)
@@ -141,7 +144,7 @@ func TestNewestTransactionIsNotForgotten(t *testing.T) {
 		for page := range uint64(2) {
 			for bit := range 8 * metaSize {
 				b := bytes.Clone(sound)
-				b[int(page)*os.Getpagesize()+pageHead+bit/8] ^= 1 << (bit % 8)
+				b[int(page)*os.Getpagesize()+pageHeaderSize+bit/8] ^= 1 << (bit % 8)
 				got, err := newestMeta(bytes.NewReader(b))
 				if newest := page == m.txid%2; newest != (err != nil) || err == nil && got.txid != m.txid {
 					t.Fatalf("bit %d of meta page %d, the last transaction is %d: %d, %v", bit, page, m.txid, got.txid, err)
@@ -151,7 +154,7 @@ func TestNewestTransactionIsNotForgotten(t *testing.T) {
 	}
 }
 
-// FuzzScanPages also shows that bbolt can walk what passes.
+// FuzzScanPages also checks that bbolt can walk every file that passes the scan.
 func FuzzScanPages(f *testing.F) {
 	for _, freelist := range []bool{false, true} {
 		_, raw := treeFile(f, 300, freelist)
@@ -160,17 +163,17 @@ func FuzzScanPages(f *testing.F) {
 	f.Fuzz(func(t *testing.T, raw []byte, at uint32, value uint64) {
 		if len(raw) > 8 {
 			raw = bytes.Clone(raw)
-			native.PutUint64(raw[int(at)%(len(raw)-8):], value)
+			nativeEndian.PutUint64(raw[int(at)%(len(raw)-8):], value)
 		}
-		_, _ = scanPages(bytes.NewReader(raw), int64(len(raw)), entryVerifier()) // neither panics nor hangs
+		_, _ = scanPages(bytes.NewReader(raw), int64(len(raw)), entryVerifier()) // must not panic or hang
 		found, err := scanPages(bytes.NewReader(raw), int64(len(raw)), nil)
 		if err != nil {
 			return
 		}
 		m, err := newestMeta(bytes.NewReader(raw))
 		must(t, err)
-		for id := range int64(2) { // what is before the content of a meta page only Check looks at
-			copy(raw[id*m.pageSize:], make([]byte, pageHead))
+		for id := range int64(2) { // Only Check looks at the header of a meta page.
+			copy(raw[id*m.pageSize:], make([]byte, pageHeaderSize))
 			raw[id*m.pageSize], raw[id*m.pageSize+8] = byte(id), 4
 		}
 		path := filepath.Join(t.TempDir(), logFile)

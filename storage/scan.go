@@ -9,21 +9,21 @@ import (
 	"slices"
 )
 
-// span is a run of indexes without a gap; the zero span is empty.
+// span is a contiguous range of log indexes. The zero span is empty.
 type span struct{ from, to uint64 }
 
 func (s *span) contains(i uint64) bool { return s.from != 0 && s.from <= i && i <= s.to }
 
-// stored notes that entry i is durable: the span is the run that ends at the last entry.
-func (s *span) stored(i uint64) {
+// noteStored records that entry i is durable. The span remains the contiguous range that ends at the last entry.
+func (s *span) noteStored(i uint64) {
 	if s.from == 0 || i > s.to+1 {
 		s.from = i
 	}
 	s.to = max(s.to, i)
 }
 
-// deleted notes, before it happens, that from..to goes.
-func (s *span) deleted(from, to uint64) {
+// noteDeleted removes from..to from the span. It is called before the entries are deleted.
+func (s *span) noteDeleted(from, to uint64) {
 	switch {
 	case s.from == 0 || to < s.from || from > s.to:
 	case to >= s.to && from > s.from:
@@ -35,9 +35,12 @@ func (s *span) deleted(from, to uint64) {
 	}
 }
 
-// scan checks the bolt file at path, read-only, and returns the runs of entries in it, ascending; none when there is no file. It
-// comes before bbolt opens the file: that trusts what it reads, and walks the pages in goroutines of its own, where a damaged one
-// ends the process. What scan passes bbolt can walk. entry, if not nil, is given each entry and may refuse it.
+// scan checks the bolt file at path without modifying it, and returns the contiguous ranges of entries in ascending
+// order. It returns no ranges if the file does not exist. entry, if not nil, is called for each entry and may reject
+// it.
+//
+// scan must run before bbolt opens the file. bbolt trusts the file and walks its pages in its own goroutines, where a
+// damaged page would crash the process. bbolt can safely walk any file that scan accepts.
 func scan(path string, entry func(index uint64, e element) error) (found []span, err error) {
 	file, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -60,30 +63,31 @@ func scanPages(r io.ReaderAt, size int64, entry func(index uint64, e element) er
 		return nil, err
 	}
 	var names []string
-	err = f.buckets(func(b element) error {
+	err = f.forEachBucket(func(b element) error {
 		names = append(names, string(b.key))
-		return f.bucket(b, func(e element) (err error) {
+		return f.walkBucket(b, func(e element) (err error) {
 			switch {
 			case e.flags != 0:
-				return damaged("%s: %q is no value", e.in.name, e.key)
+				return corruptf("%s: %q is no value", e.page.name, e.key)
 			case string(b.key) == "conf":
 				value, err := e.value()
 				if err == nil {
-					_, err = openValue(e.key, value)
+					_, err = verifyValue(e.key, value)
 				}
 				return err
 			case len(e.key) != 8:
-				return damaged("%s: a key that is no index", e.in.name)
+				return corruptf("%s: a key that is no index", e.page.name)
 			}
 			index := binary.BigEndian.Uint64(e.key)
-			if found, err = extend(found, index); err != nil || entry == nil {
+			if found, err = extendSpans(found, index); err != nil || entry == nil {
 				return err
 			}
 			return entry(index, e)
 		})
 	})
-	if err == nil && len(names) > 0 && !slices.Equal(names, []string{"conf", "logs"}) { // made by one transaction
-		err = damaged("it has the buckets %q", names)
+	// Both buckets are created in one transaction.
+	if err == nil && len(names) > 0 && !slices.Equal(names, []string{"conf", "logs"}) {
+		err = corruptf("it has the buckets %q", names)
 	}
 	if err == nil {
 		err = f.checkFreelist()
@@ -91,7 +95,7 @@ func scanPages(r io.ReaderAt, size int64, entry func(index uint64, e element) er
 	return found, err
 }
 
-func extend(found []span, i uint64) ([]span, error) {
+func extendSpans(found []span, i uint64) ([]span, error) {
 	n := len(found)
 	switch {
 	case i == 0 || n > 0 && i <= found[n-1].to:

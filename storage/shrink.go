@@ -15,28 +15,29 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
-// bbolt gives no page back to the file system. So a log that was large once, as after an import of many keys, keeps its file for ever.
-// When pages that were free for a whole hour are most of the file, the log is copied into a new file beside it, while Raft goes on to
-// write. What changed meanwhile is copied again, until little is left; that is done while no write is under way, and then the new file
-// gets the name of the old one, which is synced before the next write begins.
+// bbolt never returns pages to the file system, so a log that was once large, as after an import of many keys, would
+// keep its file size forever. If most of the file has been free for a whole hour, the log is copied into a new file
+// while Raft continues to write. Entries that changed in the meantime are copied again until few remain. The rest is
+// copied with writes blocked. The new file is then renamed over the old one, and the directory is synced before the
+// next write.
 //
-// So whenever the process ends, there is one file of that name, and it has all that was acknowledged. Until the rename nothing that
-// goes wrong hurts the log. An error behind it is that of a write, and latched: it is not known then which of the two files a loss of power
-// would leave.
+// Whenever the process ends, the log's name therefore refers to a file with all acknowledged data. A failure before the
+// rename does not harm the log. A failure after the rename counts as a failed write and stops the store, because it is
+// then unknown which of the two files would survive a power loss.
 
 const (
-	copySuffix  = ".copy-" // and a random number
-	shrinkAbove = 64 << 20
-	shrinkTicks = 60 * 60 * 10 // an hour
+	copySuffix         = ".copy-" // followed by a random number
+	defaultShrinkAbove = 64 << 20
+	shrinkTicks        = 60 * 60 * 10 // an hour
 
-	copyEntries = 1024    // at once
-	copyBytes   = 4 << 20 // at once, one entry more at most
-	copyRest    = 50 * time.Millisecond
+	copyEntries = 1024    // entries per copy step
+	copyBytes   = 4 << 20 // bytes per copy step, exceeded by at most one entry
+	copyPause   = 50 * time.Millisecond
 )
 
 var errChanged = errors.New("the log was changed too much while it was copied")
 
-// removeCopies removes what a process left that ended while it copied.
+// removeCopies removes the partial copies left by a process that ended while shrinking the log.
 func removeCopies(path string) error {
 	entries, err := os.ReadDir(filepath.Dir(path))
 	for _, e := range entries {
@@ -47,16 +48,17 @@ func removeCopies(path string) error {
 	return err
 }
 
-// shrinkSoon makes the file smaller if so many bytes in it are of no use; mu is held.
-func (l *LogStore) shrinkSoon(idle int) {
-	if l.shrinking || l.closed || l.failed != nil || l.low != nil {
+// maybeShrink starts shrinking the file in the background if the idle bytes are more than half of it. The caller holds
+// mu.
+func (l *LogStore) maybeShrink(idle int) {
+	if l.shrinking || l.closed || l.failed != nil || l.lowSpaceErr != nil {
 		return
 	}
 	l.shrinking = true
 	go func() {
 		info, err := os.Stat(l.path)
 		if err == nil && info.Size() > l.options.shrinkAbove && int64(idle) > info.Size()/2 {
-			if err = l.roomFor(2 * (info.Size() - int64(idle))); err == nil {
+			if err = l.checkSpaceForCopy(2 * (info.Size() - int64(idle))); err == nil {
 				err = l.shrink()
 			}
 		}
@@ -69,8 +71,8 @@ func (l *LogStore) shrinkSoon(idle int) {
 	}()
 }
 
-// roomFor returns an error when a copy of so many bytes would bring the free space near the mark.
-func (l *LogStore) roomFor(bytes int64) error {
+// checkSpaceForCopy returns an error if a copy of the given size would bring the free space close to LowWater.
+func (l *LogStore) checkSpaceForCopy(bytes int64) error {
 	free, err := l.options.Free(l.path)
 	if err == nil && free < 2*l.options.LowWater+uint64(max(0, bytes)) {
 		err = fmt.Errorf("%w for a copy of the log", ErrDiskLow)
@@ -78,23 +80,23 @@ func (l *LogStore) roomFor(bytes int64) error {
 	return err
 }
 
-// logCopy is a copy of the log while it is made.
+// logCopy is a copy of the log that is being made.
 type logCopy struct {
 	log  *LogStore
 	path string
 	to   Store
 	bolt *raftboltdb.BoltStore
-	next uint64 // the first entry that the copy does not have as the log has it
-	last uint64 // the last entry in the copy; 0: it is empty
+	next uint64 // first index that is missing or outdated in the copy
+	last uint64 // last index in the copy; 0 if it is empty
 }
 
-// shrink copies the log into a smaller file and goes on with that.
+// shrink copies the log into a smaller file and switches to that file.
 func (l *LogStore) shrink() error {
 	before, err := os.Stat(l.path)
 	if err != nil {
 		return err
 	}
-	file, err := os.CreateTemp(filepath.Dir(l.path), logFile+copySuffix+"*") // mode 0600
+	file, err := os.CreateTemp(filepath.Dir(l.path), logFile+copySuffix+"*") // CreateTemp uses mode 0600.
 	if err != nil {
 		return err
 	}
@@ -103,14 +105,14 @@ func (l *LogStore) shrink() error {
 		c.to, c.bolt, err = openStore(c.path, l.options)
 	}
 	if err == nil {
-		err = c.follow()
+		err = c.catchUp()
 	}
-	old, renamed := l.bolt, false // no other goroutine swaps
+	old, renamed := l.bolt, false // No other goroutine replaces l.bolt.
 	if err == nil {
 		var aborted error
 		err = l.write("putting a smaller file in the place of the raft log's", func() error {
 			if aborted = c.finish(); aborted != nil {
-				return nil // the log is as it was
+				return nil // The log is unchanged, so this is not a failed write.
 			}
 			l.step("renaming")
 			if aborted = os.Rename(c.path, l.path); aborted != nil {
@@ -130,7 +132,7 @@ func (l *LogStore) shrink() error {
 	}
 	if !renamed {
 		if c.bolt != nil {
-			err = errors.Join(err, guarded(c.bolt.Close))
+			err = errors.Join(err, recoverBolt(c.bolt.Close))
 		}
 		return errors.Join(err, os.Remove(c.path))
 	}
@@ -141,24 +143,24 @@ func (l *LogStore) shrink() error {
 	if err == nil {
 		l.options.Logger.Info("the raft log's file is smaller", "bytes", after.Size(), "before", before.Size())
 	}
-	return errors.Join(err, guarded(old.Close))
+	return errors.Join(err, recoverBolt(old.Close))
 }
 
-// step tells a test what is about to be done.
+// step calls the test hook, if any, with the name of the next step.
 func (l *LogStore) step(what string) {
 	if l.options.step != nil {
 		l.options.step(what)
 	}
 }
 
-// follow copies until only that is left which was written during the last step.
-func (c *logCopy) follow() error {
+// catchUp copies entries until only those written during the last step remain.
+func (c *logCopy) catchUp() error {
 	l := c.log
 	l.mu.Lock()
-	l.written = math.MaxUint64
+	l.lowestWritten = math.MaxUint64
 	l.mu.Unlock()
 	for {
-		if err := l.roomFor(0); err != nil {
+		if err := l.checkSpaceForCopy(0); err != nil {
 			return err
 		}
 		if all, err := c.advance(); err != nil || all {
@@ -167,25 +169,25 @@ func (c *logCopy) follow() error {
 		select {
 		case <-l.done:
 			return ErrClosed
-		case <-time.After(copyRest):
+		case <-time.After(copyPause):
 		}
 	}
 }
 
-// advance copies some entries, and reports whether the copy has all that there were when it began.
+// advance copies one batch of entries. It reports whether the copy has all entries that existed when the call began.
 func (c *logCopy) advance() (all bool, err error) {
 	l := c.log
 	l.mu.Lock()
 	tail := l.tail
 	l.mu.Unlock()
-	if err := c.drop(tail); err != nil {
+	if err := c.dropStale(tail); err != nil {
 		return false, err
 	}
 	var logs []*raft.Log
 	for size := 0; size < copyBytes && len(logs) < copyEntries && c.next+uint64(len(logs)) <= tail.to && tail.to > 0; {
-		log, err := l.raw(c.next + uint64(len(logs)))
+		log, err := l.readRawEntry(c.next + uint64(len(logs)))
 		if errors.Is(err, raft.ErrLogNotFound) {
-			break // it was deleted meanwhile
+			break // The entry was deleted in the meantime.
 		}
 		if err != nil {
 			return false, err
@@ -195,65 +197,67 @@ func (c *logCopy) advance() (all bool, err error) {
 	}
 	if len(logs) > 0 {
 		l.step("copying entries")
-		if err := guarded(func() error { return c.to.StoreLogs(logs) }); err != nil {
+		if err := recoverBolt(func() error { return c.to.StoreLogs(logs) }); err != nil {
 			return false, err
 		}
 		c.last = logs[len(logs)-1].Index
-		if err := c.check(logs[0].Index); err != nil {
+		if err := c.verifyFrom(logs[0].Index); err != nil {
 			return false, err
 		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c.next = min(c.next+uint64(len(logs)), l.written)
-	l.written = math.MaxUint64
+	c.next = min(c.next+uint64(len(logs)), l.lowestWritten)
+	l.lowestWritten = math.MaxUint64
 	return c.next > tail.to, nil
 }
 
-// raw returns an entry with its checksum, which fits.
-func (l *LogStore) raw(index uint64) (*raft.Log, error) {
+// readRawEntry returns an entry in its stored form, with its checksum, after verifying the checksum.
+func (l *LogStore) readRawEntry(index uint64) (*raft.Log, error) {
 	log := &raft.Log{}
-	if err := l.reading(func(s Store) error { return s.GetLog(index, log) }); err != nil {
+	if err := l.withStore(func(s Store) error { return s.GetLog(index, log) }); err != nil {
 		return nil, err
 	}
 	checked := *log
-	return log, openEntry(index, &checked)
+	return log, verifyEntry(index, &checked)
 }
 
-// check reads what was copied from an entry on.
-func (c *logCopy) check(from uint64) error {
+// verifyFrom reads back and verifies the copied entries, starting at index from.
+func (c *logCopy) verifyFrom(from uint64) error {
 	for i := from; i <= c.last; i++ {
 		var log raft.Log
-		if err := guarded(func() error { return c.to.GetLog(i, &log) }); err != nil {
+		if err := recoverBolt(func() error { return c.to.GetLog(i, &log) }); err != nil {
 			return err
 		}
-		if err := openEntry(i, &log); err != nil {
+		if err := verifyEntry(i, &log); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// drop takes from the copy what the log no longer has, or has otherwise.
-func (c *logCopy) drop(tail span) error {
+// dropStale deletes from the copy the entries that the log has since deleted or rewritten.
+func (c *logCopy) dropStale(tail span) error {
 	if c.next = min(c.next, tail.to+1); c.last > 0 && c.next <= c.last {
 		c.log.step("deleting copied entries")
-		if err := guarded(func() error { return c.to.DeleteRange(c.next, c.last) }); err != nil {
+		if err := recoverBolt(func() error { return c.to.DeleteRange(c.next, c.last) }); err != nil {
 			return err
 		}
 		c.last = c.next - 1
 	}
 	first, err := uint64(0), error(nil)
-	if err = guarded(func() (err error) { first, err = c.to.FirstIndex(); return err }); err != nil {
+	if err = recoverBolt(func() (err error) { first, err = c.to.FirstIndex(); return err }); err != nil {
 		return err
 	}
 	if first == 0 {
 		c.last, c.next = 0, max(tail.from, 1)
 		return nil
 	}
-	for ; first < tail.from; first = min(first+deleteChunk, tail.from) {
+	for ; first < tail.from; first = min(first+deleteChunkSize, tail.from) {
 		c.log.step("deleting old entries")
-		if err := guarded(func() error { return c.to.DeleteRange(first, min(first+deleteChunk, tail.from)-1) }); err != nil {
+		if err := recoverBolt(func() error {
+			return c.to.DeleteRange(first, min(first+deleteChunkSize, tail.from)-1)
+		}); err != nil {
 			return err
 		}
 	}
@@ -263,7 +267,7 @@ func (c *logCopy) drop(tail span) error {
 	return nil
 }
 
-// finish copies the rest while nothing else is written.
+// finish copies the remaining data. The caller has blocked all other writes.
 func (c *logCopy) finish() error {
 	l := c.log
 	for begun := time.Now(); ; {
@@ -274,19 +278,19 @@ func (c *logCopy) finish() error {
 		if all {
 			break
 		}
-		if time.Since(begun) > time.Second { // writes wait
+		if time.Since(begun) > time.Second { // Writes are blocked, so give up soon.
 			return errChanged
 		}
 	}
 	l.mu.Lock()
 	tail := l.tail
 	l.mu.Unlock()
-	if err := c.drop(tail); err != nil {
+	if err := c.dropStale(tail); err != nil {
 		return err
 	}
 	for _, bound := range []func(Store) (uint64, error){Store.FirstIndex, Store.LastIndex} {
 		var want, got uint64
-		err := guarded(func() (err error) {
+		err := recoverBolt(func() (err error) {
 			if want, err = bound(l.store); err == nil {
 				got, err = bound(c.to)
 			}
@@ -295,33 +299,36 @@ func (c *logCopy) finish() error {
 		if err != nil {
 			return err
 		}
-		if got != want { // as after a snapshot was installed, until older entries are deleted
+		if got != want { // This happens after a snapshot was installed, until the older entries are deleted.
 			return fmt.Errorf("%w: it ends at entry %d and the copy at %d", errChanged, want, got)
 		}
 	}
-	if err := c.values(); err != nil {
+	if err := c.copyStableValues(); err != nil {
 		return err
 	}
-	return c.age()
+	return c.copyBirthTime()
 }
 
-// age notes in the copy how old the log is, see Born.
-func (c *logCopy) age() error {
-	first, err := c.log.Born()
+// copyBirthTime stores the creation time of the original log in the copy. See BirthTime.
+func (c *logCopy) copyBirthTime() error {
+	first, err := c.log.BirthTime()
 	if err != nil || first == 0 {
 		return err
 	}
-	born, err := bornAt(c.path)
+	born, err := fileBirthTime(c.path)
 	if err != nil {
 		return err
 	}
 	note := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, uint64(born)), uint64(first))
 	c.log.step("noting its age")
-	return guarded(func() error { return c.to.Set([]byte(bornKey), sealValue([]byte(bornKey), note)) })
+	return recoverBolt(func() error {
+		return c.to.Set([]byte(birthTimeKey), checksumValue([]byte(birthTimeKey), note))
+	})
 }
 
-// values copies the values of the stable store. They are read without bbolt, which tells no keys; nothing is written meanwhile.
-func (c *logCopy) values() error {
+// copyStableValues copies the values of the stable store. It reads the file directly, because the store cannot list its
+// keys. No writes run in the meantime.
+func (c *logCopy) copyStableValues() error {
 	file, err := os.Open(c.log.path)
 	if err != nil {
 		return err
@@ -335,20 +342,20 @@ func (c *logCopy) values() error {
 	if err != nil {
 		return err
 	}
-	return f.buckets(func(b element) error {
+	return f.forEachBucket(func(b element) error {
 		if string(b.key) != "conf" {
 			return nil
 		}
-		return f.bucket(b, func(e element) error {
+		return f.walkBucket(b, func(e element) error {
 			value, err := e.value()
 			if err == nil {
-				_, err = openValue(e.key, value)
+				_, err = verifyValue(e.key, value)
 			}
 			if err != nil {
 				return err
 			}
 			c.log.step("copying a value")
-			return guarded(func() error { return c.to.Set(e.key, value) })
+			return recoverBolt(func() error { return c.to.Set(e.key, value) })
 		})
 	})
 }

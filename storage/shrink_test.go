@@ -17,14 +17,14 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
-// grown is a log whose file is large and mostly free, and what it has.
+// grown is a log whose file is large and mostly free, with a model of its contents.
 type grown struct {
 	*LogStore
 	t     *testing.T
 	dir   string
 	model *raft.InmemStore
 	next  uint64
-	steps []string // of the shrinking
+	steps []string // the steps of the shrink so far
 }
 
 func (g *grown) append(n int) {
@@ -41,7 +41,7 @@ func (g *grown) delete(from, to uint64) {
 	must(g.t, g.model.DeleteRange(from, to))
 }
 
-// replace writes the log anew from an entry on, as a follower does that had entries of a leader who lost them.
+// replace rewrites the log from the given index, as a follower does when a new leader overwrites its entries.
 func (g *grown) replace(from uint64, data string) {
 	g.t.Helper()
 	logs := entries(from, g.next-1)
@@ -76,12 +76,12 @@ func grow(t *testing.T, change func(*LogOptions)) *grown {
 	g.next = 101
 	g.append(3000)
 	g.set("7")
-	must(t, g.Note("lockstep.memory", []byte("note")))
+	must(t, g.SetNote("lockstep.memory", []byte("note")))
 	return g
 }
 
-// same says what a store has otherwise than the model.
-func (g *grown) same(l *LogStore) error {
+// compare returns an error if the store differs from the model.
+func (g *grown) compare(l *LogStore) error {
 	for _, bound := range []func(raft.LogStore) (uint64, error){raft.LogStore.FirstIndex, raft.LogStore.LastIndex} {
 		want, _ := bound(g.model)
 		if got, err := bound(l); err != nil || got != want {
@@ -100,7 +100,7 @@ func (g *grown) same(l *LogStore) error {
 	if err != nil || !bytes.Equal(term, want) {
 		return fmt.Errorf("the term is %q, want %q, %w", term, want, err)
 	}
-	if note, err := l.Noted("lockstep.memory"); err != nil || string(note) != "note" {
+	if note, err := l.GetNote("lockstep.memory"); err != nil || string(note) != "note" {
 		return fmt.Errorf("the note is %q, %w", note, err)
 	}
 	return nil
@@ -113,7 +113,8 @@ func (g *grown) size() int64 {
 	return info.Size()
 }
 
-// Whenever the process ends while the file is made smaller, the next one finds everything, whatever Raft wrote meanwhile.
+// If the process dies at any step of shrinking the file, the next process finds all the data, including Raft's
+// concurrent writes.
 func TestShrinkingDies(t *testing.T) {
 	var g *grown
 	busy := false
@@ -123,15 +124,15 @@ func TestShrinkingDies(t *testing.T) {
 				return
 			}
 			g.steps = append(g.steps, what)
-			if len(g.writing) == 0 { // Raft may write
+			if len(g.writing) == 0 { // Raft is free to write.
 				busy = true
 				first, _ := g.model.FirstIndex()
 				switch len(g.steps) {
-				case 1: // into what is being copied
+				case 1: // Write to the range that is being copied.
 					g.replace(first+500, "a leader's")
 				case 2:
 					g.append(700)
-				case 3: // into what was copied
+				case 3: // Write to the range that was already copied.
 					g.replace(first+10, "another leader's")
 				case 4:
 					g.delete(first, first+200)
@@ -149,7 +150,7 @@ func TestShrinkingDies(t *testing.T) {
 			l, err := OpenLog(left, LogOptions{Ticks: make(chan time.Time)})
 			must(t, err)
 			defer l.Close()
-			if err := g.same(l); err != nil {
+			if err := g.compare(l); err != nil {
 				t.Fatalf("a process that dies before step %d, %s, leaves another log: %v", len(g.steps), what, err)
 			}
 			if files, err := os.ReadDir(left); err != nil || len(files) != 1 {
@@ -169,13 +170,13 @@ func TestShrinkingDies(t *testing.T) {
 	}
 	g.append(10)
 	g.set("8")
-	must(t, g.same(g.LogStore))
+	must(t, g.compare(g.LogStore))
 	must(t, g.Close())
 	again := openLog(t, g.dir, LogOptions{Ticks: make(chan time.Time)})
-	must(t, g.same(again))
+	must(t, g.compare(again))
 }
 
-// Raft goes on while the file is made smaller, and starts with what is left.
+// Raft keeps running while the file shrinks, and can restart from the result.
 func TestShrinkingBesideRaft(t *testing.T) {
 	g := &grown{t: t, dir: t.TempDir()}
 	g.LogStore = openLog(t, g.dir, LogOptions{Ticks: make(chan time.Time)})
@@ -253,10 +254,10 @@ func TestShrinkingBesideRaft(t *testing.T) {
 	}
 }
 
-// The log is as old as it was: only a copy that somebody else made is younger.
+// Shrinking keeps the log's creation time. Only a copy made by someone else is newer.
 func TestShrunkLogIsNoCopy(t *testing.T) {
 	g := grow(t, nil)
-	born, err := g.Born()
+	born, err := g.BirthTime()
 	must(t, err)
 	if born == 0 {
 		t.Log("this file system does not say when a file was made")
@@ -264,19 +265,20 @@ func TestShrunkLogIsNoCopy(t *testing.T) {
 	}
 	for range 2 {
 		must(t, g.shrink())
-		if again, err := g.Born(); err != nil || again != born {
+		if again, err := g.BirthTime(); err != nil || again != born {
 			t.Errorf("born at %d, %v, and at %d before", again, err, born)
 		}
 	}
 	must(t, g.Close())
 	left := t.TempDir()
 	must(t, os.CopyFS(left, os.DirFS(g.dir)))
-	if copied, err := openLog(t, left, LogOptions{Ticks: make(chan time.Time)}).Born(); err != nil || copied <= born {
+	if copied, err := openLog(t, left, LogOptions{Ticks: make(chan time.Time)}).BirthTime(); err != nil ||
+		copied <= born {
 		t.Errorf("a copy was born at %d, %v, and the log at %d", copied, err, born)
 	}
 }
 
-// What goes wrong with the copy leaves the log as it is, and no copy.
+// A failure while copying leaves the log unchanged and removes the copy.
 func TestShrinkingFails(t *testing.T) {
 	failing := &faults{}
 	stores := 0
@@ -299,14 +301,14 @@ func TestShrinkingFails(t *testing.T) {
 		}
 		must(t, g.Trouble())
 		g.append(1)
-		must(t, g.same(g.LogStore))
+		must(t, g.compare(g.LogStore))
 		if files, err := filepath.Glob(filepath.Join(g.dir, "*")); err != nil || len(files) != 1 {
 			t.Errorf("%s: there are %v", name, files)
 		}
 	}
 }
 
-// The file is made smaller once its pages were free for an hour, and not for those that a snapshot has just freed.
+// The file shrinks once its pages have been free for an hour. Pages that a snapshot has just freed do not count.
 func TestShrinkingBegins(t *testing.T) {
 	ticks := make(chan time.Time)
 	g := grow(t, func(o *LogOptions) { o.Ticks = ticks })
@@ -320,11 +322,11 @@ func TestShrinkingBegins(t *testing.T) {
 		for range shrinkTicks - 1 {
 			ticks <- time.Time{}
 		}
-		wait.Until(t, "the last look at the disk has ended", settled) // or the next one is left out
+		wait.Until(t, "the last look at the disk has ended", settled) // Otherwise the next check is skipped.
 		ticks <- time.Time{}
 	}
 	g.mu.Lock()
-	g.idle = 0 // as if they had been in use a moment ago
+	g.minFreeBytes = 0 // as if the pages had just been in use
 	g.mu.Unlock()
 	hour()
 	wait.Until(t, "it was looked at", settled)
@@ -333,5 +335,5 @@ func TestShrinkingBegins(t *testing.T) {
 	}
 	hour()
 	wait.Until(t, "the file is smaller", func() bool { return settled() && g.size() < before/3 })
-	must(t, g.same(g.LogStore))
+	must(t, g.compare(g.LogStore))
 }

@@ -32,17 +32,16 @@ import (
 //	magic "lockstep snap 1\n" 16 | len(meta) 4 | meta, JSON | CRC-32C of all before 4 |
 //	state | len(state) 8 | SHA-256 of all before 32
 //
-// Integers are big endian. Unlike raft.FileSnapshotStore, whose checksum covers the state but not
-// its metadata, every bit is covered: the CRC lets List trust the metadata without reading the
-// state, and Open verifies the SHA-256 of the whole file before it gives out the first byte. The
-// state machine's own codec verifies its sections and the state digest once more.
+// Integers are big endian. Checksums cover the whole file, whereas raft.FileSnapshotStore covers only the state and not
+// its metadata. The CRC lets List trust the metadata without reading the state. Open verifies the SHA-256 of the whole
+// file before it returns the first byte. The state machine's own codec also verifies its sections and the state digest.
 const (
-	snapshotMagic   = "lockstep snap 1\n"
-	snapshotsDir    = "snapshots"
-	snapshotSuffix  = ".snap"
-	maxSnapshotMeta = 1 << 20
-	snapshotFooter  = 8 + sha256.Size
-	spaceStep       = 4 << 20 // bytes written between two looks at the free space
+	snapshotMagic      = "lockstep snap 1\n"
+	snapshotsDir       = "snapshots"
+	snapshotSuffix     = ".snap"
+	maxSnapshotMeta    = 1 << 20
+	snapshotFooter     = 8 + sha256.Size
+	spaceCheckInterval = 4 << 20 // bytes written between two checks of the free space
 )
 
 // SnapshotStore keeps Raft snapshots as files. It implements raft.SnapshotStore.
@@ -53,12 +52,13 @@ type SnapshotStore struct {
 	lowWater uint64
 	free     func(path string) (uint64, error)
 
-	checked atomic.Pointer[string] // the snapshot that CheckStart has verified, until the next Open, with which Raft starts
-	damaged sync.Map               // ids of those that were found so; they are not listed any more
+	// id of the snapshot that CheckStart verified; valid until the next Open, which Raft calls at startup
+	checked atomic.Pointer[string]
+	damaged sync.Map // ids of snapshots found to be damaged, which List omits
 }
 
-// OpenSnapshots opens or creates the snapshot store in dir (Dir.RaftDir), which keeps the retain
-// newest snapshots. What an interrupted write left is removed.
+// OpenSnapshots opens or creates the snapshot store in dir (Dir.RaftDir). The store keeps the newest retain snapshots.
+// Files left by interrupted writes are removed.
 func OpenSnapshots(dir string, retain int, logger *slog.Logger) (*SnapshotStore, error) {
 	if retain < 1 {
 		return nil, errors.New("at least one snapshot must be kept")
@@ -82,13 +82,13 @@ func OpenSnapshots(dir string, retain int, logger *slog.Logger) (*SnapshotStore,
 	return s, nil
 }
 
-// LeaveRoomFor has snapshots judge the free space as the log does. It is called before the store is used.
+// LeaveRoomFor makes the store use the same low-water mark and free-space check as l. It must be called before the
+// store is used.
 func (s *SnapshotStore) LeaveRoomFor(l *LogStore) {
 	s.lowWater, s.free = l.options.LowWater, l.options.Free
 }
 
-// Create implements raft.SnapshotStore. The sink gives up with ErrDiskLow rather than take the
-// space that the log needs.
+// Create implements raft.SnapshotStore. The sink fails with ErrDiskLow instead of using disk space that the log needs.
 func (s *SnapshotStore) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	if version != 1 {
@@ -114,8 +114,8 @@ func (s *SnapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	return sink, nil
 }
 
-// List implements raft.SnapshotStore: at most retain snapshots that are not known to be damaged, newest
-// first. A damaged file is reported to the log, and stays until a later snapshot is written.
+// List implements raft.SnapshotStore. It returns at most retain snapshots that are not known to be damaged, newest
+// first. A damaged file is logged, and is kept until a later snapshot is written.
 func (s *SnapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	metas, err := s.list()
 	if err != nil {
@@ -136,7 +136,7 @@ func (s *SnapshotStore) list() ([]*raft.SnapshotMeta, error) {
 		}
 		meta, f, err := s.open(id)
 		if err != nil {
-			s.unusable(id, err)
+			s.noteUnusable(id, err)
 			continue
 		}
 		f.Close()
@@ -148,15 +148,16 @@ func (s *SnapshotStore) list() ([]*raft.SnapshotMeta, error) {
 	return metas, nil
 }
 
-func (s *SnapshotStore) unusable(id string, why error) {
+func (s *SnapshotStore) noteUnusable(id string, why error) {
 	s.logger.Error("a snapshot cannot be used", "snapshot", id, "error", why)
-	if errors.As(why, new(errDamagedSnapshot)) { // other errors may pass
+	if errors.As(why, new(errDamagedSnapshot)) { // Other errors may be temporary.
 		s.damaged.Store(id, true)
 	}
 }
 
-// placeOf returns term, index and time by a snapshot's name, which outlasts damage to its content. They are 0 for another name.
-func placeOf(id string) []uint64 {
+// parseSnapshotID returns the term, index and time from a snapshot's name, which is available even if the content is
+// damaged. It returns zeros for a malformed name.
+func parseSnapshotID(id string) []uint64 {
 	place := make([]uint64, 3)
 	if _, err := fmt.Sscanf(id, "%d-%d-%d", &place[0], &place[1], &place[2]); err != nil {
 		clear(place)
@@ -177,7 +178,7 @@ func snapshotIDs(dir string) (ids []string, err error) {
 	return ids, nil
 }
 
-// Open implements raft.SnapshotStore. The reader yields the state of a file that was verified whole.
+// Open implements raft.SnapshotStore. It verifies the whole file before it returns a reader of the state.
 func (s *SnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, f, err := s.open(id)
 	if err != nil {
@@ -188,7 +189,7 @@ func (s *SnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 		state, err = verifySnapshot(f, meta.Size)
 	}
 	if err != nil {
-		s.unusable(id, err)
+		s.noteUnusable(id, err)
 		f.Close()
 		return nil, nil, fmt.Errorf("snapshot %s: %w", id, err)
 	}
@@ -222,7 +223,8 @@ func (s *SnapshotStore) open(id string) (*raft.SnapshotMeta, *os.File, error) {
 	return meta, f, nil
 }
 
-// Peek calls visit with the state in each snapshot file, none of which it has verified. What cannot be opened is an error: it may hold anything.
+// Peek calls visit with the unverified state of each snapshot file. A file that cannot be opened is an error, because
+// its contents are unknown.
 func (s *SnapshotStore) Peek(visit func(state io.Reader) error) error {
 	ids, err := snapshotIDs(s.dir)
 	if err != nil {
@@ -230,7 +232,7 @@ func (s *SnapshotStore) Peek(visit func(state io.Reader) error) error {
 	}
 	for _, id := range ids {
 		meta, f, err := s.open(id)
-		if errors.Is(err, fs.ErrNotExist) { // a newer one has taken its place
+		if errors.Is(err, fs.ErrNotExist) { // A newer snapshot has replaced it.
 			continue
 		}
 		if err != nil {
@@ -247,7 +249,8 @@ func (s *SnapshotStore) Peek(visit func(state io.Reader) error) error {
 
 func (s *SnapshotStore) path(id string) string { return filepath.Join(s.dir, id+snapshotSuffix) }
 
-// reap removes what is older than the retain newest snapshots, and the damaged ones whose entries are all in the one just written.
+// reap removes all but the newest retain snapshots. It also removes the damaged snapshots that the newly written
+// snapshot supersedes.
 func (s *SnapshotStore) reap(written string) error {
 	metas, err := s.list()
 	if err != nil {
@@ -259,7 +262,8 @@ func (s *SnapshotStore) reap(written string) error {
 		}
 	}
 	for id := range s.damaged.Range {
-		if index := placeOf(id.(string))[1]; index > 0 && index <= placeOf(written)[1] && id != written {
+		if index := parseSnapshotID(id.(string))[1]; index > 0 && index <= parseSnapshotID(written)[1] &&
+			id != written {
 			s.damaged.Delete(id)
 			err = errors.Join(err, os.Remove(s.path(id.(string))))
 		}
@@ -273,9 +277,9 @@ type snapshotSink struct {
 	id      string
 	file    *os.File
 	sum     hash.Hash
-	out     *bufio.Writer // to file and sum
-	size    uint64        // of the state
-	checked uint64        // size at the last look at the free space
+	out     *bufio.Writer // writes to file and sum
+	size    uint64        // bytes of state written
+	checked uint64        // value of size at the last check of the free space
 	closed  bool
 }
 
@@ -284,9 +288,9 @@ func (k *snapshotSink) ID() string { return k.id }
 
 // Write implements io.Writer.
 func (k *snapshotSink) Write(b []byte) (int, error) {
-	if k.checked == 0 || k.size-k.checked >= spaceStep {
+	if k.checked == 0 || k.size-k.checked >= spaceCheckInterval {
 		free, err := k.store.free(k.file.Name())
-		if err == nil && free < k.store.lowWater+spaceStep {
+		if err == nil && free < k.store.lowWater+spaceCheckInterval {
 			return 0, fmt.Errorf("%w for a snapshot: %d bytes", ErrDiskLow, free)
 		}
 		k.checked = max(k.size, 1)
@@ -296,7 +300,7 @@ func (k *snapshotSink) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// Close makes the snapshot durable and visible, or leaves nothing of it.
+// Close makes the snapshot durable and visible. If that fails, it removes the partial file.
 func (k *snapshotSink) Close() error {
 	if k.closed {
 		return nil
@@ -330,7 +334,7 @@ func (k *snapshotSink) finish() error {
 	return errors.Join(platform.SyncDir(k.store.dir), k.file.Close())
 }
 
-// Cancel leaves nothing of the snapshot.
+// Cancel discards the snapshot and removes its file.
 func (k *snapshotSink) Cancel() error {
 	if k.closed {
 		return nil
@@ -361,8 +365,8 @@ func encodeSnapshotHead(meta *raft.SnapshotMeta) ([]byte, error) {
 	return binary.BigEndian.AppendUint32(head, crc32.Checksum(head, castagnoli)), nil
 }
 
-// readSnapshotHead reads and verifies what stands before the state in a file of that size, and
-// fills in the size of the state.
+// readSnapshotHead reads and verifies the header of a snapshot file of fileSize bytes. It sets the size of the state in
+// the returned metadata.
 func readSnapshotHead(r io.Reader, fileSize int64) (*raft.SnapshotMeta, error) {
 	start := make([]byte, len(snapshotMagic)+4)
 	if _, err := io.ReadFull(r, start); err != nil || string(start[:len(snapshotMagic)]) != snapshotMagic {
@@ -390,7 +394,8 @@ func readSnapshotHead(r io.Reader, fileSize int64) (*raft.SnapshotMeta, error) {
 	return meta, nil
 }
 
-// verifySnapshot reads the whole file, whose state has that size, and returns a reader of the state.
+// verifySnapshot verifies the SHA-256 of the whole file, whose state has stateSize bytes, and returns a reader of the
+// state.
 func verifySnapshot(r io.ReaderAt, stateSize int64) (io.Reader, error) {
 	const fixed = int64(len(snapshotMagic) + 4)
 	var n [4]byte

@@ -33,7 +33,7 @@ func takeSnapshot(t testing.TB, s *SnapshotStore, index uint64, state string) st
 	must(t, err)
 	must(t, sink.Close())
 	must(t, sink.Close())
-	must(t, sink.Cancel()) // Raft cancels in a defer; it does nothing now
+	must(t, sink.Cancel()) // Raft calls Cancel in a defer. After Close it does nothing.
 	return sink.ID()
 }
 
@@ -47,7 +47,7 @@ func snapshotFile(t testing.TB, dir string) string {
 	return all[0]
 }
 
-// flip flips a bit of the byte at (from the end when negative) in a file.
+// flip flips a bit of the byte at offset at in a file. A negative offset counts from the end.
 func flip(t testing.TB, path string, at int) {
 	t.Helper()
 	b, err := os.ReadFile(path)
@@ -108,7 +108,7 @@ func TestUnfinishedSnapshotLeavesNothing(t *testing.T) {
 	_, err = sink.Write(make([]byte, 1<<20))
 	must(t, err)
 	must(t, sink.Cancel())
-	must(t, sink.Close()) // after Cancel it makes nothing visible
+	must(t, sink.Close()) // After Cancel, Close does not publish the snapshot.
 	abandoned, err := s.Create(1, 2, 1, servers, 1, nil)
 	must(t, err)
 	_, err = abandoned.Write([]byte("the process dies here"))
@@ -182,7 +182,7 @@ func TestSnapshotLeavesTheLogItsSpace(t *testing.T) {
 	s.free = func(string) (uint64, error) { return free, nil }
 	sink, err := s.Create(1, 1, 1, servers, 1, nil)
 	must(t, err)
-	chunk := make([]byte, spaceStep)
+	chunk := make([]byte, spaceCheckInterval)
 	for range 3 {
 		_, err = sink.Write(chunk)
 		must(t, err)
@@ -199,7 +199,7 @@ func TestCheckStart(t *testing.T) {
 		name      string
 		log       [2]uint64
 		snapshots []uint64
-		damage    bool // the newest snapshot
+		damage    bool // whether to damage the newest snapshot
 		ok        bool
 	}{
 		{name: "nothing at all", ok: true},
@@ -241,13 +241,14 @@ func TestTwinStandsInForADamagedSnapshot(t *testing.T) {
 	s := openSnapshots(t, dir)
 	synctest.Test(t, func(t *testing.T) {
 		takeSnapshot(t, s, 10, "state")
-		time.Sleep(time.Second) // for another name
+		time.Sleep(time.Second) // so that the next snapshot gets a different name
 		flip(t, s.path(takeSnapshot(t, s, 10, "state")), -snapshotFooter-1)
 	})
 	must(t, CheckStart(openLog(t, dir, LogOptions{}), s))
 }
 
-// A start reads the snapshot once to verify it. What happens to the file later is found before it is sent to anybody.
+// Startup reads the snapshot once to verify it. Later damage to the file is detected before the snapshot is sent to
+// another node.
 func TestSnapshotIsVerifiedAgainAfterTheStart(t *testing.T) {
 	dir := t.TempDir()
 	s := openSnapshots(t, dir)
@@ -267,8 +268,8 @@ func TestSnapshotIsVerifiedAgainAfterTheStart(t *testing.T) {
 	}
 }
 
-// FuzzSnapshotFile checks that reading a snapshot file never panics and accepts no file but one
-// that Create and Close could have written.
+// FuzzSnapshotFile checks that reading a snapshot file never panics and accepts only files that Create and Close could
+// have written.
 func FuzzSnapshotFile(f *testing.F) {
 	dir := f.TempDir()
 	s := openSnapshots(f, dir)

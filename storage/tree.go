@@ -7,21 +7,21 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// treeDegree makes nodes of at most 31 pairs. A commit copies one node a level for every path it
-// touches, so small nodes keep the copied bytes low; larger ones save little on look-ups.
+// treeDegree gives nodes of at most 31 pairs. A commit copies one node per level for every path that it touches, so
+// small nodes mean less copying. Larger nodes would barely speed up lookups.
 const treeDegree = 16
 
-// Tree is a persistent ordered map: Snapshot is O(1), and a change after it copies only the path
-// it touches, O(log n).
+// Tree is a persistent ordered map. Snapshot is O(1), and a later change copies only the path that it touches, in O(log
+// n).
 //
-// One goroutine owns a tree and is the only one to call Set, Load, Delete and Snapshot. What
-// Snapshot returned may be read by any number of goroutines at once as long as nobody changes it.
-// Keys and values are shared between a tree and its snapshots and must not be changed in place.
+// A single goroutine owns a tree, and only that goroutine may call Set, Load, Delete and Snapshot. Any number of
+// goroutines may read a snapshot concurrently, as long as none changes it. Keys and values are shared between a tree
+// and its snapshots, and must not be modified in place.
 type Tree[K, V any] struct {
 	pairs *btree.BTreeG[pair[K, V]]
-	rank  func(K) uint64 // nil: all keys have the same
-	// snapshot is what Snapshot returned last, nil since the first change after it. A tree that
-	// nothing changed is published again for nothing.
+	rank  func(K) uint64 // returns a sort prefix of a key; nil gives all keys the same rank
+	// snapshot caches the last result of Snapshot, and is reset to nil by any change. Taking another snapshot of an
+	// unchanged tree is therefore free.
 	snapshot *Tree[K, V]
 }
 
@@ -44,8 +44,8 @@ func NewTreeFunc[K, V any](less func(a, b K) bool) *Tree[K, V] {
 	)}
 }
 
-// NewTreeOfStrings is NewTree for strings that mostly differ in their first 8 bytes. It keeps those in the nodes: following each key's pointer
-// would be most of a search in a large tree.
+// NewTreeOfStrings is like NewTree, for strings that usually differ in their first 8 bytes. It stores those bytes in
+// the nodes, because following each key's pointer would dominate a search in a large tree.
 func NewTreeOfStrings[K ~string, V any]() *Tree[K, V] {
 	t := NewTree[K, V]()
 	t.rank = func(key K) uint64 {
@@ -70,15 +70,15 @@ func (t *Tree[K, V]) Get(key K) (V, bool) {
 	return p.value, ok
 }
 
-// Set puts value under key and returns the value it replaced. The key is replaced too, so nothing
-// that only the old key referred to stays in memory.
+// Set stores value under key and returns the value that it replaced. It replaces the stored key too, so that memory
+// referenced only by the old key can be freed.
 func (t *Tree[K, V]) Set(key K, value V) (old V, replaced bool) {
 	t.snapshot = nil
 	p, replaced := t.pairs.Set(pair[K, V]{t.pivot(key).rank, key, value})
 	return p.value, replaced
 }
 
-// Load is Set, faster when key is above every key of the tree and slower when it is not.
+// Load is like Set, but is faster if key is greater than every key in the tree, and slower otherwise.
 func (t *Tree[K, V]) Load(key K, value V) (old V, replaced bool) {
 	t.snapshot = nil
 	p, replaced := t.pairs.Load(pair[K, V]{t.pivot(key).rank, key, value})
@@ -101,8 +101,8 @@ func (t *Tree[K, V]) Min() (K, V, bool) {
 	return p.key, p.value, ok
 }
 
-// Ascend calls visit for every key from from (inclusive) upwards, in order, until visit returns
-// false. The tree must not be changed meanwhile.
+// Ascend calls visit for every key that is at least from, in order, until visit returns false. The tree must not be
+// changed meanwhile.
 func (t *Tree[K, V]) Ascend(from K, visit func(K, V) bool) {
 	t.pairs.Ascend(t.pivot(from), func(p pair[K, V]) bool { return visit(p.key, p.value) })
 }

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// treeModel is what a tree should hold.
+// treeModel holds the expected contents of a tree.
 type treeModel map[int]int
 
 func (m treeModel) check(t interface {
@@ -46,7 +46,7 @@ func (m treeModel) check(t interface {
 	}
 }
 
-// A tree and every snapshot of it, written on or not, behave as maps copied at that moment.
+// A tree and each of its snapshots, modified or not, behave like maps copied when the snapshot was taken.
 func TestTreeSnapshotsArePersistent(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		trees := []*Tree[int, int]{NewTree[int, int]()}
@@ -84,7 +84,7 @@ func TestTreeSnapshotsArePersistent(t *testing.T) {
 				}
 				if len(trees) < 6 && !slices.Contains(trees, s) {
 					trees, models = append(trees, s), append(models, maps.Clone(models[i]))
-					// A snapshot that is written on is no longer what its tree may hand out.
+					// The tree must not hand out a snapshot again once it has been modified.
 					trees[i].snapshot = nil
 				}
 			},
@@ -102,7 +102,7 @@ func TestTreeSnapshotsArePersistent(t *testing.T) {
 	})
 }
 
-// Readers of a snapshot and the writer of its tree share nothing that is written (run with -race).
+// Readers of a snapshot do not race with the writer of its tree (run with -race).
 func TestTreeReadersBesideAWriter(t *testing.T) {
 	tree := NewTree[int, int]()
 	for i := range 2000 {
@@ -142,7 +142,7 @@ func TestTreeReplacesTheKey(t *testing.T) {
 	}
 }
 
-// Snapshots are written in this order, also of keys that are short, end in zeros, or differ late.
+// Snapshots are written in byte order, including keys that are short, end in zeros, or share a long prefix.
 func TestTreeOfStringsIsInByteOrder(t *testing.T) {
 	want := []string{"", "\x00", "a", "a\x00", "ab", "abcdefgh", "abcdefgh\x00", "abcdefghi", "b", "\xff"}
 	tree := NewTreeOfStrings[string, int]()

@@ -12,7 +12,7 @@ func entryVerifier() func(index uint64, e element) error {
 	var value []byte
 	decoder := codec.NewDecoderBytes(nil, &codec.MsgpackHandle{})
 	return func(index uint64, e element) (err error) {
-		if value, err = e.in.read(value, e.at, e.n); err != nil {
+		if value, err = e.page.read(value, e.at, e.n); err != nil {
 			return err
 		}
 		log = raft.Log{Data: log.Data[:0]}
@@ -20,6 +20,6 @@ func entryVerifier() func(index uint64, e element) error {
 		if err := decoder.Decode(&log); err != nil {
 			return &CorruptError{Index: index, Detail: err.Error()}
 		}
-		return openEntry(index, &log)
+		return verifyEntry(index, &log)
 	}
 }

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// BenchmarkCall is one round trip over loopback, TLS included: one at a time, and many at once on the
-// one connection.
+// BenchmarkCall measures a round trip over loopback, including TLS, both serially and concurrently on one connection.
 func BenchmarkCall(b *testing.B) {
 	nodes := newNetwork(b).nodes("a", "b")
 	nodes[1].Handle("echo", echo)
@@ -38,7 +37,7 @@ func BenchmarkCall(b *testing.B) {
 	}
 }
 
-// BenchmarkDial is what a redial costs: TCP, TLS with both certificates, hello.
+// BenchmarkDial measures a redial: TCP, TLS with both certificates, and the hello.
 func BenchmarkDial(b *testing.B) {
 	nodes := newNetwork(b).nodes("a", "b")
 	b.ReportAllocs()

@@ -19,7 +19,7 @@ import (
 func TestCallConcurrently(t *testing.T) {
 	nodes := newNetwork(t).nodes("a", "b")
 	a, b := nodes[0], nodes[1]
-	// Answers come in the reverse of an order: each handler waits for the next one's.
+	// Responses arrive in reverse order, because each handler waits for the next call's handler.
 	const calls = 200
 	turn := make([]chan struct{}, calls+1)
 	for i := range turn {
@@ -35,7 +35,7 @@ func TestCallConcurrently(t *testing.T) {
 		return append([]byte("answer "), payload...), nil
 	})
 	close(turn[calls])
-	ctx := within(t)
+	ctx := timeoutContext(t)
 	var group sync.WaitGroup
 	for i := range calls {
 		group.Go(func() {
@@ -54,13 +54,13 @@ func TestCallConcurrently(t *testing.T) {
 	}
 }
 
-// Both nodes call each other, large and small at once.
+// Both nodes call each other concurrently, with large and small payloads.
 func TestCallBothWays(t *testing.T) {
 	nodes := newNetwork(t).nodes("a", "b")
 	for _, node := range nodes {
 		node.Handle("echo", echo)
 	}
-	ctx := within(t)
+	ctx := timeoutContext(t)
 	var group sync.WaitGroup
 	for i := range 8 {
 		group.Go(func() {
@@ -102,13 +102,13 @@ func TestCallErrors(t *testing.T) {
 	}{
 		{"coded", RemoteError{Code: "no_quorum", Message: "outer: no leader"}, true},
 		{"plain", RemoteError{Code: CodeFailed, Message: "plain?bad ?[2J"}, true},
-		{"busy", RemoteError{Code: CodeBusy}, true}, // a handler's word is not the transport's
+		{"busy", RemoteError{Code: CodeBusy}, true}, // A handler's code is not mistaken for the transport's own.
 		{"long", RemoteError{Code: strings.Repeat("c", maxErrorCode), Message: strings.Repeat("m", maxFaultMessage)}, true},
 		{"panic", RemoteError{Code: CodeFailed, Message: "internal error"}, true},
 		{"big answer", RemoteError{Code: CodeAnswerLarge, Message: "the answer is over the frame limit"}, true},
 		{"nothing", RemoteError{Code: CodeUnknownMethod, Message: "node b has no method nothing", Rejected: true}, false},
 	} {
-		_, err := a.Call(within(t), "b", test.method, nil)
+		_, err := a.Call(timeoutContext(t), "b", test.method, nil)
 		var remote *RemoteError
 		if !errors.As(err, &remote) || *remote != test.want || NeverRan(err) == test.ran {
 			t.Errorf("%s: %#v", test.method, err)
@@ -118,7 +118,7 @@ func TestCallErrors(t *testing.T) {
 		t.Error("the log has the panic's value, or lacks that there was one")
 	}
 	for _, method := range []string{"", strings.Repeat("m", maxMethod+1)} {
-		if _, err := a.Call(within(t), "b", method, nil); !NeverRan(err) {
+		if _, err := a.Call(timeoutContext(t), "b", method, nil); !NeverRan(err) {
 			t.Errorf("method %q: %v", method, err)
 		}
 	}
@@ -141,31 +141,32 @@ func TestHandleTwicePanics(t *testing.T) {
 func TestCallUnreachable(t *testing.T) {
 	n := newNetwork(t)
 	a := n.node("a")
-	n.place("b", freeport.Addr(t))
+	n.setAddr("b", freeport.Addr(t))
 	for _, name := range []string{"b", "unknown"} {
-		_, err := a.Call(within(t), name, "echo", nil)
+		_, err := a.Call(timeoutContext(t), name, "echo", nil)
 		if !errors.Is(err, ErrUnreachable) || !NeverRan(err) || !strings.Contains(err.Error(), "node "+name) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	n.place("b", a.Addr().String()) // somebody else answers there
-	if _, err := a.Call(within(t), "b", "echo", nil); !errors.Is(err, ErrUnreachable) || !NeverRan(err) {
+	n.setAddr("b", a.Addr().String()) // A different node listens at that address.
+	if _, err := a.Call(timeoutContext(t), "b", "echo", nil); !errors.Is(err, ErrUnreachable) || !NeverRan(err) {
 		t.Errorf("another node answered: %v", err)
 	}
 }
 
-// waiting is a handler that tells of each start and end and returns when released or cancelled.
-type waiting struct {
+// blockingHandler reports the start and end of each call, and returns when it is released or cancelled.
+type blockingHandler struct {
 	started chan time.Time // the deadline, zero when none
 	ended   chan error
 	release chan struct{}
 }
 
-func newWaiting() *waiting {
-	return &waiting{started: make(chan time.Time, 100), ended: make(chan error, 100), release: make(chan struct{})}
+func newBlockingHandler() *blockingHandler {
+	return &blockingHandler{started: make(chan time.Time, 100), ended: make(chan error, 100),
+		release: make(chan struct{})}
 }
 
-func (w *waiting) handle(ctx context.Context, _ Peer, _ []byte) ([]byte, error) {
+func (w *blockingHandler) handle(ctx context.Context, _ Peer, _ []byte) ([]byte, error) {
 	deadline, _ := ctx.Deadline()
 	w.started <- deadline
 	select {
@@ -179,7 +180,7 @@ func (w *waiting) handle(ctx context.Context, _ Peer, _ []byte) ([]byte, error) 
 
 func TestCancelReachesTheHandler(t *testing.T) {
 	nodes := newNetwork(t).nodes("a", "b")
-	w := newWaiting()
+	w := newBlockingHandler()
 	nodes[1].Handle("wait", w.handle)
 	ctx, cancel := context.WithCancel(context.Background())
 	result := make(chan error, 1)
@@ -200,7 +201,7 @@ func TestCancelReachesTheHandler(t *testing.T) {
 		t.Errorf("the handler ended with %v", err)
 	}
 	nodes[1].Handle("echo", echo)
-	if _, err := nodes[0].Call(within(t), "b", "echo", nil); err != nil {
+	if _, err := nodes[0].Call(timeoutContext(t), "b", "echo", nil); err != nil {
 		t.Errorf("the next call: %v", err)
 	}
 	if dials := nodes[0].Stats().Dials; dials != 1 {
@@ -208,18 +209,19 @@ func TestCancelReachesTheHandler(t *testing.T) {
 	}
 }
 
-// A call is of its caller's trace at the other node, unless that one is of an earlier release: then it is a call all the same.
+// A call continues the caller's trace on the other node. If that node runs an earlier release, the call works without
+// the trace.
 func TestTraceReachesTheHandler(t *testing.T) {
 	n := newNetwork(t)
 	before := n.config("c")
-	before.older = true
+	before.noExtensions = true
 	a, b, c := n.node("a"), n.node("b"), n.start(before)
 	for _, node := range []*Transport{a, b, c} {
 		node.Handle("trace", func(ctx context.Context, _ Peer, payload []byte) ([]byte, error) {
 			return append(payload, trace.From(ctx).Trace.String()...), nil
 		})
 	}
-	traced := trace.With(within(t), trace.Request{ID: "r", Trace: someTrace})
+	traced := trace.With(timeoutContext(t), trace.Request{ID: "r", Trace: someTrace})
 	for _, row := range []struct {
 		from *Transport
 		to   string
@@ -227,7 +229,7 @@ func TestTraceReachesTheHandler(t *testing.T) {
 		want string
 	}{
 		{a, "b", traced, "of " + someTrace.String()},
-		{a, "b", within(t), "of "},
+		{a, "b", timeoutContext(t), "of "},
 		{a, "c", traced, "of "},
 		{c, "a", traced, "of " + someTrace.String()},
 	} {
@@ -239,7 +241,7 @@ func TestTraceReachesTheHandler(t *testing.T) {
 
 func TestDeadlineReachesTheHandler(t *testing.T) {
 	nodes := newNetwork(t).nodes("a", "b")
-	w := newWaiting()
+	w := newBlockingHandler()
 	nodes[1].Handle("wait", w.handle)
 	far := time.Now().Add(time.Hour)
 	ctx, cancel := context.WithDeadline(context.Background(), far)
@@ -260,15 +262,15 @@ func TestDeadlineReachesTheHandler(t *testing.T) {
 
 func TestDeadlineEndsCallAndHandler(t *testing.T) {
 	nodes := newNetwork(t).nodes("a", "b")
-	w := newWaiting()
+	w := newBlockingHandler()
 	nodes[1].Handle("wait", w.handle)
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
 	if _, err := nodes[0].Call(ctx, "b", "wait", nil); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("%v", err)
 	}
-	// A caller that does not cancel: the handler keeps the time itself, and answers so.
-	s, err := nodes[0].dial(within(t), "b", "", ChannelRPC)
+	// If the caller does not cancel, the handler's side enforces the deadline itself and reports it in the response.
+	s, err := nodes[0].dial(timeoutContext(t), "b", "", ChannelRPC)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -298,7 +300,7 @@ func TestFrameLimits(t *testing.T) {
 			return make([]byte, 1001), nil
 		})
 	}
-	ctx := within(t)
+	ctx := timeoutContext(t)
 	if answer, err := nodes[0].Call(ctx, "big", "echo", make([]byte, 1000)); err != nil || len(answer) != 1000 {
 		t.Errorf("at the limit: %d, %v", len(answer), err)
 	}
@@ -330,7 +332,7 @@ func TestFrameLimits(t *testing.T) {
 	}
 }
 
-// An answer that only the caller finds too large.
+// The response exceeds only the caller's limit.
 func TestAnswerOverTheCallersLimit(t *testing.T) {
 	n := newNetwork(t)
 	cfg := n.config("a")
@@ -338,7 +340,7 @@ func TestAnswerOverTheCallersLimit(t *testing.T) {
 	a, b := n.start(cfg), n.node("b")
 	b.Handle("zeros", func(context.Context, Peer, []byte) ([]byte, error) { return make([]byte, 2000), nil })
 	for range 2 {
-		_, err := a.Call(within(t), "b", "zeros", nil)
+		_, err := a.Call(timeoutContext(t), "b", "zeros", nil)
 		var remote *RemoteError
 		if !errors.As(err, &remote) || remote.Code != CodeAnswerLarge || NeverRan(err) {
 			t.Errorf("%v", err)
@@ -351,7 +353,7 @@ func TestCallsInFlightAreBounded(t *testing.T) {
 	few := n.config("few")
 	few.MaxCalls = 2
 	nodes := []*Transport{n.start(few), n.node("many")}
-	w := newWaiting()
+	w := newBlockingHandler()
 	for _, node := range nodes {
 		node.Handle("wait", w.handle)
 		node.Handle("echo", echo)
@@ -366,14 +368,14 @@ func TestCallsInFlightAreBounded(t *testing.T) {
 	for range 4 {
 		<-w.started
 	}
-	// The caller's bound: the third call waits for a place and is never sent.
+	// At the caller's limit, the third call waits for a slot and is never sent.
 	short, stop := context.WithTimeout(context.Background(), 20*time.Millisecond)
 	defer stop()
 	if _, err := nodes[0].Call(short, "many", "echo", nil); !errors.Is(err, context.DeadlineExceeded) || !NeverRan(err) {
 		t.Errorf("over the caller's bound: %v", err)
 	}
-	// The server's bound: the third call is rejected.
-	_, err := nodes[1].Call(within(t), "few", "echo", nil)
+	// At the server's limit, the third call is rejected.
+	_, err := nodes[1].Call(timeoutContext(t), "few", "echo", nil)
 	var remote *RemoteError
 	if !errors.As(err, &remote) || remote.Code != CodeBusy || !NeverRan(err) {
 		t.Errorf("over the server's bound: %v", err)
@@ -381,7 +383,7 @@ func TestCallsInFlightAreBounded(t *testing.T) {
 	cancel()
 	group.Wait()
 	wait.Until(t, "the places are free again", func() bool {
-		_, err := nodes[1].Call(within(t), "few", "echo", nil)
+		_, err := nodes[1].Call(timeoutContext(t), "few", "echo", nil)
 		return err == nil
 	})
 }
@@ -391,7 +393,7 @@ func TestServedBytesAreBounded(t *testing.T) {
 	cfg := n.config("b")
 	cfg.MaxFrame = 1000
 	a, b := n.node("a"), n.start(cfg)
-	w := newWaiting()
+	w := newBlockingHandler()
 	b.Handle("wait", w.handle)
 	b.Handle("echo", echo)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -403,9 +405,9 @@ func TestServedBytesAreBounded(t *testing.T) {
 	for range servedFrames {
 		<-w.started
 	}
-	call := func() error { _, err := a.Call(within(t), "b", "echo", make([]byte, 1000)); return err }
+	call := func() error { _, err := a.Call(timeoutContext(t), "b", "echo", make([]byte, 1000)); return err }
 	for {
-		// What the frames' overhead leaves free is taken by small requests first.
+		// Small requests first use up the space that the frame overhead leaves free.
 		var remote *RemoteError
 		if err := call(); errors.As(err, &remote) && remote.Code == CodeBusy {
 			break

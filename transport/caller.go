@@ -10,19 +10,18 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/trace"
 )
 
-// Call asks node name to run method (1..64 bytes) and returns its answer, which is the caller's to
-// keep. payload is not used after Call returns. The handler's context carries ctx's deadline and is
-// cancelled when ctx ends.
+// Call asks the named node to run method (1 to 64 bytes) and returns the response, which the caller may keep. payload
+// is not used after Call returns. The handler's context has the deadline of ctx and is cancelled when ctx ends.
 //
-// Errors are *RemoteError (the peer answered with an error) and *CallError (no answer came, and
-// whether the request may have been run). A request that could not be written because the connection
-// had died meanwhile is tried once on a new one.
+// The error is a *RemoteError if the peer responded with an error. It is a *CallError if there was no response, and
+// then says whether the request may have run. A request that could not be written because the connection had died is
+// retried once on a new connection.
 func (t *Transport) Call(ctx context.Context, name, method string, payload []byte) ([]byte, error) {
 	return t.CallPeer(ctx, name, method, payload, nil)
 }
 
-// CallPeer is Call for what not everyone with a certificate of that name may see: before anything of it is sent, accept is asked
-// about who is at the other end. Its error is the reason of a CallError.
+// CallPeer is like Call, for a payload that not every holder of a certificate for that name may see. Before sending
+// anything, it calls accept with the peer at the other end. An error from accept is returned inside a CallError.
 func (t *Transport) CallPeer(ctx context.Context, name, method string, payload []byte, accept func(Peer) error) ([]byte, error) {
 	answer, err := t.call(ctx, name, method, payload, accept)
 	var failed *CallError
@@ -72,14 +71,14 @@ func (t *Transport) call(ctx context.Context, name, method string, payload []byt
 type caller struct {
 	owner *Transport
 	name  string
-	slots chan struct{} // a token for each call in flight
+	slots chan struct{} // holds one token per call in flight
 
 	mu      sync.Mutex
-	current *callLink // guarded by mu; may have failed
-	dialing *attempt  // guarded by mu; shared by all who wait
+	current *callLink    // guarded by mu; may have failed
+	dialing *dialAttempt // guarded by mu; shared by all calls that wait for the connection
 }
 
-type attempt struct {
+type dialAttempt struct {
 	done chan struct{} // closed when link and err are set
 	link *callLink
 	err  error
@@ -96,7 +95,8 @@ func (t *Transport) caller(name string) *caller {
 	return c
 }
 
-// connection gives the live connection, or dials; fresh says that it was dialed for this request.
+// connection returns the live connection, or dials a new connection. fresh reports whether it was dialed for this
+// request.
 func (c *caller) connection(ctx context.Context) (l *callLink, fresh bool, err error) {
 	c.mu.Lock()
 	if c.current != nil && c.current.failed() == nil {
@@ -105,7 +105,7 @@ func (c *caller) connection(ctx context.Context) (l *callLink, fresh bool, err e
 	}
 	a := c.dialing
 	if a == nil {
-		a = &attempt{done: make(chan struct{})}
+		a = &dialAttempt{done: make(chan struct{})}
 		if !c.owner.spawn(func() { c.dial(a) }) {
 			c.mu.Unlock()
 			return nil, false, ErrClosed
@@ -121,15 +121,15 @@ func (c *caller) connection(ctx context.Context) (l *callLink, fresh bool, err e
 	}
 }
 
-// dial makes the connection that all waiters share, so its time limit is its own.
-func (c *caller) dial(a *attempt) {
+// dial creates the connection that all waiting calls share. It uses its own timeout, not the context of any one call.
+func (c *caller) dial(a *dialAttempt) {
 	t := c.owner
 	ctx, cancel := context.WithTimeout(t.ctx, dialTimeout)
 	defer cancel()
 	s, err := t.dial(ctx, c.name, "", ChannelRPC)
 	if err == nil {
 		a.link = newCallLink(s, t)
-		if !t.spawn(a.link.readAnswers) || !t.spawn(a.link.run) {
+		if !t.spawn(a.link.readResponses) || !t.spawn(a.link.run) {
 			a.link.fail(ErrClosed)
 		}
 	}
@@ -140,16 +140,16 @@ func (c *caller) dial(a *attempt) {
 	close(a.done)
 }
 
-// call is a request that waits for its answer.
+// call is a request that is waiting for its response.
 type call struct {
 	done   chan struct{} // closed when answer or err is set
 	answer []byte
 	err    error
 
-	// guarded by link.mu:
-	sent      bool // the frame may have reached the peer
-	abandoned bool // nobody waits any more
-	end       int  // of the frame in the chunk being written
+	// The fields below are guarded by link.mu.
+	sent      bool // The frame may have reached the peer.
+	abandoned bool // The caller has stopped waiting.
+	end       int  // end offset of the frame in the chunk being written
 }
 
 func (c *call) finish(answer []byte, err error) {
@@ -161,7 +161,7 @@ func (c *call) finish(answer []byte, err error) {
 type callLink struct {
 	*link
 	owner   *Transport
-	last    uint64           // id of the newest call; guarded by mu
+	lastID  uint64           // id of the newest call; guarded by mu
 	pending map[uint64]*call // guarded by mu
 }
 
@@ -169,7 +169,7 @@ func newCallLink(s *stream, t *Transport) *callLink {
 	return &callLink{link: newLink(s, t.cfg.MaxFrame), owner: t, pending: map[uint64]*call{}}
 }
 
-// run writes until the link fails and then ends every call that waits.
+// run writes frames until the link fails, and then fails every pending call.
 func (l *callLink) run() {
 	l.write(l.owner.cfg.KeepAlive)
 	l.mu.Lock()
@@ -189,12 +189,12 @@ func (l *callLink) roundTrip(ctx context.Context, method string, payload []byte)
 		q.timeout = max(time.Until(deadline), time.Millisecond)
 	}
 	c := &call{done: make(chan struct{})}
-	// The id is given when the frame takes its place in the queue; until then the header holds 0.
+	// The id is assigned when the frame is queued. Until then the header holds 0.
 	frame := appendRequest(make([]byte, 0, frameHeader+requestOverhead+len(payload)), 0, q)
 	var id uint64
 	err := l.send(ctx, outgoing{frame, c}, func() {
-		l.last++
-		id = l.last
+		l.lastID++
+		id = l.lastID
 		setID(frame, id)
 		l.pending[id] = c
 	})
@@ -214,7 +214,7 @@ func (l *callLink) roundTrip(ctx context.Context, method string, payload []byte)
 		<-c.done
 	}
 	if deadline, ok := ctx.Deadline(); ok && isCode(c.err, CodeDeadline) && !time.Now().Before(deadline) {
-		// The peer's clock told before ours did; it is the caller's deadline all the same.
+		// The peer noticed the deadline first. Report it as the caller's own deadline.
 		return nil, &CallError{Sent: true, Err: context.DeadlineExceeded}
 	}
 	return c.answer, c.err
@@ -225,8 +225,8 @@ func isCode(err error, code string) bool {
 	return errors.As(err, &remote) && remote.Code == code
 }
 
-// abandon gives a call up and tells the peer, if it may know of it. gone is false when the call has
-// ended meanwhile.
+// abandon gives up on a call. If the request may have been sent, it tells the peer to cancel it. gone is false if the
+// call has already finished.
 func (l *callLink) abandon(id uint64, c *call) (sent, gone bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -242,7 +242,7 @@ func (l *callLink) abandon(id uint64, c *call) (sent, gone bool) {
 	return c.sent, true
 }
 
-func (l *callLink) readAnswers() {
+func (l *callLink) readResponses() {
 	l.read(func(h header, body []byte, tooLong bool) error {
 		var err error
 		switch {

@@ -5,12 +5,12 @@ import (
 	"testing"
 )
 
-// Nothing is sent to who is not accepted, on a new connection or on one that is open.
+// Nothing is sent to a peer that the caller does not accept, on either a new or an existing connection.
 func TestCallPeer(t *testing.T) {
 	nodes := newNetwork(t).nodes("a", "b")
 	a, b := nodes[0], nodes[1]
 	b.Handle("echo", echo)
-	ctx := within(t)
+	ctx := timeoutContext(t)
 	no := errors.New("not to you")
 	var seen Peer
 	for _, verdict := range []error{no, nil, no} {

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
-// tap keeps every byte that crosses the connections it made.
+// tap records every byte that crosses the connections that it dialed.
 type tap struct {
 	mu   sync.Mutex
 	seen []byte // guarded by mu
@@ -58,8 +58,8 @@ func (c tapped) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// No channel shows its content, nor a hello, to who watches the wire. (Names of nodes may show only
-// inside TLS too: TLS 1.3 encrypts certificates.)
+// An observer of the wire sees neither the content of a channel nor a hello. Node names must also appear only inside
+// TLS, since TLS 1.3 encrypts certificates.
 func TestWireShowsNothing(t *testing.T) {
 	const canary = "CANARY-a7f3e1"
 	n := newNetwork(t)
@@ -90,7 +90,8 @@ func TestWireShowsNothing(t *testing.T) {
 	b, _ := start("b", "canary-a7f3e1="+n.seed("canary-a7f3e1"))
 	b.Handle("echo", echo)
 	for range 3 {
-		if answer, err := a.Call(within(t), "b", "echo", []byte(canary)); err != nil || string(answer) != canary {
+		if answer, err := a.Call(timeoutContext(t), "b", "echo", []byte(canary)); err != nil ||
+			string(answer) != canary {
 			t.Fatalf("%q, %v", answer, err)
 		}
 	}
@@ -124,7 +125,7 @@ func TestWireShowsNothing(t *testing.T) {
 			t.Errorf("%q is on the wire", secret)
 		}
 	}
-	// The tap sees what is not encrypted: the ALPN offer is.
+	// Check that the tap works: the ALPN offer is not encrypted.
 	if !wire.contains([]byte(ChannelRPC)) {
 		t.Error("the tap is blind")
 	}

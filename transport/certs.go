@@ -30,17 +30,17 @@ const (
 )
 
 const (
-	day          = 24 * time.Hour
-	caLife       = 3653 * day
-	leafLife     = 825 * day
-	clockAllowed = time.Hour
+	day       = 24 * time.Hour
+	caLife    = 3653 * day
+	leafLife  = 825 * day
+	clockSkew = time.Hour
 
 	pemCertificate = "CERTIFICATE"
 	pemKey         = "PRIVATE KEY"
 )
 
-// Validity is how long a certificate holds. The zero value begins an hour ago (clocks differ) and
-// lasts ten years for a CA, 825 days for the rest; no certificate outlives its CA.
+// Validity is the validity period of a certificate. The zero value starts an hour ago, to allow for clock skew, and
+// lasts ten years for a CA and 825 days for other certificates. No certificate outlives its CA.
 type Validity struct {
 	From time.Time
 	For  time.Duration
@@ -49,7 +49,7 @@ type Validity struct {
 func (v Validity) bounds(life time.Duration) (from, to time.Time) {
 	from = v.From
 	if from.IsZero() {
-		from = time.Now().Add(-clockAllowed)
+		from = time.Now().Add(-clockSkew)
 	}
 	if v.For != 0 {
 		life = v.For
@@ -63,16 +63,16 @@ type CA struct {
 	key  crypto.Signer
 }
 
-// Pair is a certificate and its key in PEM. It prints without the key.
+// Pair is a certificate and its key in PEM. Printing a Pair does not reveal the key.
 type Pair struct {
 	CertPEM []byte
 	KeyPEM  []byte
 }
 
-// Format writes a placeholder, whatever the verb.
+// Format writes a placeholder for every verb.
 func (p Pair) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "[certificate and key]") }
 
-// Role is what a certificate of the cluster CA is for.
+// Role is the purpose of a certificate that the cluster's CA issues.
 type Role string
 
 // The roles.
@@ -81,7 +81,8 @@ const (
 	RoleOperator Role = "operator"
 )
 
-// Identity is who a certificate names: the URI lockstep://ROLE/NAME among its subject names.
+// Identity is the node or operator that a certificate names, in a subject alternative name of the form
+// lockstep://ROLE/NAME.
 type Identity struct {
 	Role Role
 	Name string
@@ -93,8 +94,8 @@ func (id Identity) uri() *url.URL {
 	return &url.URL{Scheme: "lockstep", Host: string(id.Role), Path: "/" + id.Name}
 }
 
-// IdentityOf reads the identity out of a verified certificate. A certificate with none or with more
-// than one is an error.
+// IdentityOf returns the identity in a verified certificate. It returns an error unless the certificate has exactly one
+// identity.
 func IdentityOf(cert *x509.Certificate) (Identity, error) {
 	var found []Identity
 	for _, uri := range cert.URIs {
@@ -120,12 +121,12 @@ func IdentityOf(cert *x509.Certificate) (Identity, error) {
 
 var validName = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
 
-// ValidName reports whether name can name a node or operator: 1..63 of a-z 0-9 - . beginning and
-// ending with a letter or digit.
+// ValidName reports whether name is a valid node or operator name. A name has 1 to 63 characters from a-z, 0-9, "-" and
+// ".", and begins and ends with a letter or digit.
 func ValidName(name string) bool { return validName.MatchString(name) }
 
-// NewCA makes a P-256 CA that signs node, operator and server certificates and no other CA. name
-// shows in the certificates only.
+// NewCA creates a P-256 CA that can sign node, operator and server certificates, but not other CAs. name is used only
+// as the common name in the certificate.
 func NewCA(name string, v Validity) (*CA, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -166,8 +167,8 @@ func LoadCA(dir string) (*CA, error) {
 	return &CA{Cert: pair.Leaf, key: key}, nil
 }
 
-// Save writes ca.pem (0644) and ca-key.pem (0600) into dir, which it makes (0700) when missing.
-// It never overwrites.
+// Save writes ca.pem (0644) and ca-key.pem (0600) into dir, creating dir (0700) if necessary. It never overwrites a
+// file.
 func (ca *CA) Save(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -180,34 +181,34 @@ func (ca *CA) Save(dir string) error {
 	return pair.Save(filepath.Join(dir, CACertFile), filepath.Join(dir, CAKeyFile))
 }
 
-// CertPEM is the CA's certificate, which every node and client trusts.
+// CertPEM returns the CA's certificate, which every node and client trusts.
 func (ca *CA) CertPEM() []byte { return CertPEM(ca.Cert) }
 
-// CertPEM writes a certificate as files hold it.
+// CertPEM encodes a certificate as PEM.
 func CertPEM(c *x509.Certificate) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: pemCertificate, Bytes: c.Raw})
 }
 
-// Pool is the pool that holds this CA alone.
+// Pool returns a certificate pool that holds only this CA.
 func (ca *CA) Pool() *x509.CertPool {
 	pool := x509.NewCertPool()
 	pool.AddCert(ca.Cert)
 	return pool
 }
 
-// IssueNode makes the certificate of node name, for the peer port and as a TLS server at hosts
-// (DNS names and IP addresses; may be empty).
+// IssueNode issues the certificate of the named node. It is valid for the peer port, and as a TLS server certificate
+// for hosts, an optional list of DNS names and IP addresses.
 func (ca *CA) IssueNode(name string, hosts []string, v Validity) (*Pair, error) {
 	return ca.issue(Identity{RoleNode, name}, hosts, v,
 		x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
 }
 
-// IssueOperator makes the client certificate of operator name.
+// IssueOperator issues the client certificate of the named operator.
 func (ca *CA) IssueOperator(name string, v Validity) (*Pair, error) {
 	return ca.issue(Identity{RoleOperator, name}, nil, v, x509.ExtKeyUsageClientAuth)
 }
 
-// IssueServer makes a certificate for the API alone, valid at hosts, at least one.
+// IssueServer issues a certificate that is only for the API. It is valid for hosts, which must not be empty.
 func (ca *CA) IssueServer(hosts []string, v Validity) (*Pair, error) {
 	if len(hosts) == 0 {
 		return nil, errors.New("a server certificate needs at least one host name or IP address")
@@ -215,7 +216,7 @@ func (ca *CA) IssueServer(hosts []string, v Validity) (*Pair, error) {
 	return ca.issue(Identity{}, hosts, v, x509.ExtKeyUsageServerAuth)
 }
 
-// issue makes a leaf. The zero identity makes one that names nobody.
+// issue creates a leaf certificate. With the zero Identity, the certificate has no lockstep:// name.
 func (ca *CA) issue(id Identity, hosts []string, v Validity, usages ...x509.ExtKeyUsage) (*Pair, error) {
 	from, to := v.bounds(leafLife)
 	if to.After(ca.Cert.NotAfter) {
@@ -253,8 +254,9 @@ func (ca *CA) issue(id Identity, hosts []string, v Validity, usages ...x509.ExtK
 	return &Pair{CertPEM: pem.EncodeToMemory(&pem.Block{Type: pemCertificate, Bytes: der}), KeyPEM: keyPEM}, nil
 }
 
-// Renew makes a certificate for the same key, names and uses as old, which may have ended. A CA renews only its own: what it
-// has signed holds beside the new one, too.
+// Renew issues a certificate with the same key, names and usages as old, which may have expired. If old is a CA
+// certificate, it must be this CA's own. Certificates that the CA signed earlier remain valid under the renewed
+// certificate.
 func (ca *CA) Renew(old *x509.Certificate, v Validity) (*x509.Certificate, error) {
 	parent, life := ca.Cert, leafLife
 	template := &x509.Certificate{
@@ -307,7 +309,7 @@ func encodeKey(key crypto.Signer) ([]byte, error) {
 	return pem.EncodeToMemory(&pem.Block{Type: pemKey, Bytes: der}), nil
 }
 
-// TLS parses the pair.
+// TLS parses the pair into a tls.Certificate.
 func (p *Pair) TLS() (tls.Certificate, error) { return tls.X509KeyPair(p.CertPEM, p.KeyPEM) }
 
 // Save writes the key (0600), then the certificate (0644). It never overwrites.
@@ -324,7 +326,8 @@ func (p *Pair) Save(certFile, keyFile string) error {
 	return nil
 }
 
-// errExists has a way on for who was interrupted and has half a pair, too.
+// errExists returns the error for an existing file. Its advice also helps a user who was interrupted and has only half
+// of a pair.
 func errExists(file string) error {
 	return fmt.Errorf("%s exists already: move it away, or write to another folder", file)
 }

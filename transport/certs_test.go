@@ -139,7 +139,7 @@ func TestIssueRefuses(t *testing.T) {
 func TestIdentityOf(t *testing.T) {
 	for _, test := range []struct {
 		uris string
-		want string // the identity; "" is an error
+		want string // the expected identity; "" if an error is expected
 	}{
 		{"lockstep://node/a", "node a"},
 		{"lockstep://operator/alice", "operator alice"},
@@ -174,7 +174,7 @@ func TestIdentityOf(t *testing.T) {
 	}
 }
 
-// A bundle that an editor put a byte-order mark in front of has all its authorities: the first one is not left out.
+// A bundle that starts with a byte-order mark keeps all its CAs, including the first.
 func TestPoolOfMarkedFile(t *testing.T) {
 	want, bundle := x509.NewCertPool(), []byte("\uFEFF")
 	for _, name := range []string{"one", "two"} {
@@ -201,7 +201,7 @@ func TestPoolOfMarkedFile(t *testing.T) {
 	}
 }
 
-// A renewed certificate has the key, names and uses of the one before, which may have ended.
+// A renewed certificate has the key, names and usages of the previous certificate, which may have expired.
 func TestRenewCertificates(t *testing.T) {
 	ended := Validity{From: time.Now().Add(-20 * day), For: day}
 	ca, err := NewCA("test", Validity{})

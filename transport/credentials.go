@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// CheckNode applies the peers' own rules to the certificate of the node called name, so that a wrong one is named
-// where it is configured and not by every peer: it must lead to one of the CAs, be valid now and name that node.
+// CheckNode validates the named node's certificate by the same rules that its peers apply. A bad certificate is then
+// reported on the node where it is configured, instead of by every peer. The certificate must chain to one of the CAs,
+// be valid now and name that node.
 func CheckNode(name string, cert tls.Certificate, cas *x509.CertPool) error {
 	chain, err := parseChain(cert.Certificate)
 	if err != nil {
@@ -45,5 +46,5 @@ func parseChain(chain [][]byte) ([]*x509.Certificate, error) {
 	return certs, nil
 }
 
-// ValidText reports whether a node can tell others text in its hello, as its addresses.
+// ValidText reports whether text may be sent in a hello, for example as an address.
 func ValidText(text string) bool { return len(text) <= maxHelloText && printable(text) }

@@ -1,26 +1,24 @@
-// Package transport joins the nodes of one cluster: one TCP port, mutual TLS 1.3, three channels
-// told apart by ALPN (Raft streams, calls, gossip).
+// Package transport connects the nodes of a cluster. It uses one TCP port with mutual TLS 1.3, and three channels
+// selected by ALPN: Raft streams, calls and gossip.
 //
-// It promises:
+// It guarantees:
+//   - Peers are authenticated. Each side presents a certificate from the cluster's CA that names a node, and a dialed
+//     peer's certificate must name the node that was dialed. Before a stream is used, both sides exchange a [Hello],
+//     which [Config.Check] must accept on each side.
+//   - Callers refer to nodes by name. The address is resolved on every dial.
+//   - A definite failure is distinguished from an unknown outcome. If a call gets no response, its [CallError] says
+//     whether the request may have reached the peer.
+//   - Frames, calls in flight, queued bytes, handshakes and waiting times are all limited.
 //
-//   - Who is on the other end. Each side presents a certificate of the cluster's CA that names a
-//     node; a dialed peer's certificate names the node that was dialed; and before a stream is
-//     handed to anyone the two sides exchange a [Hello] that [Config.Check] of both accepted.
-//   - Names, not addresses. A caller knows nodes by name; the address is resolved at each dial.
-//   - Failed is not unknown. A call that did not return the peer's answer says whether the request
-//     may have reached the peer ([CallError]).
-//   - Bounds: on frames, calls in flight, bytes waiting, handshakes and time.
+// It does not guarantee that a message is delivered, that calls are ordered, or that gossip is true. Gossip only
+// suggests where a node may be, and the certificate proves whether it is there. The package wipes nothing, so a payload
+// stays for a while in its buffers and in those of crypto/tls. A [Hello] reflects the time at which the connection was
+// made. After a membership change, [Transport.Recheck] runs Check again on all open connections.
 //
-// It does not promise that a message arrives, nor order between calls, nor that what gossip says is
-// true: gossip only hints where a node may be found, and the certificate decides whether it is there.
-// It wipes nothing: a payload lies for a while in buffers of this package and of crypto/tls.
-// A [Hello] is what the peer said when the connection was made; [Transport.Recheck] asks Check again
-// about all open connections after membership has changed.
+// [Transport.Renew] replaces this node's certificate and trusted CAs at run time. Peers that identify the node by its
+// key must learn the next key first. [Transport.Try] asks a peer whether it accepts a certificate, and
+// [Transport.Untrusted] reports which peers would be cut off by a different set of CAs.
 //
-// [Transport.Renew] changes this node's certificate, and the CAs that it trusts, while it runs. Peers that know the node by its key have to
-// know the next key before. [Transport.Try] asks a peer whether it accepts a certificate, and [Transport.Unbelieved] says who would be cut
-// off by other CAs.
-//
-// The invariant that matters most: no byte of a channel reaches Raft, a handler or gossip before TLS, the name in the certificate, and the
-// hello have all been checked. Everything goes through (*Transport).accept or (*Transport).dial, which are the only makers of a stream.
+// The most important invariant is that no byte of a channel reaches Raft, a handler or gossip until TLS, the name in
+// the certificate and the hello have all been checked. Only (*Transport).accept and (*Transport).dial create streams.
 package transport

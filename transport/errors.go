@@ -5,19 +5,19 @@ import (
 	"fmt"
 )
 
-// Codes of a RemoteError that this package gives itself. A handler's own codes come from its errors.
+// The RemoteError codes that this package produces. A handler's own codes come from its errors.
 const (
 	CodeUnknownMethod = "unknown_method"   // no handler (rejected)
-	CodeStarting      = "starting"         // no handler yet: the node has just started (rejected)
+	CodeStarting      = "starting"         // no handler yet, because the node is starting (rejected)
 	CodeBusy          = "busy"             // too many calls in flight (rejected)
-	CodeTooLarge      = "too_large"        // the request was over the peer's limit (rejected)
-	CodeAnswerLarge   = "answer_too_large" // the handler ran, its answer was over a limit
-	CodeDeadline      = "deadline"         // the handler ran into the caller's deadline
-	CodeCanceled      = "canceled"         // the handler was cancelled
-	CodeFailed        = "failed"           // the handler returned an error without a code
+	CodeTooLarge      = "too_large"        // request over the peer's limit (rejected)
+	CodeAnswerLarge   = "answer_too_large" // The handler ran, but its response exceeded a limit.
+	CodeDeadline      = "deadline"         // The handler hit the caller's deadline.
+	CodeCanceled      = "canceled"         // The handler was cancelled.
+	CodeFailed        = "failed"           // The handler returned an error without a code.
 )
 
-// Reasons inside a CallError or a dial error; use errors.Is.
+// The errors that a CallError or a dial error can wrap. Test for them with errors.Is.
 var (
 	ErrClosed       = errors.New("transport: closed")
 	ErrUnreachable  = errors.New("transport: peer unreachable")
@@ -26,20 +26,20 @@ var (
 	ErrRaftCut      = errors.New("transport: raft traffic is cut on this node")
 )
 
-// RemoteError is the error answer of a peer.
+// RemoteError is an error response from a peer.
 type RemoteError struct {
 	Code     string
 	Message  string
-	Rejected bool // the peer's transport said so, and the handler was not run
+	Rejected bool // The peer's transport rejected the request without running the handler.
 }
 
 func (e *RemoteError) Error() string { return e.Message }
 
-// RPCCode lets a handler pass a peer's error on with its code.
+// RPCCode returns the code, so that a handler can pass on a peer's error unchanged.
 func (e *RemoteError) RPCCode() string { return e.Code }
 
-// CallError is a call without an answer. When Sent is false the peer has not run and will not run
-// the request; otherwise nobody knows.
+// CallError is the error of a call that got no response. If Sent is false, the peer has not run the request and never
+// will. Otherwise the outcome is unknown.
 type CallError struct {
 	Sent bool
 	Err  error
@@ -54,7 +54,7 @@ func (e *CallError) Error() string {
 
 func (e *CallError) Unwrap() error { return e.Err }
 
-// NeverRan reports that err came from Call and that the peer certainly did not run the handler.
+// NeverRan reports whether err is an error from Call for which the peer certainly did not run the handler.
 func NeverRan(err error) bool {
 	var call *CallError
 	if errors.As(err, &call) {
@@ -67,13 +67,13 @@ func NeverRan(err error) bool {
 	return false
 }
 
-// RefusedError is a hello that one side refused.
+// RefusedError is returned when one side refuses the other's hello.
 type RefusedError struct {
-	Remote  bool   // the peer refused us; otherwise this node's Check refused the peer
-	Code    string // from an error of Check that has a method RPCCode() string
+	Remote  bool   // true if the peer refused this node; false if this node's Check refused the peer
+	Code    string // result of RPCCode on the error from Check, if it has that method
 	Message string
 
-	KeyHash [32]byte // when Remote and this node dialed: Peer.KeyHash of who refused
+	KeyHash [32]byte // Peer.KeyHash of the refusing node, if Remote is true and this node dialed
 }
 
 func (e *RefusedError) Error() string {
@@ -83,5 +83,5 @@ func (e *RefusedError) Error() string {
 	return "peer refused: " + e.Message
 }
 
-// RPCCode is the code Check gave.
+// RPCCode returns the code of the error from Check.
 func (e *RefusedError) RPCCode() string { return e.Code }

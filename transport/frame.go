@@ -11,27 +11,26 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/trace"
 )
 
-// A call connection carries frames, in both directions, after the handshake:
+// After the handshake, a call connection carries frames in both directions:
 //
 //	kind 1 | call id 8 | length 4 | body          integers big-endian
 //
-// The dialer sends
+// The dialer sends:
 //
 //	request   timeout in ms 4 (0: none) | method: length 1 | text | payload
-//	traced    trace id 16 | parent id 8 | flags 1 | as a request: one of a trace (package trace)
-//	cancel    empty; the caller wants no answer to this id any more
+//	traced    trace id 16 | parent id 8 | flags 1 | body of a request (see package trace)
+//	cancel    empty; the caller no longer wants a response for this id
 //
-// and is answered, in any order, once per request,
+// The acceptor responds once per request, in any order:
 //
 //	answer    payload
 //	fault     code: length 1 | text; message      the handler's error
 //	rejection code: length 1 | text; message      the handler was not run
 //
-// A traced request is sent to a peer whose hello says that it knows them; to others it goes as a request.
+// A traced request is sent only to a peer whose hello announces support for it. Other peers get a plain request.
 //
-// Either side sends ping and pong, id 0 and empty. The id of a call is not used again on its
-// connection. A frame over the receiver's limit is skipped and answered; one over 16 MiB and its
-// overhead ends the connection.
+// Either side can send ping and pong frames, which have id 0 and no body. A call id is never reused on a connection. A
+// frame over the receiver's limit is skipped and rejected. A frame over 16 MiB plus overhead closes the connection.
 const (
 	frameRequest   = 1
 	frameAnswer    = 2
@@ -68,7 +67,7 @@ func appendHeader(b []byte, kind byte, id uint64, length int) []byte {
 	return binary.BigEndian.AppendUint32(b, uint32(length))
 }
 
-// setID gives a frame its call id.
+// setID sets the call id of a frame.
 func setID(frame []byte, id uint64) { binary.BigEndian.PutUint64(frame[1:], id) }
 
 func parseHeader(b [frameHeader]byte) (header, error) {
@@ -84,8 +83,8 @@ func parseHeader(b [frameHeader]byte) (header, error) {
 	return h, nil
 }
 
-// readFrame reads the next frame. A body over limit is read past and gives errBodyTooLong with the
-// header; after any other error the connection cannot go on.
+// readFrame reads the next frame. It discards a body that exceeds limit, and returns the header with errBodyTooLong.
+// After any other error the connection is unusable.
 func readFrame(r io.Reader, limit int) (header, []byte, error) {
 	var raw [frameHeader]byte
 	if _, err := io.ReadFull(r, raw[:]); err != nil {
@@ -112,13 +111,13 @@ func readFrame(r io.Reader, limit int) (header, []byte, error) {
 }
 
 type request struct {
-	timeout time.Duration // 0: none; whole milliseconds
+	timeout time.Duration // in whole milliseconds; 0 means none
 	method  string
-	payload []byte   // shares the frame's memory
-	trace   trace.ID // the zero value: a request, not a traced one
+	payload []byte   // aliases the frame's memory
+	trace   trace.ID // zero if the request is not traced
 }
 
-// appendRequest appends the whole frame. The caller has checked method and payload.
+// appendRequest appends a complete request frame. The caller must have validated the method and the payload.
 func appendRequest(b []byte, id uint64, q request) []byte {
 	kind, length := byte(frameRequest), 5+len(q.method)+len(q.payload)
 	traced := q.trace != trace.ID{}
@@ -135,7 +134,7 @@ func appendRequest(b []byte, id uint64, q request) []byte {
 	return append(b, q.payload...)
 }
 
-// milliseconds rounds up, so that a timeout is never made none.
+// milliseconds converts d, rounding up so that a short timeout does not become 0, which means none.
 func milliseconds(d time.Duration) uint32 {
 	if d <= 0 {
 		return 0
@@ -143,7 +142,7 @@ func milliseconds(d time.Duration) uint32 {
 	return uint32(min((d+time.Millisecond-1)/time.Millisecond, math.MaxUint32))
 }
 
-// parseRequest reads the body of a request, or of a traced one, whose trace has to be one.
+// parseRequest parses the body of a plain or traced request. A traced request must have non-zero trace and parent ids.
 func parseRequest(kind byte, body []byte) (request, error) {
 	var id trace.ID
 	if kind == frameTraced {
@@ -172,7 +171,7 @@ func parseRequest(kind byte, body []byte) (request, error) {
 	}, nil
 }
 
-// appendError appends a whole fault or rejection frame.
+// appendError returns a complete fault or rejection frame.
 func appendError(kind byte, id uint64, code, message string) []byte {
 	body := appendFault(nil, code, message, maxFaultMessage)
 	return append(appendHeader(make([]byte, 0, frameHeader+len(body)), kind, id, len(body)), body...)

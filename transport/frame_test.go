@@ -100,7 +100,7 @@ func TestMilliseconds(t *testing.T) {
 	}
 }
 
-// FuzzFrame reads a connection's bytes as either end does.
+// FuzzFrame parses a connection's bytes as the client and the server do.
 func FuzzFrame(f *testing.F) {
 	f.Add(appendRequest(nil, 1, request{timeout: time.Second, method: "propose", payload: []byte("x")}))
 	f.Add(appendRequest(nil, 1, request{method: "m", trace: someTrace}))

@@ -17,21 +17,21 @@ import (
 )
 
 const (
-	maxMemberMeta = 250 // with the address within memberlist's 512
+	maxMemberMeta = 250 // fits memberlist's limit of 512 bytes together with the address
 	maxMembers    = 256
 	seedRetryMin  = 500 * time.Millisecond
 	seedRetryMax  = 15 * time.Second
 )
 
-// GossipConfig makes a Gossip. Name and Advertise are required.
+// GossipConfig configures a Gossip. Name and Advertise are required.
 type GossipConfig struct {
 	Name      string // this node's name
-	Advertise string // host:port under which this node is reached, at most 255 bytes
-	Meta      []byte // at most 250 bytes, shown to the others in Member.Meta
-	// Seeds lists nodes to begin with, as "name=host:port" or "host:port"; this node may be among
-	// them. It is asked again while any of them is not seen.
+	Advertise string // host:port at which this node can be reached; at most 255 bytes
+	Meta      []byte // at most 250 bytes; other nodes see it in Member.Meta
+	// Seeds returns the nodes to contact first, as "name=host:port" or "host:port". The list may include this node.
+	// Seeds is called again as long as any of them is not up.
 	Seeds  func() []string
-	Logger *slog.Logger // nil discards; memberlist's own lines have their levels
+	Logger *slog.Logger // nil discards the log; memberlist's own lines keep their levels
 
 	quick bool // short intervals, for tests
 }
@@ -43,11 +43,11 @@ type Member struct {
 	Meta []byte
 }
 
-// Gossip spreads the nodes' addresses. It hints, no more: see the package comment.
+// Gossip spreads the nodes' addresses. Its information is only a hint; see the package comment.
 //
-// Inside memberlist a node is its name alone; the address that memberlist carries is the same
-// placeholder for all, and the real one travels in the node's meta. So a node that comes back
-// elsewhere under its name is an update and no conflict.
+// Inside memberlist, a node is identified by its name alone. All nodes have the same placeholder address there, and the
+// real address is sent in the node's metadata. A node that returns at a new address is therefore an update, not a
+// conflict.
 type Gossip struct {
 	cfg   GossipConfig
 	log   *slog.Logger
@@ -57,11 +57,11 @@ type Gossip struct {
 
 	mu    sync.Mutex
 	up    map[string]Member // guarded by mu
-	seeds map[string]string // addresses of seeds by name, as last given; guarded by mu
+	seeds map[string]string // last known addresses of the seeds, by name; guarded by mu
 }
 
-// NewGossip starts gossip over t's port; one per Transport at a time. Unreachable seeds are tried
-// again in the background. Close it before t.
+// NewGossip starts gossip over the port of t. A Transport can have only one Gossip at a time. Unreachable seeds are
+// retried in the background. Close the Gossip before closing t.
 func NewGossip(t *Transport, cfg GossipConfig) (*Gossip, error) {
 	own := gossipMeta{addr: cfg.Advertise, user: cfg.Meta}
 	switch {
@@ -77,7 +77,7 @@ func NewGossip(t *Transport, cfg GossipConfig) (*Gossip, error) {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	g := &Gossip{cfg: cfg, log: cfg.Logger, up: map[string]Member{}, seeds: map[string]string{}}
-	g.net = newGossipNet(t, g.where)
+	g.net = newGossipNet(t, g.addressOf)
 	if !t.gossip.CompareAndSwap(nil, g.net) {
 		return nil, errors.New("gossip: the transport has one already")
 	}
@@ -86,7 +86,7 @@ func NewGossip(t *Transport, cfg GossipConfig) (*Gossip, error) {
 		return nil, errors.Join(fmt.Errorf("gossip: %w", err), g.net.Shutdown())
 	}
 	g.list = list
-	g.tasks.Go(g.seek)
+	g.tasks.Go(g.joinLoop)
 	return g, nil
 }
 
@@ -97,7 +97,7 @@ func (g *Gossip) listConfig(meta []byte) *memberlist.Config {
 	c.BindAddr, c.BindPort = placeholderIP, placeholderPort
 	c.AdvertiseAddr, c.AdvertisePort = placeholderIP, placeholderPort
 	c.RequireNodeNames = true
-	c.DisableTcpPings = true // packets ride on TCP already
+	c.DisableTcpPings = true // Packets are already sent over TCP.
 	c.EnableCompression = false
 	c.DNSConfigPath = ""
 	c.TCPTimeout = 3 * time.Second
@@ -109,13 +109,13 @@ func (g *Gossip) listConfig(meta []byte) *memberlist.Config {
 		c.GossipInterval, c.PushPullInterval = 20*time.Millisecond, 500*time.Millisecond
 		c.SuspicionMult, c.RetransmitMult = 1, 2
 	}
-	watch := gossipWatch{g, meta}
+	watch := gossipDelegate{g, meta}
 	c.Delegate, c.Events, c.Alive = watch, watch, watch
-	c.Logger = log.New(memberlistLines{g.log}, "", 0)
+	c.Logger = log.New(memberlistLogWriter{g.log}, "", 0)
 	return c
 }
 
-// Addr is the address that node name advertises, when gossip believes the node to be up.
+// Addr returns the address that the named node advertises, if gossip believes the node to be up.
 func (g *Gossip) Addr(name string) (string, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -123,7 +123,7 @@ func (g *Gossip) Addr(name string) (string, bool) {
 	return m.Addr, ok
 }
 
-// Members lists the nodes believed to be up, this one included, by name.
+// Members lists the nodes believed to be up, including this node, sorted by name.
 func (g *Gossip) Members() []Member {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -135,22 +135,24 @@ func (g *Gossip) Members() []Member {
 	return members
 }
 
-// Score is how unwell memberlist finds this node, by how its probes of others go: 0 is well.
+// Score returns memberlist's health score for this node, which is based on its probes of other nodes. A score of 0 is
+// healthy, and higher is worse.
 func (g *Gossip) Score() int { return g.list.GetHealthScore() }
 
-// Leave tells the others that this node goes, at most for timeout. Close is still to be called.
+// Leave tells the other nodes that this node is leaving, and waits for at most timeout. The caller must still call
+// Close.
 func (g *Gossip) Leave(timeout time.Duration) error { return g.list.Leave(timeout) }
 
-// Close stops gossip without a word to the others.
+// Close stops gossip without notifying the other nodes.
 func (g *Gossip) Close() error {
 	g.net.cancel()
 	g.tasks.Wait()
 	return g.list.Shutdown()
 }
 
-// where is the address of node name: what it advertises, else what the seeds say, else "", which
-// leaves it to the transport's Resolve.
-func (g *Gossip) where(name string) string {
+// addressOf returns the address that the named node advertises, or else its seed address. It returns "" if it knows
+// neither, and the transport then uses Resolve.
+func (g *Gossip) addressOf(name string) string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if m, ok := g.up[name]; ok {
@@ -159,8 +161,8 @@ func (g *Gossip) where(name string) string {
 	return g.seeds[name]
 }
 
-// seek joins the seeds that are not up, again and again.
-func (g *Gossip) seek() {
+// joinLoop periodically tries to join the seeds that are not up.
+func (g *Gossip) joinLoop() {
 	most := seedRetryMax
 	if g.cfg.quick {
 		most = seedRetryMin / 5
@@ -177,7 +179,7 @@ func (g *Gossip) seek() {
 	}
 }
 
-// joinSeeds contacts each seed that is not up, and says whether all were or are now.
+// joinSeeds contacts each seed that is not up, and reports whether all seeds are up now.
 func (g *Gossip) joinSeeds() (all bool) {
 	if g.cfg.Seeds == nil {
 		return true
@@ -214,7 +216,7 @@ func (g *Gossip) isUp(name, addr string) bool {
 	return false
 }
 
-// join exchanges state with the node at addr, whose certificate tells the name when name is empty.
+// join exchanges state with the node at addr. If name is empty, it is taken from the node's certificate.
 func (g *Gossip) join(name, addr string) error {
 	if name == "" {
 		ctx, cancel := context.WithTimeout(g.net.ctx, gossipTimeout)
@@ -233,21 +235,21 @@ func (g *Gossip) join(name, addr string) error {
 	return err
 }
 
-// gossipWatch is memberlist's delegates: it gives this node's meta and keeps Gossip.up. memberlist
-// calls it under its own lock, so it only ever takes Gossip.mu, under which nothing is called.
-type gossipWatch struct {
+// gossipDelegate implements memberlist's delegate interfaces. It supplies this node's metadata and maintains Gossip.up.
+// memberlist calls it while holding its own lock, so it takes only Gossip.mu and calls nothing else while holding that.
+type gossipDelegate struct {
 	g    *Gossip
 	meta []byte
 }
 
-func (w gossipWatch) NodeMeta(int) []byte             { return w.meta }
-func (w gossipWatch) NotifyMsg([]byte)                {}
-func (w gossipWatch) GetBroadcasts(_, _ int) [][]byte { return nil }
-func (w gossipWatch) LocalState(bool) []byte          { return nil }
-func (w gossipWatch) MergeRemoteState([]byte, bool)   {}
+func (w gossipDelegate) NodeMeta(int) []byte             { return w.meta }
+func (w gossipDelegate) NotifyMsg([]byte)                {}
+func (w gossipDelegate) GetBroadcasts(_, _ int) [][]byte { return nil }
+func (w gossipDelegate) LocalState(bool) []byte          { return nil }
+func (w gossipDelegate) MergeRemoteState([]byte, bool)   {}
 
-// NotifyAlive refuses what no node says of itself, and more nodes than any cluster has.
-func (w gossipWatch) NotifyAlive(n *memberlist.Node) error {
+// NotifyAlive rejects a node with an invalid name or metadata, and any new node beyond maxMembers.
+func (w gossipDelegate) NotifyAlive(n *memberlist.Node) error {
 	if !ValidName(n.Name) {
 		return errors.New("not a node name")
 	}
@@ -262,16 +264,16 @@ func (w gossipWatch) NotifyAlive(n *memberlist.Node) error {
 	return nil
 }
 
-func (w gossipWatch) NotifyJoin(n *memberlist.Node)   { w.set(n) }
-func (w gossipWatch) NotifyUpdate(n *memberlist.Node) { w.set(n) }
+func (w gossipDelegate) NotifyJoin(n *memberlist.Node)   { w.set(n) }
+func (w gossipDelegate) NotifyUpdate(n *memberlist.Node) { w.set(n) }
 
-func (w gossipWatch) NotifyLeave(n *memberlist.Node) {
+func (w gossipDelegate) NotifyLeave(n *memberlist.Node) {
 	w.g.mu.Lock()
 	defer w.g.mu.Unlock()
 	delete(w.g.up, n.Name)
 }
 
-func (w gossipWatch) set(n *memberlist.Node) {
+func (w gossipDelegate) set(n *memberlist.Node) {
 	meta, err := parseGossipMeta(n.Meta)
 	if err != nil {
 		return
@@ -281,9 +283,9 @@ func (w gossipWatch) set(n *memberlist.Node) {
 	w.g.up[n.Name] = Member{Name: n.Name, Addr: meta.addr, Meta: meta.user}
 }
 
-// gossipMeta is a node's meta in memberlist:
+// gossipMeta is a node's metadata in memberlist:
 //
-//	version 1 (= 1) | address: length 1 | text | the user's meta
+//	version 1 (= 1) | address: length 1 | text | the user's metadata
 type gossipMeta struct {
 	addr string
 	user []byte
@@ -311,12 +313,12 @@ func parseGossipMeta(b []byte) (gossipMeta, error) {
 	return gossipMeta{addr: addr, user: slices.Clone(b[end:])}, nil
 }
 
-// memberlistLines takes memberlist's log lines, "[WARN] memberlist: ...". Its errors are no more than warnings: gossip only
-// hints, and tries again.
-type memberlistLines struct{ log *slog.Logger }
+// memberlistLogWriter forwards memberlist's log lines, such as "[WARN] memberlist: ...", to slog. It logs errors as
+// warnings, because gossip only provides hints and retries by itself.
+type memberlistLogWriter struct{ log *slog.Logger }
 
-func (w memberlistLines) Write(line []byte) (int, error) {
-	text := clean([]byte(strings.TrimSpace(string(line))))
+func (w memberlistLogWriter) Write(line []byte) (int, error) {
+	text := sanitize([]byte(strings.TrimSpace(string(line))))
 	level, rest, found := strings.Cut(text, "] ")
 	to := slog.LevelDebug
 	switch {

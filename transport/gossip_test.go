@@ -16,8 +16,8 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
-// gossiping starts a node that finds others by gossip only: its Resolve knows nobody.
-func gossiping(t *testing.T, n *network, cfg Config, seeds ...string) (*Transport, *Gossip) {
+// startGossip starts a node that has no Resolve, so it finds other nodes only by gossip.
+func startGossip(t *testing.T, n *network, cfg Config, seeds ...string) (*Transport, *Gossip) {
 	t.Helper()
 	cfg.Resolve = nil
 	node, err := New(cfg)
@@ -36,7 +36,7 @@ func gossiping(t *testing.T, n *network, cfg Config, seeds ...string) (*Transpor
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = g.Close() })
-	n.place(cfg.Name, node.Addr().String())
+	n.setAddr(cfg.Name, node.Addr().String())
 	return node, g
 }
 
@@ -48,19 +48,19 @@ func (n *network) seed(name string) string {
 	return addr
 }
 
-// Each node is told of one other only, in one form or the other, and learns the addresses of all.
+// Each node is given a single seed, in either syntax, and learns the addresses of all nodes.
 func TestGossipLearnsAddresses(t *testing.T) {
 	n := newNetwork(t)
-	_, a := gossiping(t, n, n.config("a"))
-	_, b := gossiping(t, n, n.config("b"), "a="+n.seed("a"))
-	_, c := gossiping(t, n, n.config("c"), n.seed("b"))
+	_, a := startGossip(t, n, n.config("a"))
+	_, b := startGossip(t, n, n.config("b"), "a="+n.seed("a"))
+	_, c := startGossip(t, n, n.config("c"), n.seed("b"))
 	for i, g := range []*Gossip{a, b, c} {
 		wait.Until(t, fmt.Sprintf("node %d knows all", i), func() bool { return len(g.Members()) == 3 })
 		for _, name := range []string{"a", "b", "c"} {
 			if addr, ok := g.Addr(name); !ok || addr != n.seed(name) {
 				t.Errorf("node %d has %s at %q", i, name, addr)
 			}
-			if addr := g.where(name); addr != n.seed(name) {
+			if addr := g.addressOf(name); addr != n.seed(name) {
 				t.Errorf("node %d would dial %s at %q", i, name, addr)
 			}
 		}
@@ -79,8 +79,8 @@ func TestGossipLearnsAddresses(t *testing.T) {
 // A node that comes back at another address is found there, and a node that leaves is forgotten.
 func TestGossipFollowsAMove(t *testing.T) {
 	n := newNetwork(t)
-	_, a := gossiping(t, n, n.config("a"))
-	node, b := gossiping(t, n, n.config("b"), "a="+n.seed("a"))
+	_, a := startGossip(t, n, n.config("a"))
+	node, b := startGossip(t, n, n.config("b"), "a="+n.seed("a"))
 	first := n.seed("b")
 	wait.Until(t, "a sees b", func() bool { addr, _ := a.Addr("b"); return addr == first })
 	moved := n.config("b")
@@ -89,9 +89,9 @@ func TestGossipFollowsAMove(t *testing.T) {
 		t.Fatal(err)
 	}
 	moved.Listener = listener
-	_ = b.Close() // without a word
+	_ = b.Close() // without announcing that it leaves
 	_ = node.Close()
-	_, b = gossiping(t, n, moved, "a="+n.seed("a"))
+	_, b = startGossip(t, n, moved, "a="+n.seed("a"))
 	second := n.seed("b")
 	wait.Until(t, "a sees b elsewhere", func() bool { addr, _ := a.Addr("b"); return addr == second })
 	if err := b.Leave(5 * time.Second); err != nil {
@@ -102,15 +102,15 @@ func TestGossipFollowsAMove(t *testing.T) {
 
 func TestGossipForgetsTheDead(t *testing.T) {
 	n := newNetwork(t)
-	_, a := gossiping(t, n, n.config("a"))
-	node, b := gossiping(t, n, n.config("b"), "a="+n.seed("a"))
+	_, a := startGossip(t, n, n.config("a"))
+	node, b := startGossip(t, n, n.config("b"), "a="+n.seed("a"))
 	wait.Until(t, "a sees b", func() bool { return len(a.Members()) == 2 })
 	_ = b.Close()
 	_ = node.Close()
 	wait.Until(t, "a forgets b", func() bool { return len(a.Members()) == 1 })
 }
 
-// Seeds that are not there are tried until they are.
+// Unreachable seeds are retried until they respond.
 func TestGossipRetriesSeeds(t *testing.T) {
 	n := newNetwork(t)
 	later := n.config("later")
@@ -120,14 +120,14 @@ func TestGossipRetriesSeeds(t *testing.T) {
 	}
 	addr := early.Addr().String()
 	_ = early.Close()
-	nodeA, a := gossiping(t, n, n.config("a"), "later="+addr, "a=127.0.0.1:1", "nonsense", "=", "x=")
+	nodeA, a := startGossip(t, n, n.config("a"), "later="+addr, "a=127.0.0.1:1", "nonsense", "=", "x=")
 	wait.Until(t, "a knocks", func() bool { return nodeA.Stats().Streams == 0 && len(a.Members()) == 1 })
 	later.Listen = addr
-	gossiping(t, n, later)
+	startGossip(t, n, later)
 	wait.Until(t, "a sees the late one", func() bool { got, _ := a.Addr("later"); return got == addr })
 }
 
-// A refused node gossips no more than it calls.
+// A refused node can neither call nor gossip.
 func TestGossipObeysCheck(t *testing.T) {
 	n := newNetwork(t)
 	cfg := n.config("a")
@@ -142,8 +142,8 @@ func TestGossipObeysCheck(t *testing.T) {
 		}
 		return errors.New("no")
 	}
-	_, a := gossiping(t, n, cfg)
-	_, b := gossiping(t, n, n.config("b"), "a="+n.seed("a"))
+	_, a := startGossip(t, n, cfg)
+	_, b := startGossip(t, n, n.config("b"), "a="+n.seed("a"))
 	for range 3 {
 		<-asked
 	}
@@ -152,12 +152,12 @@ func TestGossipObeysCheck(t *testing.T) {
 	}
 }
 
-// After a cut of Raft gossip goes on, and without a Gossip the port refuses gossip quietly.
+// Gossip continues after Raft is cut. A node without a Gossip refuses gossip quietly.
 func TestGossipBesidesCut(t *testing.T) {
 	n := newNetwork(t)
-	nodeA, a := gossiping(t, n, n.config("a"))
+	nodeA, a := startGossip(t, n, n.config("a"))
 	nodeA.CutRaft(true)
-	_, b := gossiping(t, n, n.config("b"), "a="+n.seed("a"))
+	_, b := startGossip(t, n, n.config("b"), "a="+n.seed("a"))
 	wait.Until(t, "they see each other", func() bool { return len(a.Members()) == 2 && len(b.Members()) == 2 })
 	if _, err := NewGossip(nodeA, GossipConfig{Name: "a", Advertise: "a:1"}); err == nil {
 		t.Error("a second gossip on one transport")
@@ -192,7 +192,7 @@ func TestNewGossipRefuses(t *testing.T) {
 
 func TestGossipMembersAreBounded(t *testing.T) {
 	g := &Gossip{up: map[string]Member{}}
-	watch := gossipWatch{g: g}
+	watch := gossipDelegate{g: g}
 	good := gossipMeta{addr: "a:1"}.encode()
 	for _, node := range []*memberlist.Node{{Name: "Bad Name", Meta: good}, {Name: "n0", Meta: nil}, {Name: "n0", Meta: []byte("x")}} {
 		if watch.NotifyAlive(node) == nil {
@@ -222,7 +222,7 @@ func TestGossipPackets(t *testing.T) {
 	if _, err := g.WriteTo(nil, "1.2.3.4:5"); err == nil {
 		t.Error("a packet to nobody")
 	}
-	for range 10 * packetQueue { // nobody is there: dropped, not kept
+	for range 10 * packetQueue { // Packets to an absent node are dropped, not queued.
 		if _, err := g.WriteToAddress([]byte("x"), memberlist.Address{Name: "b"}); err != nil {
 			t.Fatal(err)
 		}
@@ -267,10 +267,10 @@ func FuzzPacket(f *testing.F) {
 	})
 }
 
-// memberlist's lines keep their levels and lose what does not print.
+// Log lines from memberlist keep their levels and lose unprintable characters.
 func TestMemberlistLines(t *testing.T) {
 	var out lines
-	w := memberlistLines{out.logger()}
+	w := memberlistLogWriter{out.logger()}
 	for line, want := range map[string]string{
 		"[DEBUG] memberlist: a\n":     "level=DEBUG msg=a",
 		"[INFO] memberlist: b\n":      "level=INFO msg=b",

@@ -14,9 +14,9 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// A gossip stream begins, after the handshake, with one byte that says what follows:
+// After the handshake, a gossip stream starts with one byte that gives its type:
 //
-//	'S'   a memberlist stream, to its end
+//	'S'   a memberlist stream, until the stream is closed
 //	'P'   packets, from the dialer only: length 2 | bytes
 const (
 	gossipStream  = 'S'
@@ -27,21 +27,22 @@ const (
 	placeholderAddr = "127.0.0.1:1"
 
 	gossipTimeout   = 3 * time.Second
-	packetQueue     = 64               // packets that wait for one node; more are dropped
-	packetsReceived = 256              // packets that wait for memberlist; more are dropped
-	packetIdle      = 30 * time.Second // without a packet, after which a node's sender ends
-	packetConnLife  = time.Minute      // of one connection: a path that came back is not waited for
+	packetQueue     = 64               // packets queued for one node; more are dropped
+	packetsReceived = 256              // packets queued for memberlist; more are dropped
+	packetIdle      = 30 * time.Second // idle time after which a node's sender goroutine exits
+	// Connections are replaced this often, so that a recovered network path is used promptly.
+	packetConnLife = time.Minute
 )
 
-// gossipNet is memberlist's Transport over the peer port. Packets to a node ride on one connection
-// that its sender keeps; they may be dropped, as memberlist expects.
+// gossipNet implements memberlist's Transport on the peer port. Packets to a node share one connection, which that
+// node's sender goroutine owns. Packets may be dropped, as memberlist expects.
 type gossipNet struct {
-	owner    *Transport
-	where    func(name string) (addr string)
-	packets  chan *memberlist.Packet
-	incoming chan net.Conn
-	ctx      context.Context // ends with Shutdown and with the transport
-	cancel   context.CancelFunc
+	owner     *Transport
+	addressOf func(name string) (addr string)
+	packets   chan *memberlist.Packet
+	incoming  chan net.Conn
+	ctx       context.Context // cancelled by Shutdown or when the transport closes
+	cancel    context.CancelFunc
 
 	mu      sync.Mutex
 	senders map[string]chan []byte // queues by node name; guarded by mu
@@ -51,36 +52,36 @@ var _ memberlist.NodeAwareTransport = (*gossipNet)(nil)
 
 func newGossipNet(t *Transport, where func(string) string) *gossipNet {
 	n := &gossipNet{
-		owner:    t,
-		where:    where,
-		packets:  make(chan *memberlist.Packet, packetsReceived),
-		incoming: make(chan net.Conn),
-		senders:  map[string]chan []byte{},
+		owner:     t,
+		addressOf: where,
+		packets:   make(chan *memberlist.Packet, packetsReceived),
+		incoming:  make(chan net.Conn),
+		senders:   map[string]chan []byte{},
 	}
 	n.ctx, n.cancel = context.WithCancel(t.ctx)
 	return n
 }
 
-// FinalAdvertiseAddr gives the placeholder: nodes are known by name.
+// FinalAdvertiseAddr returns the placeholder address, because nodes are identified by name.
 func (n *gossipNet) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return net.ParseIP(placeholderIP).To4(), placeholderPort, nil
 }
 
 var errNameless = errors.New("gossip: a node without a name")
 
-// WriteTo is for a memberlist that does not know names; ours does.
+// WriteTo always fails. memberlist is configured with node names, so it calls WriteToAddress instead.
 func (n *gossipNet) WriteTo([]byte, string) (time.Time, error) { return time.Time{}, errNameless }
 
-// DialTimeout is for a memberlist that does not know names; ours does.
+// DialTimeout always fails. memberlist is configured with node names, so it calls DialAddressTimeout instead.
 func (n *gossipNet) DialTimeout(string, time.Duration) (net.Conn, error) { return nil, errNameless }
 
-// PacketCh gives the packets received.
+// PacketCh returns the channel of received packets.
 func (n *gossipNet) PacketCh() <-chan *memberlist.Packet { return n.packets }
 
-// StreamCh gives the streams accepted.
+// StreamCh returns the channel of accepted streams.
 func (n *gossipNet) StreamCh() <-chan net.Conn { return n.incoming }
 
-// Shutdown ends gossip's streams and leaves the transport free for another Gossip.
+// Shutdown closes the gossip streams and frees the transport for another Gossip.
 func (n *gossipNet) Shutdown() error {
 	n.cancel()
 	n.owner.gossip.CompareAndSwap(n, nil)
@@ -108,7 +109,7 @@ func (n *gossipNet) open(ctx context.Context, name string, use byte) (*stream, e
 	if name == "" {
 		return nil, errNameless
 	}
-	s, err := n.owner.dial(ctx, name, n.where(name), ChannelGossip)
+	s, err := n.owner.dial(ctx, name, n.addressOf(name), ChannelGossip)
 	if err != nil {
 		return nil, err
 	}
@@ -147,12 +148,12 @@ func (n *gossipNet) WriteToAddress(b []byte, addr memberlist.Address) (time.Time
 	return time.Now(), nil
 }
 
-// sendPackets writes the packets of one node's queue, over a connection made when one is wanted, and
-// ends when none has come for a while.
+// sendPackets writes the packets in one node's queue, dialing a connection on demand. It returns once the queue has
+// been idle for packetIdle.
 func (n *gossipNet) sendPackets(name string, queue chan []byte) {
 	var (
 		s   *stream
-		end time.Time // of s
+		end time.Time // time at which s is replaced
 	)
 	hangUp := func() {
 		if s != nil {
@@ -168,7 +169,7 @@ func (n *gossipNet) sendPackets(name string, queue chan []byte) {
 		case <-n.ctx.Done():
 			return
 		case <-idle.C:
-			if n.retire(name, queue) {
+			if n.removeIdleSender(name, queue) {
 				return
 			}
 		case packet := <-queue:
@@ -200,8 +201,8 @@ func (n *gossipNet) openPackets(name string) *stream {
 	return s
 }
 
-// retire forgets an idle sender, unless a packet has just come.
-func (n *gossipNet) retire(name string, queue chan []byte) bool {
+// removeIdleSender unregisters a sender and returns true, unless a packet has just been queued.
+func (n *gossipNet) removeIdleSender(name string, queue chan []byte) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if len(queue) > 0 {
@@ -211,7 +212,7 @@ func (n *gossipNet) retire(name string, queue chan []byte) bool {
 	return true
 }
 
-// serveGossip takes an accepted gossip stream to the Gossip, if there is one.
+// serveGossip passes an accepted gossip stream to the Gossip, if there is one.
 func (t *Transport) serveGossip(s *stream) {
 	n := t.gossip.Load()
 	use := []byte{0}

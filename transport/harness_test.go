@@ -40,7 +40,7 @@ func (n *network) resolve(name string) (string, error) {
 	return addr, nil
 }
 
-func (n *network) place(name, addr string) {
+func (n *network) setAddr(name, addr string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.addrs[name] = addr
@@ -73,7 +73,7 @@ func helloOf(name string) Hello {
 	return Hello{Protocol: ProtocolVersion, FeatureLevel: 1, NodeID: "id-of-" + name, Name: name, Version: "test"}
 }
 
-// config is what node uses, for a test to change.
+// config returns the configuration that the node method uses, for a test to change.
 func (n *network) config(name string) Config {
 	n.t.Helper()
 	return Config{
@@ -94,7 +94,7 @@ func (n *network) start(cfg Config) *Transport {
 		n.t.Fatal(err)
 	}
 	n.t.Cleanup(func() { _ = node.Close() })
-	n.place(cfg.Name, node.Addr().String())
+	n.setAddr(cfg.Name, node.Addr().String())
 	return node
 }
 
@@ -112,7 +112,7 @@ func (n *network) nodes(names ...string) []*Transport {
 	return nodes
 }
 
-func within(t testing.TB) context.Context {
+func timeoutContext(t testing.TB) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	t.Cleanup(cancel)
@@ -143,10 +143,10 @@ func (l *lines) logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
-// valve is a network path that can swallow everything while staying open.
+// valve is a network path that can drop all traffic while its connections stay open.
 type valve struct {
 	mu     sync.Mutex
-	closed chan struct{} // guarded by mu; non-nil: reads wait for it and writes vanish
+	closed chan struct{} // guarded by mu; if not nil, reads wait for it and writes are dropped
 }
 
 func (v *valve) dial(ctx context.Context, addr string) (net.Conn, error) {
@@ -155,7 +155,7 @@ func (v *valve) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return valveConn{conn, v}, err
 }
 
-// shut makes the path swallow; the connections of then stay so.
+// shut makes the path drop all traffic. Existing connections never recover.
 func (v *valve) shut() {
 	v.mu.Lock()
 	defer v.mu.Unlock()

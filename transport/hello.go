@@ -10,13 +10,13 @@ import (
 	"unicode/utf8"
 )
 
-// The handshake that opens every stream, after TLS:
+// Every stream starts with this handshake, after TLS:
 //
-//	dialer    hello ──────────────▶ acceptor checks; refusal ends it
+//	dialer    hello ──────────────▶ acceptor checks; a refusal ends the stream
 //	dialer    checks ◀────────────── hello
-//	dialer    accept, or refusal ──▶ acceptor hands the stream out
+//	dialer    accept, or refusal ──▶ acceptor starts using the stream
 //
-// Each message is
+// Each message has the form
 //
 //	kind 1 | length 2 | body          length <= 2048, integers big-endian
 //
@@ -24,9 +24,11 @@ import (
 //
 //	hello    protocol 4 | feature level 4 | cluster id | node id | name | api addr | peer addr | version
 //	         extensions 4 | epoch 8
-//	         each text is length 1 | printable ASCII; extensions and epoch are left out when there are none (an earlier release); what follows is ignored, so that a later release can append
 //	accept   empty
 //	refusal  code: length 1 | text; the rest is the message (cut at 512 bytes)
+//
+// Each text in a hello is a length byte followed by printable ASCII. Earlier releases leave out the extensions and the
+// epoch. Trailing bytes are ignored, so that a later release can append fields.
 const (
 	kindHello   = 1
 	kindAccept  = 2
@@ -107,7 +109,7 @@ func printable(s string) bool {
 	return true
 }
 
-// appendFault and decodeFault are the form of an error on the wire, here and in a call's answer.
+// appendFault appends the wire form of an error, as used in the handshake and in call responses. decodeFault parses it.
 func appendFault(b []byte, code, message string, maxMessage int) []byte {
 	code = code[:min(len(code), maxErrorCode)]
 	b = append(b, byte(len(code)))
@@ -120,11 +122,11 @@ func decodeFault(b []byte) (code, message string, err error) {
 		return "", "", errors.New("malformed error answer")
 	}
 	end := 1 + int(b[0])
-	return clean(b[1:end]), clean(b[end:]), nil
+	return sanitize(b[1:end]), sanitize(b[end:]), nil
 }
 
-// clean makes a peer's text safe to log: what is not printable becomes a question mark.
-func clean(b []byte) string {
+// sanitize makes a peer's text safe to log by replacing unprintable characters with question marks.
+func sanitize(b []byte) string {
 	return strings.Map(func(r rune) rune {
 		if r == utf8.RuneError || !unicode.IsPrint(r) {
 			return '?'
@@ -133,7 +135,7 @@ func clean(b []byte) string {
 	}, string(b))
 }
 
-// errorCode is the code that err carries for a peer, "" when none.
+// errorCode returns the code that err carries for a peer, or "" if it has none.
 func errorCode(err error) string {
 	var coded interface{ RPCCode() string }
 	if errors.As(err, &coded) {
@@ -167,7 +169,8 @@ func readHandshake(r io.Reader) (kind byte, body []byte, err error) {
 	return header[0], body, nil
 }
 
-// sendHello, receiveHello, sendRefusal and receiveAccept are the steps that the two sides are made of.
+// sendHello writes a hello. Both sides of the handshake are built from it and from receiveHello, sendRefusal and
+// receiveAccept.
 
 func sendHello(w io.Writer, h Hello) error {
 	body, err := encodeHello(h)
@@ -190,7 +193,7 @@ func receiveAccept(r io.Reader) error {
 	return err
 }
 
-// receive reads a message of the wanted kind; a refusal instead is a *RefusedError.
+// receive reads a message of the wanted kind. If a refusal arrives instead, it returns a *RefusedError.
 func receive(r io.Reader, want byte) ([]byte, error) {
 	kind, body, err := readHandshake(r)
 	switch {
@@ -218,8 +221,8 @@ func sendRefusal(w io.Writer, refusal error) error {
 	return writeHandshake(w, kindRefusal, appendFault(nil, errorCode(refusal), message, maxRefusal))
 }
 
-// checkPeer is the identity check of section "Identity": the hello must speak this protocol and bear
-// the name in the certificate, which must not be this node's own; the rest is for check to say.
+// checkPeer checks a peer's identity. The hello must have this protocol version and the same name as the certificate,
+// and that name must not be this node's own. All other checks are left to check.
 func checkPeer(p Peer, certName, ownName string, check func(Peer) error) error {
 	refuse := func(format string, args ...any) error {
 		return &RefusedError{Message: fmt.Sprintf(format, args...)}

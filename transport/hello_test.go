@@ -18,7 +18,7 @@ var fullHello = Hello{
 	APIAddr: "https://node-1:8200", PeerAddr: "node-1:8300", Version: "0.1.0",
 }
 
-// The vector is of the first release: a hello must be read for as long as the protocol is 1.
+// The vector comes from the first release. It must stay readable for as long as the protocol version is 1.
 func TestHelloGolden(t *testing.T) {
 	text, err := os.ReadFile("testdata/hello_v1.hex")
 	if err != nil {

@@ -15,12 +15,12 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
-// expired is a certificate's life that has ended.
+// expired is a validity period that has ended.
 var expired = Validity{From: time.Now().Add(-48 * time.Hour), For: 24 * time.Hour}
 
-// knock speaks to addr as a hand-made peer and returns the error that it meets: nil when the other
-// side sent its hello.
-func knock(t *testing.T, addr string, cfg *tls.Config, h Hello) error {
+// dialAsPeer connects to addr as a hand-made peer and returns the resulting error, or nil if the other side sent its
+// hello.
+func dialAsPeer(t *testing.T, addr string, cfg *tls.Config, h Hello) error {
 	t.Helper()
 	raw, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -39,8 +39,8 @@ func knock(t *testing.T, addr string, cfg *tls.Config, h Hello) error {
 	return err
 }
 
-// knocker is the TLS configuration of a well-behaved dialer, for a test to change.
-func knocker(cert tls.Certificate) *tls.Config {
+// dialerTLSConfig returns the TLS configuration of a well-behaved dialer, for a test to change.
+func dialerTLSConfig(cert tls.Certificate) *tls.Config {
 	return &tls.Config{
 		InsecureSkipVerify: true,
 		MinVersion:         tls.VersionTLS12,
@@ -82,7 +82,7 @@ func TestAcceptorRefuses(t *testing.T) {
 		cert   tls.Certificate
 		tls    func(*tls.Config)
 		hello  Hello
-		says   string // in the error that the dialer meets; "" when TLS may end first
+		says   string // text expected in the dialer's error; "" if TLS may fail first
 		accept bool
 	}{
 		{what: "a good peer", cert: n.cert("b"), hello: helloOf("b"), accept: true},
@@ -102,12 +102,12 @@ func TestAcceptorRefuses(t *testing.T) {
 		{what: "another cluster id", cert: n.cert("b"), hello: hello(func(h *Hello) { h.ClusterID = "other" }), says: "this is cluster one"},
 	} {
 		t.Run(test.what, func(t *testing.T) {
-			cfg := knocker(test.cert)
+			cfg := dialerTLSConfig(test.cert)
 			if test.tls != nil {
 				test.tls(cfg)
 			}
 			before := a.Stats().Refused
-			err := knock(t, a.Addr().String(), cfg, test.hello)
+			err := dialAsPeer(t, a.Addr().String(), cfg, test.hello)
 			if (err == nil) != test.accept {
 				t.Fatalf("met %v", err)
 			}
@@ -135,7 +135,7 @@ type coded struct{ code, message string }
 func (e coded) Error() string   { return e.message }
 func (e coded) RPCCode() string { return e.code }
 
-// impostor is a TLS server with cert that says hello and then serves nothing.
+// impostor starts a TLS server with cert that sends a hello and then serves nothing.
 func impostor(t *testing.T, cert tls.Certificate, h Hello) (addr string) {
 	t.Helper()
 	listener, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{
@@ -203,8 +203,8 @@ func TestDialerRefuses(t *testing.T) {
 	} {
 		for _, channel := range []Channel{ChannelRaft, ChannelRPC, ChannelGossip} {
 			t.Run(test.what+" "+string(channel), func(t *testing.T) {
-				n.place("b", impostor(t, test.cert, test.hello))
-				s, err := a.dial(within(t), "b", "", channel)
+				n.setAddr("b", impostor(t, test.cert, test.hello))
+				s, err := a.dial(timeoutContext(t), "b", "", channel)
 				if test.accept {
 					if err != nil {
 						t.Fatal(err)
@@ -248,7 +248,7 @@ func TestNewRefusesItsOwnBadCertificate(t *testing.T) {
 	}
 }
 
-// Both sides see each other's hello and key, and the refusal of either reaches the other with its code.
+// Each side sees the other's hello and key. A refusal by either side reaches the other with its code.
 func TestHelloIsExchanged(t *testing.T) {
 	n := newNetwork(t)
 	seen := map[string]chan Peer{"a": make(chan Peer, 1), "b": make(chan Peer, 1)}
@@ -262,7 +262,7 @@ func TestHelloIsExchanged(t *testing.T) {
 	}
 	a, b := start("a"), start("b")
 	b.Handle("echo", func(_ context.Context, p Peer, _ []byte) ([]byte, error) { return []byte(p.Name + " " + p.NodeID), nil })
-	answer, err := a.Call(within(t), "b", "echo", nil)
+	answer, err := a.Call(timeoutContext(t), "b", "echo", nil)
 	if err != nil || string(answer) != "a id-of-a" {
 		t.Fatalf("%q, %v", answer, err)
 	}
@@ -294,7 +294,7 @@ func TestKeyHashFollowsTheKey(t *testing.T) {
 	a := n.start(cfg)
 	cert := n.cert("b")
 	for _, c := range []tls.Certificate{cert, cert, n.cert("b")} {
-		if err := knock(t, a.Addr().String(), knocker(c), helloOf("b")); err != nil {
+		if err := dialAsPeer(t, a.Addr().String(), dialerTLSConfig(c), helloOf("b")); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -322,12 +322,12 @@ func TestRefusalReachesTheOtherSide(t *testing.T) {
 			}
 			a, b := start("a"), start("b")
 			b.Handle("echo", echo)
-			_, err := a.Call(within(t), "b", "echo", nil)
+			_, err := a.Call(timeoutContext(t), "b", "echo", nil)
 			var refused *RefusedError
 			if !errors.As(err, &refused) || refused.Remote != (refuser == "b") || refused.Code != "removed" || !NeverRan(err) {
 				t.Fatalf("%v", err)
 			}
-			if refuser == "a" { // the acceptor learns it too
+			if refuser == "a" { // The accepting side also learns of the refusal.
 				wait.Until(t, "b logs the refusal", func() bool { return logs["b"].contains("refused by the peer") })
 			}
 			if b.Stats().CallsServed != 0 {
@@ -350,7 +350,7 @@ func TestRecheckClosesWhatIsRefusedNow(t *testing.T) {
 	b := n.start(cfg)
 	b.Handle("echo", echo)
 	a := n.node("a")
-	if _, err := a.Call(within(t), "b", "echo", nil); err != nil {
+	if _, err := a.Call(timeoutContext(t), "b", "echo", nil); err != nil {
 		t.Fatal(err)
 	}
 	b.Recheck()
@@ -363,7 +363,7 @@ func TestRecheckClosesWhatIsRefusedNow(t *testing.T) {
 		t.Fatalf("%d streams after the peer was removed", open)
 	}
 	wait.Until(t, "the removed node is told", func() bool {
-		_, err := a.Call(within(t), "b", "echo", nil)
+		_, err := a.Call(timeoutContext(t), "b", "echo", nil)
 		return err != nil && strings.Contains(err.Error(), "was removed")
 	})
 }
@@ -372,7 +372,7 @@ func TestRecheckClosesExpired(t *testing.T) {
 	n := newNetwork(t)
 	nodes := n.nodes("a", "b")
 	nodes[1].Handle("echo", echo)
-	if _, err := nodes[0].Call(within(t), "b", "echo", nil); err != nil {
+	if _, err := nodes[0].Call(timeoutContext(t), "b", "echo", nil); err != nil {
 		t.Fatal(err)
 	}
 	nodes[0].mu.Lock()
@@ -386,7 +386,7 @@ func TestRecheckClosesExpired(t *testing.T) {
 	}
 }
 
-// A connection that never speaks holds a handshake's place only, and Close does not wait for it.
+// A silent connection occupies only a handshake slot, and Close does not wait for it.
 func TestCloseEndsHandshakes(t *testing.T) {
 	n := newNetwork(t)
 	a := n.node("a")
@@ -399,7 +399,7 @@ func TestCloseEndsHandshakes(t *testing.T) {
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.Call(within(t), "b", "echo", nil); !errors.Is(err, ErrClosed) || !NeverRan(err) {
+	if _, err := a.Call(timeoutContext(t), "b", "echo", nil); !errors.Is(err, ErrClosed) || !NeverRan(err) {
 		t.Errorf("a call after Close: %v", err)
 	}
 }
@@ -418,7 +418,7 @@ func TestHandshakesAreBounded(t *testing.T) {
 			oldest = conn
 		}
 	}
-	if err := knock(t, a.Addr().String(), knocker(n.cert("b")), helloOf("b")); err != nil {
+	if err := dialAsPeer(t, a.Addr().String(), dialerTLSConfig(n.cert("b")), helloOf("b")); err != nil {
 		t.Errorf("silent connections keep a node out: %v", err)
 	}
 	_ = oldest.SetReadDeadline(time.Now().Add(handshakeTimeout / 2))

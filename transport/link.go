@@ -16,37 +16,37 @@ import (
 )
 
 const (
-	readBuffer   = 32 << 10
-	writeChunk   = 64 << 10         // frames are joined into writes up to this size
-	writeTimeout = 5 * time.Second  // of one write
-	queueBytes   = 2 * maxFrameBody // frames waiting to be written
-	maxSilent    = 3                // pings without a byte from the peer
+	readBuffer     = 32 << 10
+	writeChunk     = 64 << 10         // Frames are combined into writes of up to this size.
+	writeTimeout   = 5 * time.Second  // timeout of one write
+	queueBytes     = 2 * maxFrameBody // maximum bytes of frames waiting to be written
+	maxMissedPings = 3                // unanswered pings after which the link fails
 )
 
 var errSilent = errors.New("the peer is silent")
 
-// link is a call connection, either end: a writer that joins waiting frames into one write, a reader,
-// and pings that find out that the peer is gone when TCP does not say so.
+// link is either end of a call connection. It has a writer that combines queued frames into one write, a reader, and
+// pings that detect a dead peer when TCP does not.
 //
-// It fails once, by whichever side notices first; the writer goroutine then settles what was queued,
-// when it is certain which frames were never wholly written.
+// A link fails only once, as soon as the reader or the writer notices an error. The writer goroutine then cleans up the
+// queue, because only then is it certain which frames were never written completely.
 type link struct {
-	stream *stream
-	limit  int // of a body read
-	room   *semaphore.Weighted
-	heard  atomic.Uint64 // bytes read
-	wake   chan struct{} // capacity 1: the queue is not empty
-	down   chan struct{} // closed when the link has failed
+	stream     *stream
+	limit      int // maximum size of a received body
+	queueSpace *semaphore.Weighted
+	bytesRead  atomic.Uint64 // bytes read
+	wake       chan struct{} // capacity 1; signals that the queue is not empty
+	down       chan struct{} // closed when the link has failed
 
 	mu      sync.Mutex
 	queue   []outgoing // guarded by mu
 	cancels []uint64   // guarded by mu: calls to cancel at the peer
-	ping    bool       // guarded by mu: one is due
-	pong    bool       // guarded by mu: one is due
+	ping    bool       // guarded by mu: a ping must be sent
+	pong    bool       // guarded by mu: a pong must be sent
 	err     error      // guarded by mu: why the link failed
 }
 
-// outgoing is a frame that waits to be written, of a call when the link is the dialer's.
+// outgoing is a frame that is waiting to be written. On the dialer's side, call is the call that it belongs to.
 type outgoing struct {
 	frame []byte
 	call  *call
@@ -54,15 +54,15 @@ type outgoing struct {
 
 func newLink(s *stream, maxFrame int) *link {
 	return &link{
-		stream: s,
-		limit:  maxFrame + requestOverhead,
-		room:   semaphore.NewWeighted(queueBytes),
-		wake:   make(chan struct{}, 1),
-		down:   make(chan struct{}),
+		stream:     s,
+		limit:      maxFrame + requestOverhead,
+		queueSpace: semaphore.NewWeighted(queueBytes),
+		wake:       make(chan struct{}, 1),
+		down:       make(chan struct{}),
 	}
 }
 
-// fail closes the connection; the first reason stays.
+// fail closes the connection. Only the first error is kept.
 func (l *link) fail(err error) {
 	l.mu.Lock()
 	first := l.err == nil
@@ -82,17 +82,17 @@ func (l *link) failed() error {
 	return l.err
 }
 
-// send queues a frame, when there is room for it. register, if any, runs under l.mu together with the
-// queueing.
+// send waits for space in the queue and then queues a frame. If register is not nil, it runs under l.mu, atomically
+// with the queueing.
 func (l *link) send(ctx context.Context, out outgoing, register func()) error {
 	size := int64(len(out.frame))
-	if err := l.room.Acquire(ctx, size); err != nil {
+	if err := l.queueSpace.Acquire(ctx, size); err != nil {
 		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.err != nil {
-		l.room.Release(size)
+		l.queueSpace.Release(size)
 		return l.err
 	}
 	if register != nil {
@@ -110,7 +110,7 @@ func (l *link) signal() {
 	}
 }
 
-// sendPong answers a ping; any number of pings in a row gets one.
+// sendPong schedules the response to a ping. Several pings in a row get a single pong.
 func (l *link) sendPong() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -118,10 +118,10 @@ func (l *link) sendPong() {
 	l.signal()
 }
 
-// read gives each frame to use until the connection or use fails, which fails the link. An oversized
-// frame is given without a body and with errBodyTooLong.
+// read passes each frame to use until the connection or use returns an error, which fails the link. An oversized frame
+// is passed without a body and with tooLong set.
 func (l *link) read(use func(h header, body []byte, tooLong bool) error) {
-	in := bufio.NewReaderSize(countingReader{l.stream, &l.heard}, readBuffer)
+	in := bufio.NewReaderSize(countingReader{l.stream, &l.bytesRead}, readBuffer)
 	for {
 		h, body, err := readFrame(in, l.limit)
 		tooLong := errors.Is(err, errBodyTooLong)
@@ -142,7 +142,7 @@ func (l *link) read(use func(h header, body []byte, tooLong bool) error) {
 	}
 }
 
-// write writes what is queued until the link fails, then returns with an empty queue.
+// write writes queued frames until the link fails. The queue is empty when it returns.
 func (l *link) write(keepAlive time.Duration) {
 	ticker := time.NewTimer(tick.Until(keepAlive))
 	defer ticker.Stop()
@@ -154,15 +154,15 @@ func (l *link) write(keepAlive time.Duration) {
 	for {
 		select {
 		case <-l.down:
-			l.settle()
+			l.drain()
 			return
 		case <-ticker.C:
 			ticker.Reset(tick.Until(keepAlive))
-			if now := l.heard.Load(); now != heard {
+			if now := l.bytesRead.Load(); now != heard {
 				heard, silent = now, 0
 				continue
 			}
-			if silent++; silent > maxSilent {
+			if silent++; silent > maxMissedPings {
 				l.fail(errSilent)
 				continue
 			}
@@ -179,13 +179,13 @@ func (l *link) write(keepAlive time.Duration) {
 // flush writes the whole queue, chunk by chunk.
 func (l *link) flush(buf []byte) []byte {
 	for {
-		chunk, frames := l.take(buf[:0])
+		chunk, frames := l.nextChunk(buf[:0])
 		if len(chunk) == 0 {
 			return chunk
 		}
 		_ = l.stream.SetWriteDeadline(time.Now().Add(writeTimeout))
 		n, err := l.stream.Write(chunk)
-		l.written(frames, n, err)
+		l.finishChunk(frames, n, err)
 		if err != nil {
 			l.fail(err)
 			return nil
@@ -196,9 +196,9 @@ func (l *link) flush(buf []byte) []byte {
 	}
 }
 
-// take moves frames from the queue to buf: those that fit writeChunk, at least one. Calls that were
-// given up while they waited are left out; from here on the others count as sent.
-func (l *link) take(buf []byte) ([]byte, []outgoing) {
+// nextChunk moves as many frames as fit in writeChunk from the queue to buf, and at least one. It skips calls that were
+// abandoned while queued. The other calls count as sent from now on.
+func (l *link) nextChunk(buf []byte) ([]byte, []outgoing) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.err != nil {
@@ -220,7 +220,7 @@ func (l *link) take(buf []byte) ([]byte, []outgoing) {
 		l.queue[0] = outgoing{}
 		l.queue = l.queue[1:]
 		if out.call != nil && out.call.abandoned {
-			l.room.Release(int64(len(out.frame)))
+			l.queueSpace.Release(int64(len(out.frame)))
 			continue
 		}
 		buf = append(buf, out.frame...)
@@ -236,25 +236,25 @@ func (l *link) take(buf []byte) ([]byte, []outgoing) {
 	return buf, frames
 }
 
-// written settles the frames of a chunk of which n bytes were written. The peer acts on whole frames
-// only, so one whose end was not written was never run.
-func (l *link) written(frames []outgoing, n int, err error) {
+// finishChunk updates the frames of a chunk after n of its bytes were written. The peer acts only on complete frames,
+// so a call whose frame was not written completely never ran.
+func (l *link) finishChunk(frames []outgoing, n int, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, out := range frames {
-		l.room.Release(int64(len(out.frame)))
+		l.queueSpace.Release(int64(len(out.frame)))
 		if err != nil && out.call != nil && out.call.end > n {
 			out.call.sent = false
 		}
 	}
 }
 
-// settle empties the queue of a failed link.
-func (l *link) settle() {
+// drain empties the queue of a failed link.
+func (l *link) drain() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, out := range l.queue {
-		l.room.Release(int64(len(out.frame)))
+		l.queueSpace.Release(int64(len(out.frame)))
 	}
 	l.queue = nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
-// A peer that comes back is called again at once, at its new address, however stale the connection.
+// A restarted peer can be called at once at its new address, even if the old connection is stale.
 func TestRedialAfterRestart(t *testing.T) {
 	n := newNetwork(t)
 	a := n.node("a")
@@ -22,10 +22,10 @@ func TestRedialAfterRestart(t *testing.T) {
 		cfg.Cert = cert
 		b := n.start(cfg)
 		b.Handle("echo", echo)
-		// Right after a restart the old connection may look alive still, and then a call on it is
-		// answered "unknown" at worst; it never blocks the next.
+		// Right after a restart the old connection may still look alive. At worst, a call on it ends with an unknown
+		// outcome. It never blocks the next call.
 		wait.Until(t, "an answer", func() bool {
-			answer, err := a.Call(within(t), "b", "echo", []byte("x"))
+			answer, err := a.Call(timeoutContext(t), "b", "echo", []byte("x"))
 			return err == nil && string(answer) == "x"
 		})
 		if dials := a.Stats().Dials; dials != uint64(round+1) {
@@ -37,7 +37,7 @@ func TestRedialAfterRestart(t *testing.T) {
 	}
 }
 
-// deadWriter is a connection whose next write fails after so many bytes.
+// deadWriter is a connection whose next write fails after a given number of bytes.
 type deadWriter struct {
 	net.Conn
 	armed *atomic.Bool
@@ -52,8 +52,8 @@ func (c deadWriter) Write(b []byte) (int, error) {
 	return n, errors.New("connection reset by test")
 }
 
-// A request of which the connection did not take the end was not run, and is sent again on a new
-// connection without the caller noticing.
+// A request that was not written completely cannot have run, so it is resent on a new connection without the caller
+// noticing.
 func TestStaleConnectionIsRetried(t *testing.T) {
 	for _, after := range []int{0, 5, 30} {
 		n := newNetwork(t)
@@ -73,7 +73,7 @@ func TestStaleConnectionIsRetried(t *testing.T) {
 		}
 		a := n.start(cfg)
 		for i := range 3 {
-			if _, err := a.Call(within(t), "b", "count", nil); err != nil {
+			if _, err := a.Call(timeoutContext(t), "b", "count", nil); err != nil {
 				t.Fatalf("cut at %d bytes, call %d: %v", after, i, err)
 			}
 			armed.Store(true)
@@ -84,21 +84,21 @@ func TestStaleConnectionIsRetried(t *testing.T) {
 	}
 }
 
-// mortal is a connection that fails after so many writes.
-type mortal struct {
+// writeLimitedConn is a connection that fails after a given number of writes.
+type writeLimitedConn struct {
 	net.Conn
 	writes *atomic.Int32
 	limit  int32
 }
 
-func (c mortal) Write(b []byte) (int, error) {
+func (c writeLimitedConn) Write(b []byte) (int, error) {
 	if c.writes.Add(1) > c.limit {
 		return 0, errors.New("connection reset by test")
 	}
 	return c.Conn.Write(b)
 }
 
-// When a fresh connection dies too, the call fails and says that it was never sent.
+// If the new connection also fails, the call fails with an error that says it was never sent.
 func TestStaleConnectionIsRetriedOnce(t *testing.T) {
 	n := newNetwork(t)
 	b := n.node("b")
@@ -107,22 +107,22 @@ func TestStaleConnectionIsRetriedOnce(t *testing.T) {
 	var limit atomic.Int32
 	limit.Store(1000)
 	cfg := n.config("a")
-	cfg.KeepAlive = time.Hour // no ping among the counted writes
+	cfg.KeepAlive = time.Hour // Keep pings out of the write count.
 	cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 		var d net.Dialer
 		conn, err := d.DialContext(ctx, "tcp", addr)
 		if dials.Add(1) == 1 {
-			return mortal{conn, &writes, 1000}, err
+			return writeLimitedConn{conn, &writes, 1000}, err
 		}
-		return mortal{conn, new(atomic.Int32), limit.Load()}, err
+		return writeLimitedConn{conn, new(atomic.Int32), limit.Load()}, err
 	}
 	a := n.start(cfg)
-	if _, err := a.Call(within(t), "b", "echo", nil); err != nil {
+	if _, err := a.Call(timeoutContext(t), "b", "echo", nil); err != nil {
 		t.Fatal(err)
 	}
-	limit.Store(writes.Load() - 1) // later connections get through the handshake and no further
+	limit.Store(writes.Load() - 1) // Later connections fail right after the handshake.
 	writes.Store(1000)
-	if _, err := a.Call(within(t), "b", "echo", nil); !NeverRan(err) || !errors.Is(err, ErrDisconnected) {
+	if _, err := a.Call(timeoutContext(t), "b", "echo", nil); !NeverRan(err) || !errors.Is(err, ErrDisconnected) {
 		t.Errorf("%v", err)
 	}
 	if b.Stats().CallsServed != 1 || dials.Load() != 2 {
@@ -130,19 +130,19 @@ func TestStaleConnectionIsRetriedOnce(t *testing.T) {
 	}
 }
 
-// gated is a connection whose writes wait while the gate is shut.
-type gated struct {
+// pausableConn is a connection whose writes block while its mutex is locked.
+type pausableConn struct {
 	net.Conn
 	gate *sync.RWMutex
 }
 
-func (c gated) Write(b []byte) (int, error) {
+func (c pausableConn) Write(b []byte) (int, error) {
 	c.gate.RLock()
 	defer c.gate.RUnlock()
 	return c.Conn.Write(b)
 }
 
-// A call given up while its request waits behind a stuck write was never sent, and never will be.
+// A call that is abandoned while its request is queued behind a stuck write is never sent.
 func TestGivenUpInTheQueue(t *testing.T) {
 	n := newNetwork(t)
 	var gate sync.RWMutex
@@ -150,7 +150,7 @@ func TestGivenUpInTheQueue(t *testing.T) {
 	cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 		var d net.Dialer
 		conn, err := d.DialContext(ctx, "tcp", addr)
-		return gated{conn, &gate}, err
+		return pausableConn{conn, &gate}, err
 	}
 	a, b := n.start(cfg), n.node("b")
 	var served sync.Map
@@ -166,13 +166,13 @@ func TestGivenUpInTheQueue(t *testing.T) {
 		}()
 		return result
 	}
-	if err := <-call(within(t), "before"); err != nil {
+	if err := <-call(timeoutContext(t), "before"); err != nil {
 		t.Fatal(err)
 	}
 	link := a.caller("b").current
 	queued := func(n int) bool { link.mu.Lock(); defer link.mu.Unlock(); return len(link.queue) == n }
 	gate.Lock()
-	first := call(within(t), "stuck")
+	first := call(timeoutContext(t), "stuck")
 	wait.Until(t, "the first is being written", func() bool {
 		link.mu.Lock()
 		defer link.mu.Unlock()
@@ -189,7 +189,7 @@ func TestGivenUpInTheQueue(t *testing.T) {
 	if err := <-first; err != nil {
 		t.Errorf("the first: %v", err)
 	}
-	if err := <-call(within(t), "after"); err != nil {
+	if err := <-call(timeoutContext(t), "after"); err != nil {
 		t.Error(err)
 	}
 	if _, ran := served.Load("given up"); ran {
@@ -197,7 +197,7 @@ func TestGivenUpInTheQueue(t *testing.T) {
 	}
 }
 
-// A peer that has vanished without a word is found out by the pings, and the call says "unknown".
+// Pings detect a peer that has silently vanished, and the call reports an unknown outcome.
 func TestSilentPeerIsFoundOut(t *testing.T) {
 	n := newNetwork(t)
 	path := &valve{}
@@ -205,7 +205,7 @@ func TestSilentPeerIsFoundOut(t *testing.T) {
 	cfg.Dial = path.dial
 	cfg.KeepAlive = 20 * time.Millisecond
 	a, b := n.start(cfg), n.node("b")
-	w := newWaiting()
+	w := newBlockingHandler()
 	b.Handle("wait", w.handle)
 	result := make(chan error, 1)
 	go func() {
@@ -221,23 +221,23 @@ func TestSilentPeerIsFoundOut(t *testing.T) {
 	<-w.ended
 }
 
-// A quiet connection to a living peer stays.
+// An idle connection to a live peer stays open.
 func TestQuietConnectionStays(t *testing.T) {
 	n := newNetwork(t)
 	cfg := n.config("a")
 	cfg.KeepAlive = 50 * time.Millisecond
 	a, b := n.start(cfg), n.node("b")
-	w := newWaiting()
+	w := newBlockingHandler()
 	b.Handle("wait", w.handle)
 	result := make(chan error, 1)
 	go func() {
-		_, err := a.Call(within(t), "b", "wait", nil)
+		_, err := a.Call(timeoutContext(t), "b", "wait", nil)
 		result <- err
 	}()
 	<-w.started
 	tick := time.NewTicker(cfg.KeepAlive)
 	defer tick.Stop()
-	for range 3 * maxSilent {
+	for range 3 * maxMissedPings {
 		<-tick.C
 	}
 	close(w.release)
@@ -260,9 +260,9 @@ func TestBadFramesEndTheConnection(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			n := newNetwork(t)
 			nodes := n.nodes("a", "b")
-			w := newWaiting()
+			w := newBlockingHandler()
 			nodes[1].Handle("wait", w.handle)
-			s, err := nodes[0].dial(within(t), "b", "", ChannelRPC)
+			s, err := nodes[0].dial(timeoutContext(t), "b", "", ChannelRPC)
 			if err != nil {
 				t.Fatal(err)
 			}

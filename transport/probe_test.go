@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// A TCP check is no refused peer, whether it closes or resets the connection. A stranger that talks still is one.
+// A TCP health check is not logged as a refused peer, whether it closes or resets the connection. An unknown client
+// that sends data is.
 func TestProbeIsNoRefusal(t *testing.T) {
 	n := newNetwork(t)
 	log, cfg := &lines{}, n.config("a")

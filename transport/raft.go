@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raftLayer is the raft.StreamLayer: a server's address is the node's name, or what Incarnation makes of it.
+// raftLayer implements raft.StreamLayer. A server's address is the node's name, or an address returned by Incarnation.
 type raftLayer struct {
 	owner    *Transport
 	accepted chan *stream
@@ -23,22 +23,22 @@ func newRaftLayer(t *Transport) *raftLayer {
 	return &raftLayer{owner: t, accepted: make(chan *stream), done: make(chan struct{})}
 }
 
-// RaftLayer is the stream layer for raft.NewNetworkTransport; a server's address is the node's name.
-// Each call returns the same layer, and closing it (which raft's transport does) is for good.
+// RaftLayer returns the stream layer for raft.NewNetworkTransport. A server's address is the node's name. Every call
+// returns the same layer, and it cannot be reopened once Raft's transport has closed it.
 func (t *Transport) RaftLayer() raft.StreamLayer { return t.raft }
 
-// CutRaft closes all Raft streams, dialed and accepted, and while cut is true refuses new ones. Calls
-// and gossip go on.
+// CutRaft(true) closes all Raft streams, dialed and accepted, and refuses new Raft streams until CutRaft(false) is
+// called. Calls and gossip are not affected.
 func (t *Transport) CutRaft(cut bool) {
 	t.mu.Lock()
-	t.cut = cut
+	t.raftCut = cut
 	t.mu.Unlock()
 	if cut {
 		t.closeRaft()
 	}
 }
 
-// closeRaft closes the open Raft streams. New ones are refused already, so none is missed.
+// closeRaft closes the open Raft streams. The caller has already blocked new streams, so none is missed.
 func (t *Transport) closeRaft() {
 	t.mu.Lock()
 	open := t.openStreams(func(s *stream) bool { return s.peer.Channel == ChannelRaft })
@@ -48,7 +48,7 @@ func (t *Transport) closeRaft() {
 	}
 }
 
-// offer hands an accepted stream to Raft, which must take it soon.
+// offer passes an accepted stream to Raft. It closes the stream if Raft does not take it in time.
 func (l *raftLayer) offer(s *stream) {
 	timer := time.NewTimer(handshakeTimeout)
 	defer timer.Stop()
@@ -73,7 +73,7 @@ func (l *raftLayer) Accept() (net.Conn, error) {
 	return nil, ErrClosed
 }
 
-// Close ends the layer and its streams; calls and gossip go on.
+// Close closes the layer and its streams. Calls and gossip are not affected.
 func (l *raftLayer) Close() error {
 	l.once.Do(func() {
 		close(l.done)
@@ -91,16 +91,17 @@ func (l *raftLayer) isClosed() bool {
 	}
 }
 
-// Addr is this node's address among Raft's servers: its name.
+// Addr returns this node's Raft address, which is its name.
 func (l *raftLayer) Addr() net.Addr { return nodeAddr(l.owner.cfg.Name) }
 
-// Incarnation is the address of the one incarnation of the node called name that has this node id. A stream to it is
-// opened to no other: what Raft asks of a voter is not for whoever has taken its name.
+// Incarnation returns the Raft address of the node with the given name and node id. Dialing that address fails for any
+// other incarnation, so that Raft's messages for a voter never reach another node that has taken over the name.
 func Incarnation(name, nodeID string) raft.ServerAddress {
 	return raft.ServerAddress(name + "@" + nodeID)
 }
 
-// Dial opens a stream to an address that Incarnation made, or to whoever has the name that is the address.
+// Dial opens a stream to an address returned by Incarnation. If the address is a plain name, any node with that name is
+// accepted.
 func (l *raftLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(l.owner.ctx, timeout)
 	defer cancel()

@@ -54,7 +54,7 @@ func TestCutRaft(t *testing.T) {
 	a, b := nodes[0], nodes[1]
 	b.Handle("echo", echo)
 	a.Handle("echo", echo)
-	ctx := within(t)
+	ctx := timeoutContext(t)
 	accepted := make(chan net.Conn, 4)
 	for _, node := range nodes {
 		go func() {
@@ -109,11 +109,11 @@ func TestCutRaft(t *testing.T) {
 	open(a, b)
 	open(b, a)
 	call()
-	if a.Stats().Dials != 3 { // one for calls, two for Raft: the calls never lost their connection
+	if a.Stats().Dials != 3 { // One dial is for calls and two are for Raft, so the calls never lost their connection.
 		t.Errorf("%+v", a.Stats())
 	}
 
-	// A closed layer stays closed, and a lifted cut does not open it again.
+	// A closed layer stays closed, even when a cut is lifted.
 	_ = a.RaftLayer().Close()
 	a.CutRaft(true)
 	a.CutRaft(false)
@@ -156,8 +156,8 @@ func startRaft(t *testing.T, node *Transport, servers []raft.Server) raftNode {
 	return raftNode{server, node}
 }
 
-// A whole Raft over the port: it elects, commits, loses its leader to a cut, elects another, and takes
-// the old one back.
+// Raft runs over the transport: it elects a leader, commits, loses the leader to a cut, elects another, and takes the
+// old leader back as a member.
 func TestRaftOverTransport(t *testing.T) {
 	n := newNetwork(t)
 	names := []string{"a", "b", "c"}
@@ -169,7 +169,7 @@ func TestRaftOverTransport(t *testing.T) {
 	for _, transport := range n.nodes(names...) {
 		nodes = append(nodes, startRaft(t, transport, servers))
 	}
-	// commit has a leader other than not commit an entry and returns that leader.
+	// commit waits until a leader commits an entry, and returns that leader. The node passed as not is excluded.
 	commit := func(not *raftNode) (leader *raftNode) {
 		t.Helper()
 		wait.Until(t, "a leader commits", func() bool {

@@ -11,7 +11,7 @@ import (
 	"slices"
 )
 
-// credentials is what a node shows its peers and whom it believes. It is never changed.
+// credentials holds the node's certificate and the CAs that it trusts. It is immutable.
 type credentials struct {
 	cert   tls.Certificate
 	ca     *x509.CertPool
@@ -33,9 +33,9 @@ func newCredentials(cert tls.Certificate, ca *x509.CertPool) *credentials {
 	}}
 }
 
-// client verifies by hand what crypto/tls would verify by host name: a node is known by the name
-// in its lockstep:// URI, wherever it is reached. InsecureSkipVerify turns off the host name check
-// and the chain check; VerifyConnection, which always runs, makes the chain check.
+// client returns the TLS configuration for dialing a node. A node is identified by the name in its lockstep:// URI, not
+// by its host name, so the certificate is verified manually. InsecureSkipVerify turns off both the host name check and
+// the chain check. VerifyConnection always runs and performs the chain check.
 func (c *credentials) client(name string, channel Channel) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
@@ -57,10 +57,10 @@ func (c *credentials) client(name string, channel Channel) *tls.Config {
 	}
 }
 
-// Renew replaces Config.Cert and Config.CA, which CheckNode has accepted, for every new stream. With another certificate
-// the open streams are closed, so that the peers know this node by the new one only.
+// Renew replaces Config.Cert and Config.CA for all new streams. Both must have passed CheckNode. If the certificate has
+// changed, the open streams are closed, so that peers know this node only by the new certificate.
 func (t *Transport) Renew(cert tls.Certificate, ca *x509.CertPool) {
-	old := t.shown.Swap(newCredentials(cert, ca))
+	old := t.creds.Swap(newCredentials(cert, ca))
 	if sameChain(old.cert, cert) {
 		return
 	}
@@ -72,9 +72,9 @@ func (t *Transport) Renew(cert tls.Certificate, ca *x509.CertPool) {
 	}
 }
 
-// keep closes a stream whose handshake Renew has overtaken.
-func (t *Transport) keep(s *stream, shown *credentials) error {
-	if sameChain(shown.cert, t.shown.Load().cert) {
+// closeIfRenewed closes a stream and returns an error if the certificate was renewed during its handshake.
+func (t *Transport) closeIfRenewed(s *stream, shown *credentials) error {
+	if sameChain(shown.cert, t.creds.Load().cert) {
 		return nil
 	}
 	_ = s.Close()
@@ -85,8 +85,8 @@ func sameChain(a, b tls.Certificate) bool {
 	return slices.EqualFunc(a.Certificate, b.Certificate, bytes.Equal)
 }
 
-// Try shows the node called name another certificate, on a stream that it closes again, and returns why that node does not
-// take it: ErrUnreachable when it did not say.
+// Try tests whether the named node accepts cert, using a temporary stream. It returns the node's reason for refusing,
+// or ErrUnreachable if the node gave no verdict.
 func (t *Transport) Try(ctx context.Context, name string, cert tls.Certificate) error {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -100,7 +100,7 @@ func (t *Transport) Try(ctx context.Context, name string, cert tls.Certificate) 
 		return unreachable(err)
 	}
 	defer raw.Close()
-	conf, believed := newCredentials(cert, t.shown.Load().ca).client(name, ChannelRPC), false
+	conf, believed := newCredentials(cert, t.creds.Load().ca).client(name, ChannelRPC), false
 	verify := conf.VerifyConnection
 	conf.VerifyConnection = func(state tls.ConnectionState) error {
 		err := verify(state)
@@ -119,7 +119,7 @@ func (t *Transport) Try(ctx context.Context, name string, cert tls.Certificate) 
 	return fmt.Errorf("node %s: %w", name, err)
 }
 
-// Unbelieved returns those of the nodes called names that have not shown a certificate which leads to one of cas.
+// Untrusted returns the names of the nodes that have not presented a certificate that chains to one of cas.
 func (t *Transport) Untrusted(cas *x509.CertPool, names []string) (all []string) {
 	t.mu.Lock()
 	open := t.openStreams(func(*stream) bool { return true })

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
-// After Renew every peer sees the new certificate, whoever opened the stream, and calls go on.
+// After Renew every peer sees the new certificate, whichever side opened the stream, and calls keep working.
 func TestRenew(t *testing.T) {
 	n := newNetwork(t)
 	seen := map[string]chan [32]byte{"a": make(chan [32]byte, 100), "b": make(chan [32]byte, 100)}
@@ -25,7 +25,10 @@ func TestRenew(t *testing.T) {
 	talk := func() (byA, byB [32]byte) {
 		t.Helper()
 		for from, to := range map[*Transport]string{a: "b", b: "a"} {
-			wait.Until(t, "an answer", func() bool { _, err := from.Call(within(t), to, "echo", nil); return err == nil })
+			wait.Until(t, "an answer", func() bool {
+				_, err := from.Call(timeoutContext(t), to, "echo", nil)
+				return err == nil
+			})
 		}
 		for len(seen["a"]) > 0 {
 			byA = <-seen["a"]
@@ -47,7 +50,7 @@ func TestRenew(t *testing.T) {
 	}
 }
 
-// Before a certificate is shown to all, each peer can be asked whether it takes it.
+// Each peer can be asked whether it accepts a certificate before the node switches to it.
 func TestTry(t *testing.T) {
 	n := newNetwork(t)
 	a := n.node("a")
@@ -60,11 +63,12 @@ func TestTry(t *testing.T) {
 		return nil
 	}
 	b := n.start(cfg)
-	if err := a.Try(within(t), "b", n.cert("a")); err != nil {
+	if err := a.Try(timeoutContext(t), "b", n.cert("a")); err != nil {
 		t.Error(err)
 	}
 	refuses.Store(true)
-	if err := a.Try(within(t), "b", n.cert("a")); err == nil || errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "another key") {
+	if err := a.Try(timeoutContext(t), "b", n.cert("a")); err == nil || errors.Is(err, ErrUnreachable) ||
+		!strings.Contains(err.Error(), "another key") {
 		t.Errorf("refused by name: %v", err)
 	}
 	refuses.Store(false)
@@ -72,19 +76,20 @@ func TestTry(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := a.Try(within(t), "b", nodeCert(t, other, "a", Validity{})); err == nil || errors.Is(err, ErrUnreachable) {
+	if err := a.Try(timeoutContext(t), "b", nodeCert(t, other, "a", Validity{})); err == nil ||
+		errors.Is(err, ErrUnreachable) {
 		t.Errorf("of another CA: %v", err)
 	}
 	if both := pool(n.ca, other); len(b.Untrusted(both, []string{"a"})) != 1 {
 		t.Error("a peer is believed that has no stream open")
 	}
 	b.Close()
-	if err := a.Try(within(t), "b", n.cert("a")); !errors.Is(err, ErrUnreachable) {
+	if err := a.Try(timeoutContext(t), "b", n.cert("a")); !errors.Is(err, ErrUnreachable) {
 		t.Errorf("nobody there: %v", err)
 	}
 }
 
-// While the CA changes, it can be told who would be cut off by the new one alone.
+// During a CA change, the transport reports which nodes would be cut off if only the new CA were trusted.
 func TestUnbelieved(t *testing.T) {
 	n := newNetwork(t)
 	next, err := NewCA("next", Validity{})
@@ -94,11 +99,14 @@ func TestUnbelieved(t *testing.T) {
 	nodes := n.nodes("a", "b", "c")
 	for _, node := range nodes {
 		node.Handle("echo", echo)
-		node.Renew(node.shown.Load().cert, pool(n.ca, next))
+		node.Renew(node.creds.Load().cert, pool(n.ca, next))
 	}
 	a, b := nodes[0], nodes[1]
 	talk := func(from *Transport, to string) {
-		wait.Until(t, "an answer", func() bool { _, err := from.Call(within(t), to, "echo", nil); return err == nil })
+		wait.Until(t, "an answer", func() bool {
+			_, err := from.Call(timeoutContext(t), to, "echo", nil)
+			return err == nil
+		})
 	}
 	talk(a, "b")
 	talk(b, "a")

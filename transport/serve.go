@@ -10,16 +10,16 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/trace"
 )
 
-// servedFrames bounds the requests of one connection that are being run by their size: so many times
-// the frame limit.
+// servedFrames limits the total size of one connection's running requests, as a multiple of the frame limit.
 const servedFrames = 32
 
-// Handler serves a call. Its context ends with the caller's deadline, with the caller's cancel, with
-// the connection and with Close, and it must return then. It owns payload. An error that has a method
-// RPCCode() string keeps its code.
+// Handler serves a call. Its context ends when the caller's deadline passes, the caller cancels, the connection fails
+// or the transport is closed, and the handler must then return. The handler owns payload. If its error has a method
+// RPCCode() string, the caller receives that code.
 type Handler = func(ctx context.Context, p Peer, payload []byte) ([]byte, error)
 
-// Handle names the handler of a method, 1..64 bytes. A second handler for a method is a panic.
+// Handle registers the handler of a method, whose name has 1 to 64 bytes. It panics if the method already has a
+// handler.
 func (t *Transport) Handle(method string, h Handler) {
 	if method == "" || len(method) > maxMethod || h == nil {
 		panic("transport: a handler needs a method name of 1 to 64 bytes")
@@ -42,10 +42,10 @@ func (t *Transport) handler(method string) Handler {
 type server struct {
 	*link
 	owner *Transport
-	ctx   context.Context // ends with the link
+	ctx   context.Context // cancelled when the link fails
 
 	running map[uint64]context.CancelFunc // guarded by mu
-	bytes   int                           // of running requests; guarded by mu
+	bytes   int                           // total size of the running requests; guarded by mu
 	tasks   sync.WaitGroup                // the handlers
 }
 
@@ -95,13 +95,13 @@ func (s *server) receive(h header, body []byte, tooLong bool) error {
 		return err
 	}
 	s.owner.callsServed.Add(1)
-	s.tasks.Go(func() { s.answer(ctx, h.id, len(body), handler, q.payload) })
+	s.tasks.Go(func() { s.respond(ctx, h.id, len(body), handler, q.payload) })
 	return nil
 }
 
 var errBusy = errors.New("busy")
 
-// start counts a request in, within the bounds.
+// start registers a running request. It returns errBusy if a limit would be exceeded.
 func (s *server) start(id uint64, q request, size int) (context.Context, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,8 +136,8 @@ func (s *server) finish(id uint64, size int) {
 	s.bytes -= size
 }
 
-// answer runs the handler and queues its answer.
-func (s *server) answer(ctx context.Context, id uint64, size int, handler Handler, payload []byte) {
+// respond runs the handler and queues its response.
+func (s *server) respond(ctx context.Context, id uint64, size int, handler Handler, payload []byte) {
 	result, err := s.run(ctx, handler, payload)
 	s.finish(id, size)
 	var frame []byte
@@ -153,11 +153,12 @@ func (s *server) answer(ctx context.Context, id uint64, size int, handler Handle
 	_ = s.send(s.ctx, outgoing{frame: frame}, nil)
 }
 
-// run keeps a panic of one call from ending the node, which would seal it.
+// run calls the handler and recovers from a panic. Otherwise one call could crash the node, which would then restart
+// sealed.
 func (s *server) run(ctx context.Context, handler Handler, payload []byte) (result []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			// The panic value may hold anything of the call, key shares too: only the stack goes to the log.
+			// Log only the stack, because the panic value may contain data from the call, including key shares.
 			s.owner.log.ErrorContext(ctx, "a call handler panicked", "stack", string(debug.Stack()))
 			result, err = nil, errors.New("internal error")
 		}
@@ -179,8 +180,8 @@ func faultCode(err error) string {
 	}
 }
 
-// reject answers a request that was not run. Answers to a peer that does not read them wait for room,
-// and the peer's further requests with them.
+// reject responds to a request that was not run. If the peer does not read its responses, reject blocks on the full
+// queue, which also stops reading that peer's requests.
 func (s *server) reject(id uint64, code, message string) error {
 	return s.send(s.ctx, outgoing{frame: appendError(frameRejection, id, code, message)}, nil)
 }

@@ -13,72 +13,73 @@ import (
 	"time"
 )
 
-// stream is a connection whose TLS, certificate name and hello have been checked on both sides.
-// Closing it closes the TCP connection at once, without waiting for a stuck peer; everything that
-// runs over a stream delimits its own messages.
+// stream is a connection on which both sides have checked TLS, the certificate name and the hello. Closing it closes
+// the TCP connection at once, so that a stuck peer cannot block the close. This is safe because every protocol on a
+// stream delimits its own messages.
 type stream struct {
 	*tls.Conn
-	raw     net.Conn
-	owner   *Transport
-	peer    Peer      // immutable
-	expires time.Time // of the peer's certificate
-	once    sync.Once
-	gone    error // result of closing, set once
+	raw      net.Conn
+	owner    *Transport
+	peer     Peer      // immutable
+	expires  time.Time // expiry time of the peer's certificate
+	once     sync.Once
+	closeErr error // result of the first Close
 }
 
-// Close closes the stream. A second call returns the first one's result.
+// Close closes the stream. Later calls return the result of the first call.
 func (s *stream) Close() error {
 	s.once.Do(func() {
-		s.gone = s.raw.Close()
+		s.closeErr = s.raw.Close()
 		s.owner.mu.Lock()
 		delete(s.owner.streams, s)
 		s.owner.mu.Unlock()
 	})
-	return s.gone
+	return s.closeErr
 }
 
-// register makes s one of the open streams, or says why it cannot be.
+// register adds s to the open streams, or returns an error if its channel is closed.
 func (t *Transport) register(s *stream) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if err := t.admits(s.peer.Channel); err != nil {
+	if err := t.checkChannelLocked(s.peer.Channel); err != nil {
 		return err
 	}
 	t.streams[s] = struct{}{}
 	return nil
 }
 
-// admits says whether a channel is open at all. t.mu is held.
-func (t *Transport) admits(channel Channel) error {
+// checkChannelLocked returns an error if the channel does not currently accept streams. The caller must hold t.mu.
+func (t *Transport) checkChannelLocked(channel Channel) error {
 	if t.closed {
 		return ErrClosed
 	}
 	if channel == ChannelRaft && t.raft.isClosed() {
 		return ErrClosed
 	}
-	if channel == ChannelRaft && t.cut {
+	if channel == ChannelRaft && t.raftCut {
 		return ErrRaftCut
 	}
 	return nil
 }
 
-func (t *Transport) admitted(channel Channel) error {
+func (t *Transport) checkChannel(channel Channel) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.admits(channel)
+	return t.checkChannelLocked(channel)
 }
 
 func (t *Transport) local() Hello {
 	h := t.cfg.Local()
 	h.Protocol, h.Extensions = ProtocolVersion, extensionTraced
-	if t.cfg.older {
+	if t.cfg.noExtensions {
 		h.Extensions = 0
 	}
 	h.Name = t.cfg.Name
 	return h
 }
 
-// errProbe is a connection that ended before it began TLS, as the TCP checks of Kubernetes and load balancers do.
+// errProbe reports a connection that ended before TLS began, as the TCP health checks of Kubernetes and load balancers
+// do.
 var errProbe = errors.New("the connection was closed before it said anything")
 
 // hungUp reports whether err says that the other side closed or reset the connection.
@@ -87,14 +88,14 @@ func hungUp(err error) bool {
 	return errors.Is(err, io.EOF) || ok && op.Op == "read" && !op.Timeout() && !errors.Is(err, net.ErrClosed)
 }
 
-// accept makes a stream of an accepted connection. On error the caller closes raw.
+// accept performs the handshake on an accepted connection and returns the stream. On error, the caller must close raw.
 func (t *Transport) accept(raw net.Conn) (*stream, error) {
 	stop := context.AfterFunc(t.ctx, func() { _ = raw.Close() })
 	defer stop()
 	if err := raw.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return nil, err
 	}
-	shown := t.shown.Load()
+	shown := t.creds.Load()
 	conn := tls.Server(raw, shown.server)
 	if err := conn.HandshakeContext(t.ctx); err != nil {
 		if conn.ConnectionState().Version == 0 && hungUp(err) {
@@ -111,7 +112,7 @@ func (t *Transport) accept(raw net.Conn) (*stream, error) {
 	}
 	err = checkPeer(s.peer, certName, t.cfg.Name, t.cfg.Check)
 	if err == nil {
-		err = t.admitted(s.peer.Channel)
+		err = t.checkChannel(s.peer.Channel)
 	}
 	if err != nil {
 		_ = sendRefusal(conn, err)
@@ -126,13 +127,13 @@ func (t *Transport) accept(raw net.Conn) (*stream, error) {
 	if err := t.finish(s, stop); err != nil {
 		return nil, err
 	}
-	return s, t.keep(s, shown)
+	return s, t.closeIfRenewed(s, shown)
 }
 
-// dial opens a stream to node name at addr (Resolve says where when it is empty). An empty name takes
-// whichever node answers, which gossip's first contact needs.
+// dial opens a stream to the named node at addr. If addr is empty, Resolve supplies it. An empty name accepts any node,
+// which gossip needs for its first contact.
 func (t *Transport) dial(ctx context.Context, name, addr string, channel Channel) (*stream, error) {
-	if err := t.admitted(channel); err != nil {
+	if err := t.checkChannel(channel); err != nil {
 		return nil, err
 	}
 	if addr == "" {
@@ -148,10 +149,10 @@ func (t *Transport) dial(ctx context.Context, name, addr string, channel Channel
 	if err != nil {
 		return nil, fmt.Errorf("%w: node %s at %s: %w", ErrUnreachable, name, addr, err)
 	}
-	shown := t.shown.Load()
+	shown := t.creds.Load()
 	s, err := t.greet(ctx, raw, addr, shown.client(name, channel))
 	if err == nil {
-		err = t.keep(s, shown)
+		err = t.closeIfRenewed(s, shown)
 	}
 	if err != nil {
 		_ = raw.Close()
@@ -165,7 +166,7 @@ func (t *Transport) dial(ctx context.Context, name, addr string, channel Channel
 	return s, nil
 }
 
-// greet is the dialer's half of accept. On error the caller closes raw.
+// greet performs the dialing side of the handshake; see accept. On error, the caller must close raw.
 func (t *Transport) greet(ctx context.Context, raw net.Conn, addr string, conf *tls.Config) (*stream, error) {
 	stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
 	defer stop()
@@ -201,12 +202,13 @@ func (t *Transport) greet(ctx context.Context, raw net.Conn, addr string, conf *
 	return s, t.finish(s, stop)
 }
 
-// newStream describes a connection past TLS: its channel and the certificate's node and key.
+// newStream builds a stream for a connection that has completed TLS. It records the channel and the peer's key, and
+// returns the node name from the peer's certificate.
 func (t *Transport) newStream(raw net.Conn, conn *tls.Conn, dialed bool) (s *stream, certName string, err error) {
 	state := conn.ConnectionState()
 	channel := Channel(state.NegotiatedProtocol)
 	if channel != ChannelRaft && channel != ChannelRPC && channel != ChannelGossip {
-		return nil, "", fmt.Errorf("the peer speaks no protocol of the peer port (ALPN %q)", clean([]byte(channel)))
+		return nil, "", fmt.Errorf("the peer speaks no protocol of the peer port (ALPN %q)", sanitize([]byte(channel)))
 	}
 	leaf := state.PeerCertificates[0]
 	if certName, err = nodeName(leaf); err != nil {
@@ -217,8 +219,8 @@ func (t *Transport) newStream(raw net.Conn, conn *tls.Conn, dialed bool) (s *str
 	return s, certName, nil
 }
 
-// finish lifts the handshake's deadline and registers the stream. stop ends the handshake's watch on
-// its context; when it is too late for that, the connection is closed already.
+// finish clears the handshake deadline and registers the stream. stop cancels the callback that closes the connection
+// when the handshake's context ends. If stop returns false, the connection is already being closed.
 func (t *Transport) finish(s *stream, stop func() bool) error {
 	if !stop() {
 		return context.Canceled
@@ -229,8 +231,8 @@ func (t *Transport) finish(s *stream, stop func() bool) error {
 	return t.register(s)
 }
 
-// verifyNode checks that chain (leaf first) leads to the cluster's CA now, may be used for usage and
-// names a node, whose name it returns.
+// verifyNode checks that chain (leaf first) is currently valid under the cluster's CA, allows usage, and identifies a
+// node. It returns the node's name.
 func verifyNode(chain []*x509.Certificate, ca *x509.CertPool, usage x509.ExtKeyUsage) (string, error) {
 	if len(chain) == 0 {
 		return "", errors.New("no certificate")
@@ -250,7 +252,7 @@ func verifyNode(chain []*x509.Certificate, ca *x509.CertPool, usage x509.ExtKeyU
 	return nodeName(chain[0])
 }
 
-// nodeName is the name of the node that cert names.
+// nodeName returns the name of the node that cert identifies.
 func nodeName(cert *x509.Certificate) (string, error) {
 	id, err := IdentityOf(cert)
 	if err != nil {

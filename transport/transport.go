@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/connlimit"
 )
 
-// Channel is a use of the port, the name of its ALPN protocol.
+// Channel identifies one of the protocols that share the peer port. Its value is the ALPN protocol name.
 type Channel string
 
 // The channels.
@@ -34,24 +34,24 @@ const (
 	defaultMaxCalls  = 1024
 	defaultKeepAlive = time.Second
 
-	handshakeTimeout = 5 * time.Second // of an accepted connection: TLS and hello
-	dialTimeout      = 3 * time.Second // of a call connection: TCP, TLS and hello
-	maxHandshakes    = 256             // accepted connections that are not past the hello
+	handshakeTimeout = 5 * time.Second // for an accepted connection: TLS and hello
+	dialTimeout      = 3 * time.Second // for an RPC connection: TCP, TLS and hello
+	maxHandshakes    = 256             // limit on accepted connections that have not completed the hello
 	acceptBackoff    = 50 * time.Millisecond
 )
 
-// Hello is what a node says of itself when a stream opens.
+// Hello is the description of itself that a node sends when a stream opens.
 type Hello struct {
 	Protocol     uint32 // filled in by the transport
 	FeatureLevel uint32
 	ClusterID    string // hex; "" before init
-	NodeID       string // the incarnation
+	NodeID       string // identifies the node's incarnation
 	Name         string // filled in by the transport; equals the name in the certificate
 	APIAddr      string
 	PeerAddr     string
 	Version      string
-	Extensions   uint32 // what the node understands beyond the protocol; filled in by the transport
-	Epoch        uint64 // the latest epoch of the cluster that the node knows of; 0: none
+	Extensions   uint32 // protocol extensions that the node supports; filled in by the transport
+	Epoch        uint64 // the latest cluster epoch that the node knows of; 0 if none
 }
 
 // Peer is a node at the other end of a stream, as it was when the stream opened.
@@ -59,64 +59,66 @@ type Peer struct {
 	Hello
 	KeyHash  [32]byte // SHA-256 of the certificate's SubjectPublicKeyInfo
 	Channel  Channel
-	Dialed   bool   // this node dialed
-	DialedAt string // the host:port that it dialed; unlike PeerAddr, this is not the peer's word
+	Dialed   bool   // whether this node opened the connection
+	DialedAt string // the host:port that this node dialed; unlike PeerAddr, not supplied by the peer
 }
 
-// Config makes a Transport. Cert, CA, Name, Local and one of Listen and Listener are required.
+// Config configures a Transport. Cert, CA, Name, Local and either Listen or Listener are required.
 type Config struct {
 	Listen   string          // TCP address to listen on; unused when Listener is set
 	Listener net.Listener    // closed by Close
-	Cert     tls.Certificate // until Renew
-	CA       *x509.CertPool  // until Renew
+	Cert     tls.Certificate // initial certificate; Renew replaces it
+	CA       *x509.CertPool  // initial CA pool; Renew replaces it
 	Name     string          // this node's name, equal to the name in Cert
 
-	// Local says what to tell of this node; called for each stream.
+	// Local returns this node's hello. It is called for each stream.
 	Local func() Hello
-	// Check accepts or refuses a peer whose certificate and name are right: removed and replaced
-	// incarnations, another cluster id. The error's text, cut at 512 bytes, goes to the peer, and its
-	// code if it has a method RPCCode() string. It is called for each stream, concurrently, and must
-	// not block. Nil accepts every node of the CA.
+	// Check decides whether to accept a peer whose certificate and name are valid. It can refuse, for example, removed
+	// or replaced incarnations and nodes of another cluster. The peer receives the error's text, truncated to 512
+	// bytes, and its code if the error has a method RPCCode() string. Check is called concurrently for each stream and
+	// must not block. If Check is nil, every node certified by the CA is accepted.
 	Check func(Peer) error
-	// Ready reports whether every handler that there will be is there; nil: always. Who is told that there is no such method may
-	// take the node for one of an earlier release.
+	// Ready reports whether all handlers have been registered. A nil Ready means always. It exists because a peer that
+	// is told that a method is unknown may mistake this node for an earlier release.
 	Ready func() bool
-	// Resolve gives host:port of a node, asked at each dial. Nil knows no node.
+	// Resolve returns the host:port of a node. It is called for each dial. If Resolve is nil, no name can be resolved.
 	Resolve func(name string) (addr string, err error)
-	// Dial connects; nil is net.Dialer.
+	// Dial opens a connection. The default uses net.Dialer.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 
-	MaxFrame  int           // largest payload of a call, in bytes; 0 is 1 MiB, at most 16 MiB
-	MaxCalls  int           // calls in flight per peer and direction; 0 is 1024
-	KeepAlive time.Duration // between pings on a silent call connection; three unanswered close it; 0 is 1 s
-	Logger    *slog.Logger  // nil discards
+	MaxFrame int // largest payload of a call, in bytes; default 1 MiB, at most 16 MiB
+	MaxCalls int // limit on calls in flight per peer and direction; default 1024
+	// KeepAlive is the interval between pings on an idle RPC connection. Three unanswered pings close the connection.
+	// The default is 1 s.
+	KeepAlive time.Duration
+	Logger    *slog.Logger // nil discards all output
 
-	older bool // for tests: it says nothing of extensions, as earlier releases
+	noExtensions bool // for tests: announce no extensions, like earlier releases
 }
 
 // Stats counts what a Transport has done since New.
 type Stats struct {
 	CallsSent   uint64 // requests queued to a connection
 	CallsServed uint64 // requests given to a handler
-	Dials       uint64 // streams dialed whose hello both sides accepted
-	Accepts     uint64 // streams accepted, likewise
+	Dials       uint64 // dialed streams whose hello both sides accepted
+	Accepts     uint64 // accepted streams whose hello both sides accepted
 	Refused     uint64 // streams that failed at TLS or that either side refused at the hello
-	Streams     int    // open now
+	Streams     int    // streams that are open now
 }
 
 // Transport is one node's end of the cluster's network. Safe for concurrent use.
 type Transport struct {
-	cfg      Config
-	log      *slog.Logger
-	listener net.Listener
-	shown    atomic.Pointer[credentials]
-	quiet    *throttle
-	raft     *raftLayer
+	cfg         Config
+	log         *slog.Logger
+	listener    net.Listener
+	creds       atomic.Pointer[credentials]
+	logThrottle *throttle
+	raft        *raftLayer
 
-	ctx        context.Context // ends with Close
+	ctx        context.Context // canceled by Close
 	cancel     context.CancelFunc
 	tasks      sync.WaitGroup
-	handshakes *connlimit.Budget // accepted connections that are not past the hello
+	handshakes *connlimit.Budget // limits accepted connections that have not completed the hello
 
 	callsSent, callsServed, dials, accepts, refused atomic.Uint64
 
@@ -124,13 +126,14 @@ type Transport struct {
 
 	mu       sync.Mutex
 	closed   bool                 // guarded by mu
-	cut      bool                 // guarded by mu: Raft streams are refused
+	raftCut  bool                 // whether Raft streams are refused; guarded by mu
 	streams  map[*stream]struct{} // guarded by mu
 	handlers map[string]Handler   // guarded by mu
 	callers  map[string]*caller   // guarded by mu
 }
 
-// New listens and serves. Calls to a method without a handler are answered CodeUnknownMethod, or CodeStarting before Ready.
+// New starts listening and serving. A call to a method that has no handler fails with CodeUnknownMethod, or with
+// CodeStarting while Ready reports false.
 func New(cfg Config) (*Transport, error) {
 	if err := cfg.complete(); err != nil {
 		return nil, err
@@ -143,23 +146,24 @@ func New(cfg Config) (*Transport, error) {
 		}
 	}
 	t := &Transport{
-		cfg:        cfg,
-		log:        cfg.Logger,
-		listener:   listener,
-		quiet:      newThrottle(),
-		handshakes: connlimit.New(maxHandshakes),
-		streams:    map[*stream]struct{}{},
-		handlers:   map[string]Handler{},
-		callers:    map[string]*caller{},
+		cfg:         cfg,
+		log:         cfg.Logger,
+		listener:    listener,
+		logThrottle: newThrottle(),
+		handshakes:  connlimit.New(maxHandshakes),
+		streams:     map[*stream]struct{}{},
+		handlers:    map[string]Handler{},
+		callers:     map[string]*caller{},
 	}
-	t.shown.Store(newCredentials(cfg.Cert, cfg.CA))
+	t.creds.Store(newCredentials(cfg.Cert, cfg.CA))
 	t.raft = newRaftLayer(t)
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.tasks.Go(t.listen)
 	return t, nil
 }
 
-// complete fills defaults in and refuses what no peer would accept.
+// complete fills in defaults and validates the configuration, including that peers would accept this node's
+// certificate.
 func (c *Config) complete() error {
 	switch {
 	case c.CA == nil || c.Local == nil || len(c.Cert.Certificate) == 0:
@@ -196,10 +200,10 @@ func (c *Config) complete() error {
 	return nil
 }
 
-// Addr is the address listened on.
+// Addr returns the address that the transport listens on.
 func (t *Transport) Addr() net.Addr { return t.listener.Addr() }
 
-// Close closes the port and every stream and waits for the running handlers, whose context it cancels.
+// Close closes the listener and every stream. It cancels the context of running handlers and waits for them to return.
 func (t *Transport) Close() error {
 	t.mu.Lock()
 	if t.closed {
@@ -234,8 +238,8 @@ func (t *Transport) Stats() Stats {
 	}
 }
 
-// Recheck asks Check about every open stream and closes those that it refuses or whose certificate
-// has expired. To be called when membership changed.
+// Recheck runs Check again for every open stream, and closes the streams that are refused or whose peer certificate has
+// expired. Call it when membership has changed.
 func (t *Transport) Recheck() {
 	t.mu.Lock()
 	open := t.openStreams(func(*stream) bool { return true })
@@ -252,7 +256,7 @@ func (t *Transport) Recheck() {
 	}
 }
 
-// openStreams lists the open streams that want accepts. t.mu is held.
+// openStreams returns the open streams for which want returns true. The caller must hold t.mu.
 func (t *Transport) openStreams(want func(*stream) bool) []*stream {
 	var open []*stream
 	for s := range t.streams {
@@ -263,7 +267,7 @@ func (t *Transport) openStreams(want func(*stream) bool) []*stream {
 	return open
 }
 
-// spawn runs f in a goroutine that Close waits for; false after Close.
+// spawn runs f in a goroutine that Close waits for. After Close, it returns false without running f.
 func (t *Transport) spawn(f func()) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -294,17 +298,17 @@ func (t *Transport) listen() {
 	}
 }
 
-// serve takes an accepted connection through the handshake to who uses its channel.
-func (t *Transport) serve(raw net.Conn, shaken func()) {
+// serve performs the handshake on an accepted connection and passes the stream to its channel's handler.
+func (t *Transport) serve(raw net.Conn, handshakeDone func()) {
 	s, err := t.accept(raw)
-	shaken()
+	handshakeDone()
 	if err != nil {
 		_ = raw.Close()
 		if errors.Is(err, errProbe) {
 			return
 		}
 		t.refused.Add(1)
-		if t.ctx.Err() == nil && t.quiet.allow(hostOf(raw.RemoteAddr())) {
+		if t.ctx.Err() == nil && t.logThrottle.allow(hostOf(raw.RemoteAddr())) {
 			t.log.Warn("a peer connection was refused", "from", raw.RemoteAddr(), "error", err)
 		}
 		return
@@ -320,7 +324,7 @@ func (t *Transport) serve(raw net.Conn, shaken func()) {
 	}
 }
 
-// Pause waits for d, false when ctx ended first.
+// Pause waits for d. It returns false if ctx ends first.
 func Pause(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -340,8 +344,7 @@ func hostOf(addr net.Addr) string {
 	return host
 }
 
-// throttle lets one line per subject and period through, so that a peer that keeps knocking does
-// not fill the log.
+// throttle allows one log line per subject and period, so that a peer that keeps reconnecting does not flood the log.
 type throttle struct {
 	mu   sync.Mutex
 	last map[string]time.Time // guarded by mu

@@ -1,9 +1,9 @@
-// Package aws has what the doors for AWS's clients share: they turn an HTTP request into a call of the service, and the service's refusals
-// into errors that AWS's clients know.
+// Package aws holds the code shared by the doors that serve AWS clients. It turns an HTTP request into a call to the
+// service, and the service's errors into errors that AWS clients understand.
 //
-// It promises that only a signature (AWS Signature Version 4) proves an identity here. Like AWS, it authenticates a request first and only
-// then says what else is wrong with it, unless the request cannot be read at all. It decides nothing else. The invariant that matters most:
-// the region and the identity of a call are those that were signed.
+// Only an AWS Signature Version 4 signature proves an identity at these doors. As at AWS, a request is authenticated
+// before any other problem with it is reported, unless the request cannot be read at all. The package makes no other
+// decisions. The most important invariant is that a call's region and identity are the ones that were signed.
 package aws
 
 import (
@@ -23,52 +23,52 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// Service is what the doors call; *service.Service is one.
+// Service is the interface that the doors call. *service.Service implements it.
 type Service interface {
 	Do(ctx context.Context, c *gate.Call) (*gate.Result, error)
 }
 
-// Config is what New needs.
+// Config configures an Edge.
 type Config struct {
 	Service Service
 	Door    *door.Door
-	// Named reports whether a Host header has a name of this node; nil: every one has.
+	// Named reports whether a Host header names this node. If Named is nil, every host does.
 	Named func(host string) bool
 }
 
-// Edge takes requests for all doors that share it. It is safe for concurrent use.
+// Edge passes requests from the AWS doors to the service and writes their responses. It is safe for concurrent use.
 type Edge struct {
 	*door.Door
-	service Service
-	named   func(host string) bool
+	service   Service
+	isOwnHost func(host string) bool
 }
 
 // New returns an Edge.
 func New(c Config) *Edge {
-	return &Edge{Door: c.Door, service: c.Service, named: c.Named}
+	return &Edge{Door: c.Door, service: c.Service, isOwnHost: c.Named}
 }
 
-// Scope is what a door accepts in the scope of a signature.
+// Scope describes the signature scopes that a door accepts.
 type Scope struct {
-	Name     string   // of the door, for audit records and metrics
-	Services []string // as SigV4 scopes name them
-	Regions  []string // nil: those that are served
+	Name     string   // the door's name, for audit records and metrics
+	Services []string // service names as they appear in SigV4 scopes
+	Regions  []string // nil means all served regions
 }
 
-// Request is one operation that a door has read from a request.
+// Request is an operation that a door has decoded from an HTTP request.
 type Request struct {
 	Operation *kms.Operation
-	Request   any   // of the operation's request type; nil beside Malformed and Refused
-	Malformed error // what is wrong with it; told once the caller is authenticated
-	// Refused is why nothing of the request is looked at and nobody is authenticated: the body could not be read to its
-	// end, or too many are served.
+	Request   any   // a value of the operation's request type; nil if Malformed or Refused is set
+	Malformed error // why the request is invalid; reported after the caller is authenticated
+	// Refused is set if the request is rejected without being examined or authenticated, because its body could not be
+	// read completely or too many requests are in progress.
 	Refused error
-	Region  string // "" for the one that was signed
+	Region  string // "" means the region in the signature
 
 }
 
-// Do has the service do what was read from q, whose body is body. Errors are *kms.Error; a Result stands beside
-// one when the verdict was taken on a state. Why a call failed is in the log then.
+// Do passes r, which was decoded from q and its body, to the service. Errors are *kms.Error, and are logged. A Result
+// accompanies an error if the call was decided on a state.
 func (e *Edge) Do(w http.ResponseWriter, q *http.Request, body []byte, s *Scope, r Request) (*gate.Result, error) {
 	source := e.Source(q)
 	c := &gate.Call{
@@ -93,7 +93,7 @@ func (e *Edge) Do(w http.ResponseWriter, q *http.Request, body []byte, s *Scope,
 		c.Region = sigv4.Region(q.Header)
 	}
 	if c.Operation.Mutates {
-		c.IdempotencyKey = sigv4.InvocationID(q.Header) // a signed change that is sent again is one change
+		c.IdempotencyKey = sigv4.InvocationID(q.Header) // A retry of a signed change must be applied only once.
 	}
 	result, err := e.service.Do(q.Context(), c)
 	if err != nil {
@@ -103,11 +103,11 @@ func (e *Edge) Do(w http.ResponseWriter, q *http.Request, body []byte, s *Scope,
 	return result, err
 }
 
-// hint adds to the refusal of a signature what is the likely cause when the request came for a host that this node is not: a proxy
-// put it in place of the one that was signed.
+// hint adds a likely cause to a signature mismatch if the request's host is not a name of this node: a proxy has
+// replaced the Host header that the client signed.
 func (e *Edge) hint(err error, host string) error {
 	f, ok := Failure(err)
-	if !ok || f.Message != sigv4.MismatchMessage || e.named == nil || e.named(host) {
+	if !ok || f.Message != sigv4.MismatchMessage || e.isOwnHost == nil || e.isOwnHost(host) {
 		return err
 	}
 	hinted := *f
@@ -115,7 +115,7 @@ func (e *Edge) hint(err error, host string) error {
 	return kms.AsError(err).WithCause(&hinted)
 }
 
-// Failure returns why a request is not authenticated; ok is false for every other error.
+// Failure returns the reason for an authentication error. ok is false for any other error.
 func Failure(err error) (f *auth.Failure, ok bool) {
 	if kms.CodeOf(err) != kms.CodeUnauthenticated {
 		return nil, false
@@ -126,8 +126,8 @@ func Failure(err error) (f *auth.Failure, ok bool) {
 	return &auth.Failure{Kind: auth.FailureMissing, Message: "Missing Authentication Token"}, true
 }
 
-// Write answers a request: the request id in the header that AWS's clients read, the state that the answer saw, and,
-// with an error that will pass, when to try again.
+// Write sends a response. Its headers carry the request id in the form that AWS clients read, the index of the state
+// that the response is based on and, for a temporary error, the time to wait before retrying.
 func (e *Edge) Write(w http.ResponseWriter, q *http.Request, status int, contentType string, r *gate.Result, err error, body []byte) {
 	h := w.Header()
 	h["X-Amzn-Requestid"] = h[wire.HeaderRequestID]
@@ -146,7 +146,8 @@ func (e *Edge) Write(w http.ResponseWriter, q *http.Request, status int, content
 	e.Send(w, q, body)
 }
 
-// retryAfter returns when to try again after err, at least a second; 0 when that would not help.
+// retryAfter returns how long to wait before retrying after err, which is at least a second, or 0 if a retry would not
+// help.
 func retryAfter(err error) time.Duration {
 	if err == nil {
 		return 0

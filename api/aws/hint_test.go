@@ -9,7 +9,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// TestProxiesThatChangeTheHost hints at a proxy when the signature is wrong and the host is none of the node's, and only then.
+// TestProxiesThatChangeTheHost checks that the error hints at a proxy only if the signature is wrong and the host is
+// not one of the node's names.
 func TestProxiesThatChangeTheHost(t *testing.T) {
 	e := New(Config{Named: func(host string) bool { return host == "kms1:8200" }})
 	refusal := func(message string) error {

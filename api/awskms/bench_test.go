@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// sink is a response writer that keeps nothing.
+// sink is a response writer that discards everything.
 type sink struct{ h http.Header }
 
 func (s *sink) Header() http.Header         { return s.h }
@@ -22,7 +22,7 @@ func (s *sink) WriteHeader(status int) {
 	}
 }
 
-// BenchmarkEncrypt is what the door itself costs: its service does nothing.
+// BenchmarkEncrypt measures the cost of the door itself, with a service that does nothing.
 func BenchmarkEncrypt(b *testing.B) {
 	const text = `{"KeyId":"` + aKey + `","Plaintext":"AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=","EncryptionContext":{"purpose":"bench"}}`
 	f := &fake{answer: &kms.EncryptAnswer{CiphertextBlob: make([]byte, 146), KeyID: "arn:aws:kms:us-east-1:000000000000:key/" + aKey, EncryptionAlgorithm: kms.AlgorithmSymmetricDefault}}

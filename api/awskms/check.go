@@ -11,22 +11,22 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// membersOf reads the tags of an input shape.
-func membersOf(t reflect.Type) []validate.Field {
-	return validate.MembersOf(t, func(f *reflect.StructField) string {
+// fieldsOf returns the fields of an input shape, as described by its struct tags.
+func fieldsOf(t reflect.Type) []validate.Field {
+	return validate.FieldsOf(t, func(f *reflect.StructField) string {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		return name
 	}, nil)
 }
 
-// wrong returns what is wrong with a shape that was decoded from body; nil when nothing is.
-func wrong(v reflect.Value, members []validate.Field, body []byte) error {
+// validateInput validates an input shape that was decoded from body.
+func validateInput(v reflect.Value, members []validate.Field, body []byte) error {
 	var found validate.Findings
-	found.Members("", v, members, func(m *validate.Field) bool { return names(body, m.Sent) })
+	found.Fields("", v, members, func(m *validate.Field) bool { return hasField(body, m.Sent) })
 	if err := found.Err(); err != nil {
 		return err
 	}
-	for i := range members { // aliases where AWS KMS takes key ids and key ARNs only
+	for i := range members { // Reject aliases where AWS KMS accepts only key ids and key ARNs.
 		if m := &members[i]; m.Shape == noAlias {
 			if id := v.FieldByIndex(m.Index).String(); strings.HasPrefix(id[strings.LastIndexByte(id, ':')+1:], kms.AliasPrefix) {
 				return kms.Errorf(kms.CodeInvalidKeyID, "Invalid keyId '%s'", kms.Printable(id))
@@ -38,9 +38,9 @@ func wrong(v reflect.Value, members []validate.Field, body []byte) error {
 
 var noAlias = validate.Named("KeyID")
 
-// names reports whether a JSON object has a member of a name that is not null. A name that is spelled with escapes counts as
-// absent: an empty text under it is then taken for one that was not sent.
-func names(body []byte, member string) bool {
+// hasField reports whether a JSON object has a non-null field with the given name. A name that is written with escape
+// sequences counts as absent, so an empty string under such a name is treated as not sent.
+func hasField(body []byte, member string) bool {
 	if !bytes.Contains(body, []byte(member)) {
 		return false
 	}

@@ -29,7 +29,9 @@ func TestConstraints(t *testing.T) {
 		{"Encrypt", `{"KeyId":"` + aKey + `","Plaintext":"AA==","GrantTokens":[` + strings.Repeat(`"a",`, 10) + `"a"]}`,
 			one + "Value at 'grantTokens' failed to satisfy constraint: Member must have length less than or equal to 10"},
 		{"Encrypt", `{"KeyId":"` + aKey + `","Plaintext":"AA==","EncryptionAlgorithm":"ROT13"}`,
-			one + "Value 'ROT13' at 'encryptionAlgorithm' failed to satisfy constraint: Member must satisfy enum value set: [" + strings.Join(validate.Words(reflect.TypeFor[kms.EncryptionAlgorithm]()), ", ") + "]"},
+			one + "Value 'ROT13' at 'encryptionAlgorithm' failed to satisfy constraint: Member must satisfy enum " +
+				"value set: [" + strings.Join(validate.EnumValues(reflect.TypeFor[kms.EncryptionAlgorithm]()), ", ") +
+				"]"},
 		{"ListKeys", `{"Limit":0}`, one + "Value '0' at 'limit' failed to satisfy constraint: Member must have value greater than or equal to 1"},
 		{"ListKeys", `{"Limit":1001}`, one + "Value '1001' at 'limit' failed to satisfy constraint: Member must have value less than or equal to 1000"},
 		{"ListKeys", `{"Limit":-1,"Marker":""}`, two + "Value '-1' at 'limit' failed to satisfy constraint: Member must have value greater than or equal to 1; " +
@@ -50,7 +52,9 @@ func TestConstraints(t *testing.T) {
 		{"PutKeyPolicy", `{"KeyId":"` + aKey + `","Policy":"\u0100"}`,
 			one + `Value '?' at 'policy' failed to satisfy constraint: Member must satisfy regular expression pattern: [\u0009\u000A\u000D\u0020-\u00FF]+`},
 		{"CreateGrant", `{"KeyId":"` + aKey + `","GranteePrincipal":"a","Operations":["Decrypt","Fly"]}`,
-			one + "Value '[Fly]' at 'operations' failed to satisfy constraint: Member must satisfy constraint: [Member must satisfy enum value set: [" + strings.Join(validate.Words(reflect.TypeFor[kms.GrantOperation]()), ", ") + "]]"},
+			one + "Value '[Fly]' at 'operations' failed to satisfy constraint: Member must satisfy constraint: " +
+				"[Member must satisfy enum value set: [" +
+				strings.Join(validate.EnumValues(reflect.TypeFor[kms.GrantOperation]()), ", ") + "]]"},
 	} {
 		w := serve(&fake{}, tt.operation, tt.body)
 		r := refused(t, w)
@@ -63,7 +67,7 @@ func TestConstraints(t *testing.T) {
 	}
 }
 
-// However much is wrong with a request, what is said of it is short.
+// The error message stays short, however much is wrong with a request.
 func TestFindingsAreBounded(t *testing.T) {
 	tags := func(n int) string { return strings.Repeat(`{},`, n-1) + `{}` }
 	for _, tt := range []struct{ operation, body, starts, ends string }{
@@ -79,7 +83,7 @@ func TestFindingsAreBounded(t *testing.T) {
 	}
 }
 
-// Nothing behind the door holds key stores to AWS's constraints.
+// Only the door enforces AWS's constraints on key stores.
 func TestKeyStoreConstraints(t *testing.T) {
 	const (
 		least   = "Member must have length greater than or equal to "
@@ -93,7 +97,8 @@ func TestKeyStoreConstraints(t *testing.T) {
 		return `{"AccessKeyId":"` + id + `","RawSecretAccessKey":"` + secret + `"}`
 	}
 	id, secret := strings.Repeat("A", 20), long(43)
-	for _, tt := range []struct{ member, value, at, want string }{ // value is "" for none, and JSON where it is an object
+	// value is "" to omit the field, and JSON if the field is an object.
+	for _, tt := range []struct{ member, value, at, want string }{
 		{"CustomKeyStoreName", long(257), "customKeyStoreName", most + "256"},
 		{"CustomKeyStoreName", "", "customKeyStoreName", null},
 		{"CustomKeyStoreType", "HSM", "customKeyStoreType", set + "[AWS_CLOUDHSM, EXTERNAL_KEY_STORE]"},
@@ -171,7 +176,7 @@ func TestWhatIsWithinItsConstraints(t *testing.T) {
 	}
 }
 
-// TestKeyIdentifiers holds each operation to the forms that AWS KMS takes in it.
+// TestKeyIdentifiers checks that each operation accepts the same forms of key identifier as in AWS KMS.
 func TestKeyIdentifiers(t *testing.T) {
 	aliases := map[string]bool{}
 	for _, name := range strings.Fields(`Encrypt Decrypt ReEncrypt GenerateDataKey GenerateDataKeyWithoutPlaintext GenerateDataKeyPair
@@ -179,13 +184,14 @@ func TestKeyIdentifiers(t *testing.T) {
 		aliases[name] = true
 	}
 	for _, a := range actions() {
-		for _, m := range a.members {
+		for _, m := range a.fields {
 			member := m.Sent
 			if member == "TargetKeyId" || m.Shape != validate.Named("Key") && m.Shape != noAlias {
 				continue
 			}
 			for _, id := range []string{"alias/a", "arn:aws:kms:us-east-1:000000000000:alias/a"} {
-				body := strings.Replace(full(a), fmt.Sprintf(`"%s":"%s"`, member, aKey), fmt.Sprintf(`"%s":"%s"`, member, id), 1)
+				body := strings.Replace(fullBody(a), fmt.Sprintf(`"%s":"%s"`, member, aKey),
+					fmt.Sprintf(`"%s":"%s"`, member, id), 1)
 				w := serve(&fake{}, a.operation.Name, body)
 				if taken := w.Code == http.StatusOK; taken != aliases[a.operation.Name] {
 					t.Errorf("%s of %s: %d %s", a.operation.Name, id, w.Code, w.Body)

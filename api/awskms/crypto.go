@@ -2,8 +2,9 @@ package awskms
 
 import "github.com/lockstep-kms/lockstep/kms"
 
-// asked passes delivery to an enclave on to where it is refused.
-func (r *recipient) asked() kms.Recipient {
+// toRequest converts a Recipient parameter (delivery to an enclave) into an empty marker, which the service then
+// refuses.
+func (r *recipient) toRequest() kms.Recipient {
 	if r == nil {
 		return nil
 	}
@@ -22,7 +23,7 @@ func cryptoActions() []*action {
 			func(in *decryptInput) (*kms.DecryptRequest, error) {
 				return &kms.DecryptRequest{KeyID: in.KeyID, CiphertextBlob: in.CiphertextBlob, EncryptionContext: in.EncryptionContext,
 					EncryptionAlgorithm: in.EncryptionAlgorithm, GrantTokens: in.GrantTokens, DryRun: in.DryRun,
-					DryRunModifiers: in.DryRunModifiers, Recipient: in.Recipient.asked()}, nil
+					DryRunModifiers: in.DryRunModifiers, Recipient: in.Recipient.toRequest()}, nil
 			},
 			func(_ *kms.DecryptRequest, a *kms.DecryptAnswer) *decryptOutput {
 				return &decryptOutput{KeyID: a.KeyID, Plaintext: a.Plaintext, EncryptionAlgorithm: a.EncryptionAlgorithm, KeyMaterialID: a.KeyMaterialID}
@@ -42,40 +43,45 @@ func cryptoActions() []*action {
 		bind(kms.OpGenerateDataKey,
 			func(in *dataKeyInput) (*kms.GenerateDataKeyRequest, error) {
 				return &kms.GenerateDataKeyRequest{KeyID: in.KeyID, KeySpec: in.KeySpec, NumberOfBytes: in.NumberOfBytes,
-					EncryptionContext: in.EncryptionContext, GrantTokens: in.GrantTokens, DryRun: in.DryRun, Recipient: in.Recipient.asked()}, nil
+					EncryptionContext: in.EncryptionContext, GrantTokens: in.GrantTokens, DryRun: in.DryRun,
+					Recipient: in.Recipient.toRequest()}, nil
 			},
 			func(_ *kms.GenerateDataKeyRequest, a *kms.GenerateDataKeyAnswer) *dataKeyOutput {
 				return &dataKeyOutput{CiphertextBlob: a.CiphertextBlob, Plaintext: a.Plaintext, KeyID: a.KeyID, KeyMaterialID: a.KeyMaterialID}
 			}),
 		bind(kms.OpGenerateDataKeyWithoutPlaintext,
-			func(in *sealedDataKeyInput) (*kms.GenerateDataKeyRequest, error) {
+			func(in *dataKeyWithoutPlaintextInput) (*kms.GenerateDataKeyRequest, error) {
 				return &kms.GenerateDataKeyRequest{KeyID: in.KeyID, KeySpec: in.KeySpec, NumberOfBytes: in.NumberOfBytes,
 					EncryptionContext: in.EncryptionContext, GrantTokens: in.GrantTokens, DryRun: in.DryRun, WithoutPlaintext: true}, nil
 			},
-			func(_ *kms.GenerateDataKeyRequest, a *kms.GenerateDataKeyAnswer) *sealedDataKeyOutput {
-				return &sealedDataKeyOutput{CiphertextBlob: a.CiphertextBlob, KeyID: a.KeyID, KeyMaterialID: a.KeyMaterialID}
+			func(_ *kms.GenerateDataKeyRequest, a *kms.GenerateDataKeyAnswer) *dataKeyWithoutPlaintextOutput {
+				return &dataKeyWithoutPlaintextOutput{CiphertextBlob: a.CiphertextBlob, KeyID: a.KeyID,
+					KeyMaterialID: a.KeyMaterialID}
 			}),
 		bind(kms.OpGenerateDataKeyPair,
 			func(in *keyPairInput) (*kms.GenerateDataKeyPairRequest, error) {
 				return &kms.GenerateDataKeyPairRequest{KeyID: in.KeyID, KeyPairSpec: in.KeyPairSpec,
-					EncryptionContext: in.EncryptionContext, GrantTokens: in.GrantTokens, DryRun: in.DryRun, Recipient: in.Recipient.asked()}, nil
+					EncryptionContext: in.EncryptionContext, GrantTokens: in.GrantTokens, DryRun: in.DryRun,
+					Recipient: in.Recipient.toRequest()}, nil
 			},
 			func(_ *kms.GenerateDataKeyPairRequest, a *kms.GenerateDataKeyPairAnswer) *keyPairOutput {
 				return &keyPairOutput{PrivateKeyCiphertextBlob: a.PrivateKeyCiphertextBlob, PrivateKeyPlaintext: a.PrivateKeyPlaintext,
 					PublicKey: a.PublicKey, KeyID: a.KeyID, KeyPairSpec: a.KeyPairSpec, KeyMaterialID: a.KeyMaterialID}
 			}),
 		bind(kms.OpGenerateDataKeyPairWithoutPlaintext,
-			func(in *sealedKeyPairInput) (*kms.GenerateDataKeyPairRequest, error) {
+			func(in *keyPairWithoutPlaintextInput) (*kms.GenerateDataKeyPairRequest, error) {
 				return &kms.GenerateDataKeyPairRequest{KeyID: in.KeyID, KeyPairSpec: in.KeyPairSpec,
 					EncryptionContext: in.EncryptionContext, GrantTokens: in.GrantTokens, DryRun: in.DryRun, WithoutPlaintext: true}, nil
 			},
-			func(_ *kms.GenerateDataKeyPairRequest, a *kms.GenerateDataKeyPairAnswer) *sealedKeyPairOutput {
-				return &sealedKeyPairOutput{PrivateKeyCiphertextBlob: a.PrivateKeyCiphertextBlob, PublicKey: a.PublicKey, KeyID: a.KeyID,
+			func(_ *kms.GenerateDataKeyPairRequest, a *kms.GenerateDataKeyPairAnswer) *keyPairWithoutPlaintextOutput {
+				return &keyPairWithoutPlaintextOutput{PrivateKeyCiphertextBlob: a.PrivateKeyCiphertextBlob,
+					PublicKey: a.PublicKey, KeyID: a.KeyID,
 					KeyPairSpec: a.KeyPairSpec, KeyMaterialID: a.KeyMaterialID}
 			}),
 		bind(kms.OpGenerateRandom,
 			func(in *randomInput) (*kms.GenerateRandomRequest, error) {
-				return &kms.GenerateRandomRequest{NumberOfBytes: in.NumberOfBytes, CustomKeyStoreID: in.CustomKeyStoreID, Recipient: in.Recipient.asked()}, nil
+				return &kms.GenerateRandomRequest{NumberOfBytes: in.NumberOfBytes,
+					CustomKeyStoreID: in.CustomKeyStoreID, Recipient: in.Recipient.toRequest()}, nil
 			},
 			func(_ *kms.GenerateRandomRequest, a *kms.GenerateRandomAnswer) *randomOutput {
 				return &randomOutput{Plaintext: a.Plaintext}
@@ -118,7 +124,7 @@ func cryptoActions() []*action {
 		bind(kms.OpDeriveSharedSecret,
 			func(in *deriveInput) (*kms.DeriveSharedSecretRequest, error) {
 				return &kms.DeriveSharedSecretRequest{KeyID: in.KeyID, PublicKey: in.PublicKey, KeyAgreementAlgorithm: in.KeyAgreementAlgorithm,
-					GrantTokens: in.GrantTokens, DryRun: in.DryRun, Recipient: in.Recipient.asked()}, nil
+					GrantTokens: in.GrantTokens, DryRun: in.DryRun, Recipient: in.Recipient.toRequest()}, nil
 			},
 			func(_ *kms.DeriveSharedSecretRequest, a *kms.DeriveSharedSecretAnswer) *deriveOutput {
 				return &deriveOutput{KeyID: a.KeyID, SharedSecret: a.SharedSecret, KeyAgreementAlgorithm: a.KeyAgreementAlgorithm, KeyOrigin: a.KeyOrigin}

@@ -15,49 +15,50 @@ import (
 )
 
 const (
-	contentType = "application/x-amz-json-1.1"
-	target      = "X-Amz-Target"
+	contentType  = "application/x-amz-json-1.1"
+	targetHeader = "X-Amz-Target"
 )
 
-// api is one of AWS's APIs that this door serves. Immutable.
+// api describes an AWS API that this door serves. It is immutable.
 type api struct {
-	prefix  string            // of X-Amz-Target, before the operation's name
-	scope   aws.Scope         // of its signatures
-	message string            // how it spells the member of an error that says why
-	names   map[string]string // how it names what AWS KMS gives another name
+	prefix       string            // prefix of the operation's name in X-Amz-Target
+	scope        aws.Scope         // the signature scope that the API accepts
+	messageField string            // name of the JSON field that holds an error's message
+	errorNames   map[string]string // maps AWS KMS error names to this API's names where they differ
 }
 
-// trent is AWS KMS.
-var trent = api{prefix: "TrentService.", scope: aws.Scope{Name: "awskms", Services: []string{"kms"}}, message: "message"}
+// kmsAPI describes AWS KMS, whose name in the protocol is TrentService.
+var kmsAPI = api{prefix: "TrentService.", scope: aws.Scope{Name: "awskms", Services: []string{"kms"}},
+	messageField: "message"}
 
-// action is one operation in AWS's shapes. Immutable after bind.
+// action connects one operation to its AWS shapes. It is immutable after bind.
 type action struct {
 	api       *api
 	operation *kms.Operation
 	input     reflect.Type // shape of the request
-	output    reflect.Type // shape of the answer
-	members   []validate.Field
-	convert   func(in any) (any, error)     // to the request of the service
-	render    func(request, answer any) any // to the output shape
+	output    reflect.Type // shape of the response
+	fields    []validate.Field
+	convert   func(in any) (any, error)     // converts the input shape to the service's request
+	render    func(request, answer any) any // converts the service's response to the output shape
 }
 
-// bind binds an operation to its shapes. request runs on an input that keeps its constraints.
+// bind binds an operation to its shapes. The request function is only called with input that has passed validation.
 func bind[In, Q, A, Out any](op *kms.Operation, request func(*In) (*Q, error), answer func(*Q, *A) *Out) *action {
 	return &action{
-		api:       &trent,
+		api:       &kmsAPI,
 		operation: op,
 		input:     reflect.TypeFor[In](),
 		output:    reflect.TypeFor[Out](),
-		members:   membersOf(reflect.TypeFor[In]()),
+		fields:    fieldsOf(reflect.TypeFor[In]()),
 		convert:   func(in any) (any, error) { return request(in.(*In)) },
 		render: func(q, a any) any {
-			of, _ := a.(*A) // what answers nothing may have none
+			of, _ := a.(*A) // An operation with an empty response may return nil.
 			return answer(q.(*Q), of)
 		},
 	}
 }
 
-// actions is the table of the door.
+// actions returns all actions that the door serves.
 func actions() []*action {
 	return slices.Concat(cryptoActions(), keyActions(), materialActions(), grantActions(), aliasActions(), storeActions(), taggingActions())
 }
@@ -77,15 +78,16 @@ func New(edge *aws.Edge) *Door {
 	return d
 }
 
-// ServeHTTP serves POST / with one X-Amz-Target.
+// ServeHTTP serves a POST / request that has exactly one X-Amz-Target header.
 func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	var a *action
-	if names := q.Header[target]; len(names) == 1 {
+	if names := q.Header[targetHeader]; len(names) == 1 {
 		a = d.actions[names[0]]
 	}
 	if a == nil {
-		d.edge.Refused(trent.scope.Name, kms.CodeNotFound)
-		d.edge.Write(w, q, http.StatusBadRequest, contentType, nil, nil, trent.body("UnknownOperationException", ""))
+		d.edge.Refused(kmsAPI.scope.Name, kms.CodeNotFound)
+		d.edge.Write(w, q, http.StatusBadRequest, contentType, nil, nil, kmsAPI.errorBody("UnknownOperationException",
+			""))
 		return
 	}
 	read, err := d.edge.ReadBody(w, q)
@@ -117,16 +119,16 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 
 func (d *Door) refuse(w http.ResponseWriter, q *http.Request, of *api, result *gate.Result, err error) {
 	x, message := exceptionOf(err)
-	d.edge.Write(w, q, x.status, contentType, result, err, of.body(x.name, message))
+	d.edge.Write(w, q, x.status, contentType, result, err, of.errorBody(x.name, message))
 }
 
-// request decodes and checks a body. The request is nil beside an error.
+// request decodes and validates a body. On error, the returned request is nil.
 func (a *action) request(body []byte) (any, error) {
 	in := reflect.New(a.input)
 	if err := door.Decode(body, in.Interface()); err != nil {
 		return nil, err
 	}
-	if err := wrong(in.Elem(), a.members, body); err != nil {
+	if err := validateInput(in.Elem(), a.fields, body); err != nil {
 		return nil, err
 	}
 	q, err := a.convert(in.Interface())
@@ -136,17 +138,17 @@ func (a *action) request(body []byte) (any, error) {
 	return q, nil
 }
 
-// body renders an error, named as AWS KMS does, which leaves out a text that it has not.
-func (of *api) body(name, message string) []byte {
-	if other := of.names[name]; other != "" {
+// errorBody renders the JSON body of an error, given its AWS KMS name. Like AWS, it omits an empty message.
+func (of *api) errorBody(name, message string) []byte {
+	if other := of.errorNames[name]; other != "" {
 		name = other
 	}
 	members := map[string]string{"__type": name}
 	if message != "" {
-		members[of.message] = message
+		members[of.messageField] = message
 	}
 	b, err := json.Marshal(members, json.Deterministic(true))
-	if err != nil { // only a message that is no UTF-8 can do that
+	if err != nil { // Only a message that is not valid UTF-8 can cause this.
 		return []byte(`{"__type":"` + name + `"}`)
 	}
 	return b

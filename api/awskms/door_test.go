@@ -19,7 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// fake is a service that answers what it is told.
+// fake is a service that returns a preset response.
 type fake struct {
 	calls  []*gate.Call
 	answer any
@@ -74,7 +74,7 @@ func refused(t *testing.T, w *httptest.ResponseRecorder) refusal {
 	return r
 }
 
-// ours are operations of AWS's name space that AWS KMS does not have.
+// ours lists the operations in AWS's namespace that AWS KMS does not have.
 var ours = []*kms.Operation{kms.OpSearchKeys, kms.OpWhoCan}
 
 func TestEveryOperationIsServed(t *testing.T) {
@@ -96,8 +96,8 @@ func TestEveryOperationIsServed(t *testing.T) {
 	}
 }
 
-// full is a body that sets every member of a shape to something that keeps its constraints.
-func full(a *action) string {
+// fullBody returns a body that sets every field of a shape to a valid value.
+func fullBody(a *action) string {
 	body, err := json.Marshal(sample(a.input))
 	if err != nil {
 		panic(err)
@@ -105,7 +105,7 @@ func full(a *action) string {
 	return string(body)
 }
 
-// samples are values of members that not every text fits.
+// samples holds valid values for fields that do not accept arbitrary text.
 var samples = map[string]any{
 	"KeyId": aKey, "TargetKeyId": aKey, "SourceKeyId": aKey, "DestinationKeyId": aKey, "AliasName": "alias/a", "PolicyName": "default",
 	"KeyMaterialId": strings.Repeat("0a", 32), "ReplicaRegion": "eu-west-1", "PrimaryRegion": "eu-west-1", "RotationPeriodInDays": 365,
@@ -147,7 +147,7 @@ func sample(t reflect.Type) any {
 	case reflect.Int, reflect.Int32, reflect.Int64:
 		return 1
 	}
-	if words := validate.Words(t); words != nil {
+	if words := validate.EnumValues(t); words != nil {
 		return words[0]
 	}
 	return "text"
@@ -156,8 +156,8 @@ func sample(t reflect.Type) any {
 func TestEveryMemberReachesTheService(t *testing.T) {
 	for _, a := range actions() {
 		f := &fake{}
-		if w := serve(f, a.operation.Name, full(a)); w.Code != http.StatusOK {
-			t.Errorf("%s of %s: %d %s", a.operation.Name, full(a), w.Code, w.Body)
+		if w := serve(f, a.operation.Name, fullBody(a)); w.Code != http.StatusOK {
+			t.Errorf("%s of %s: %d %s", a.operation.Name, fullBody(a), w.Code, w.Body)
 			continue
 		}
 		c := f.calls[0]
@@ -167,11 +167,12 @@ func TestEveryMemberReachesTheService(t *testing.T) {
 		v := reflect.ValueOf(c.Request).Elem()
 		for i := range v.NumField() {
 			name := v.Type().Field(i).Name
-			if name == "SignatureFormat" || name == "Vault" || a.operation == kms.OpCreateKey && name == "AliasName" { // AWS has DER only, knows no Vault, and makes aliases apart
+			// AWS supports only DER signatures, knows nothing of Vault, and creates aliases separately.
+			if name == "SignatureFormat" || name == "Vault" || a.operation == kms.OpCreateKey && name == "AliasName" {
 				continue
 			}
 			if v.Field(i).IsZero() && name != "WithoutPlaintext" && !(name == "Recipient" && strings.HasSuffix(a.operation.Name, "WithoutPlaintext")) {
-				t.Errorf("%s: %s is not set by %s", a.operation.Name, name, full(a))
+				t.Errorf("%s: %s is not set by %s", a.operation.Name, name, fullBody(a))
 			}
 		}
 		service := "kms"
@@ -186,7 +187,7 @@ func TestEveryMemberReachesTheService(t *testing.T) {
 
 func TestEveryOutputRenders(t *testing.T) {
 	for _, a := range actions() {
-		w := serve(&fake{}, a.operation.Name, full(a))
+		w := serve(&fake{}, a.operation.Name, fullBody(a))
 		if w.Code != http.StatusOK || !json.Valid(w.Body.Bytes()) || w.Header().Get("Content-Type") != contentType {
 			t.Errorf("%s: %d %s %v", a.operation.Name, w.Code, w.Body, w.Header())
 		}
@@ -199,7 +200,7 @@ func TestEveryOutputRenders(t *testing.T) {
 	}
 }
 
-// A member that AWS leaves out is absent, not empty: test suites compare whole answers.
+// A field that AWS omits must be absent rather than empty, because test suites compare whole responses.
 func TestMembersThatAWSLeavesOut(t *testing.T) {
 	replica := &fake{answer: &kms.ReplicateKeyAnswer{Key: kms.KeyMetadata{KeyID: aKey, CurrentKeyMaterialID: "00ff"}}}
 	w := serve(replica, "ReplicateKey", `{"KeyId":"`+aKey+`","ReplicaRegion":"eu-west-1"}`)
@@ -226,8 +227,8 @@ func TestErrors(t *testing.T) {
 			continue
 		}
 		r := refused(t, w)
-		if code == kms.CodeUnauthenticated { // has no cause here
-			x = client("MissingAuthenticationTokenException")
+		if code == kms.CodeUnauthenticated { // This test's error has no auth.Failure as its cause.
+			x = clientException("MissingAuthenticationTokenException")
 		} else if want := map[bool]string{false: "Why.", true: ""}[x.silent]; r.Message != want {
 			t.Errorf("%s: message %q", code, r.Message)
 		}
@@ -293,14 +294,14 @@ func TestUnreadable(t *testing.T) {
 		if r := refused(t, w); w.Code != http.StatusBadRequest || r.Type != tt.kind || !strings.Contains(r.Message, tt.message) {
 			t.Errorf("%s: %d %+v", tt.name, w.Code, r)
 		}
-		// It is told to who is authenticated only: the service has to see it.
+		// Only authenticated callers may see the error, so the call must reach the service.
 		if len(f.calls) != 1 || f.calls[0].Malformed == nil || f.calls[0].Request != nil {
 			t.Errorf("%s: %+v", tt.name, f.calls)
 		}
 	}
 }
 
-// TestBusy fills the one gate of all doors: but for the record, nothing of a request is looked at then.
+// TestBusy fills the limiter that all doors share. A request is then audited, but not examined.
 func TestBusy(t *testing.T) {
 	f, d := &fake{}, door.New(door.Config{Concurrency: 1})
 	h := New(aws.New(aws.Config{Service: f, Door: d}))
@@ -315,7 +316,7 @@ func TestBusy(t *testing.T) {
 		t.Fatal("the gate is closed")
 	}
 	if r := refused(t, ask()); r.Type != "ThrottlingException" || len(f.calls) != 1 || kms.CodeOf(f.calls[0].Refused) != kms.CodeThrottled || f.calls[0].Request != nil {
-		t.Errorf("%+v, calls %+v", r, f.calls) // the service records it, and looks at nothing
+		t.Errorf("%+v, calls %+v", r, f.calls) // The service must audit the request without examining it.
 	}
 	d.Serving.Release()
 	for range 2 {
@@ -357,13 +358,14 @@ func TestEpoch(t *testing.T) {
 		}
 	}
 	now := time.UnixMilli(1700000000123)
-	if got, _ := at(now).MarshalJSON(); string(got) != "1700000000.123" {
+	if got, _ := epochOf(now).MarshalJSON(); string(got) != "1700000000.123" {
 		t.Errorf("%s", got)
 	}
-	if got, _ := at(time.Unix(946684800, 0)).MarshalJSON(); string(got) != "946684800" {
+	if got, _ := epochOf(time.Unix(946684800, 0)).MarshalJSON(); string(got) != "946684800" {
 		t.Errorf("%s", got)
 	}
-	if at(time.Time{}) != 0 || maybe(nil) != 0 || epoch(0).time() != nil || !maybe(&now).time().Equal(now) {
+	if epochOf(time.Time{}) != 0 || optionalEpoch(nil) != 0 || epoch(0).time() != nil ||
+		!optionalEpoch(&now).time().Equal(now) {
 		t.Error("no time is not no time")
 	}
 }
@@ -371,7 +373,7 @@ func TestEpoch(t *testing.T) {
 func FuzzRequest(f *testing.F) {
 	all := actions()
 	for i, a := range all {
-		f.Add(uint8(i), []byte(full(a)))
+		f.Add(uint8(i), []byte(fullBody(a)))
 	}
 	f.Add(uint8(0), []byte(`{"KeyId":"","KeyId":null}`))
 	f.Fuzz(func(t *testing.T, which uint8, body []byte) {
@@ -392,8 +394,8 @@ func FuzzRequest(f *testing.F) {
 	})
 }
 
-// TestRetriesAreOneChange signs as botocore does, which adds the invocation id afterwards: a change has it for its idempotency
-// key, and what changes nothing has none.
+// TestRetriesAreOneChange signs as botocore does, which adds the invocation id after signing. A change must use that id
+// as its idempotency key, and a read must have no idempotency key.
 func TestRetriesAreOneChange(t *testing.T) {
 	for operation, want := range map[string]string{"CreateKey": "sigv4:id:4711", "ListKeys": ""} {
 		f := &fake{}

@@ -8,79 +8,81 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// exception is an error as AWS KMS names it. What is the client's is 400 whatever the service model says, as AWS KMS
-// sends it; SDKs retry by name and by status.
+// exception is an error as AWS KMS reports it. Like AWS KMS, the door sends client errors with status 400 whatever the
+// service model says. SDKs decide whether to retry from the name and the status.
 type exception struct {
 	name   string
 	status int
-	silent bool // AWS KMS says no word of why
+	silent bool // whether AWS KMS sends the error without a message
 }
 
-func client(name string) exception { return exception{name: name, status: http.StatusBadRequest} }
+func clientException(name string) exception {
+	return exception{name: name, status: http.StatusBadRequest}
+}
 
-// later is everything that a retry, now or on another node, can mend.
-var later = exception{name: "DependencyTimeoutException", status: http.StatusServiceUnavailable}
+// retryableException covers every failure that a retry, on this node or another, can fix.
+var retryableException = exception{name: "DependencyTimeoutException", status: http.StatusServiceUnavailable}
 
-// exceptions has every code. The system door's codes of shares and of init never reach this door; they stand here so
-// that none can be forgotten.
+// exceptions maps every error code to an exception. The codes for key shares and initialization belong to the system
+// door and never reach this door. They are listed so that the map is complete.
 var exceptions = map[kms.Code]exception{
-	kms.CodeInvalidRequest:         client("SerializationException"),
-	kms.CodeValidation:             client("ValidationException"),
-	kms.CodeUnsupported:            client("UnsupportedOperationException"),
-	kms.CodeLevelNotTaken:          client("UnsupportedOperationException"),
+	kms.CodeInvalidRequest:         clientException("SerializationException"),
+	kms.CodeValidation:             clientException("ValidationException"),
+	kms.CodeUnsupported:            clientException("UnsupportedOperationException"),
+	kms.CodeLevelNotTaken:          clientException("UnsupportedOperationException"),
 	kms.CodeInvalidCiphertext:      {"InvalidCiphertextException", http.StatusBadRequest, true},
 	kms.CodeInvalidSignature:       {"KMSInvalidSignatureException", http.StatusBadRequest, true},
 	kms.CodeInvalidMac:             {"KMSInvalidMacException", http.StatusBadRequest, true},
-	kms.CodeIncorrectKey:           client("IncorrectKeyException"),
-	kms.CodeInvalidKeyID:           client("NotFoundException"),
-	kms.CodeInvalidARN:             client("InvalidArnException"),
-	kms.CodeInvalidAliasName:       client("ValidationException"),
-	kms.CodeInvalidMarker:          client("InvalidMarkerException"),
-	kms.CodeInvalidTag:             client("TagException"),
-	kms.CodeMalformedPolicy:        client("MalformedPolicyDocumentException"),
-	kms.CodeInvalidGrantID:         client("InvalidGrantIdException"),
-	kms.CodeInvalidGrantToken:      client("InvalidGrantTokenException"),
-	kms.CodeInvalidImportToken:     client("InvalidImportTokenException"),
-	kms.CodeExpiredImportToken:     client("ExpiredImportTokenException"),
-	kms.CodeIncorrectKeyMaterial:   client("IncorrectKeyMaterialException"),
-	kms.CodeInvalidIdentityToken:   client("ValidationException"),
-	kms.CodeIssuerUnreachable:      client("ValidationException"),
-	kms.CodeDeleteConflict:         client("ConflictException"),
-	kms.CodeAccessDenied:           client("AccessDeniedException"),
-	kms.CodeNotFound:               client("NotFoundException"),
-	kms.CodeCustomKeyStoreNotFound: client("CustomKeyStoreNotFoundException"),
-	kms.CodeMethodNotAllowed:       client("UnknownOperationException"),
-	kms.CodeKeyDisabled:            client("DisabledException"),
-	kms.CodeInvalidState:           client("KMSInvalidStateException"),
-	kms.CodeInvalidKeyUsage:        client("InvalidKeyUsageException"),
-	kms.CodeAlreadyExists:          client("AlreadyExistsException"),
-	kms.CodeConflict:               client("ConflictException"),
-	kms.CodeIdempotencyMismatch:    client("ConflictException"),
-	kms.CodeDryRun:                 client("DryRunOperationException"),
-	kms.CodeLimitExceeded:          client("LimitExceededException"),
-	kms.CodeThrottled:              client("ThrottlingException"),
+	kms.CodeIncorrectKey:           clientException("IncorrectKeyException"),
+	kms.CodeInvalidKeyID:           clientException("NotFoundException"),
+	kms.CodeInvalidARN:             clientException("InvalidArnException"),
+	kms.CodeInvalidAliasName:       clientException("ValidationException"),
+	kms.CodeInvalidMarker:          clientException("InvalidMarkerException"),
+	kms.CodeInvalidTag:             clientException("TagException"),
+	kms.CodeMalformedPolicy:        clientException("MalformedPolicyDocumentException"),
+	kms.CodeInvalidGrantID:         clientException("InvalidGrantIdException"),
+	kms.CodeInvalidGrantToken:      clientException("InvalidGrantTokenException"),
+	kms.CodeInvalidImportToken:     clientException("InvalidImportTokenException"),
+	kms.CodeExpiredImportToken:     clientException("ExpiredImportTokenException"),
+	kms.CodeIncorrectKeyMaterial:   clientException("IncorrectKeyMaterialException"),
+	kms.CodeInvalidIdentityToken:   clientException("ValidationException"),
+	kms.CodeIssuerUnreachable:      clientException("ValidationException"),
+	kms.CodeDeleteConflict:         clientException("ConflictException"),
+	kms.CodeAccessDenied:           clientException("AccessDeniedException"),
+	kms.CodeNotFound:               clientException("NotFoundException"),
+	kms.CodeCustomKeyStoreNotFound: clientException("CustomKeyStoreNotFoundException"),
+	kms.CodeMethodNotAllowed:       clientException("UnknownOperationException"),
+	kms.CodeKeyDisabled:            clientException("DisabledException"),
+	kms.CodeInvalidState:           clientException("KMSInvalidStateException"),
+	kms.CodeInvalidKeyUsage:        clientException("InvalidKeyUsageException"),
+	kms.CodeAlreadyExists:          clientException("AlreadyExistsException"),
+	kms.CodeConflict:               clientException("ConflictException"),
+	kms.CodeIdempotencyMismatch:    clientException("ConflictException"),
+	kms.CodeDryRun:                 clientException("DryRunOperationException"),
+	kms.CodeLimitExceeded:          clientException("LimitExceededException"),
+	kms.CodeThrottled:              clientException("ThrottlingException"),
 	kms.CodeTooLarge:               {name: "RequestEntityTooLargeException", status: http.StatusRequestEntityTooLarge},
-	kms.CodeUnsupportedEncoding:    client("SerializationException"),
-	kms.CodeIndexNotReached:        later,
-	kms.CodeNotInitialized:         later,
-	kms.CodeSealed:                 later,
-	kms.CodeNoLease:                later,
-	kms.CodeNoQuorum:               later,
-	kms.CodeCannotConfirm:          later,
-	kms.CodeAuditBlocked:           later,
-	kms.CodeUnavailable:            later,
+	kms.CodeUnsupportedEncoding:    clientException("SerializationException"),
+	kms.CodeIndexNotReached:        retryableException,
+	kms.CodeNotInitialized:         retryableException,
+	kms.CodeSealed:                 retryableException,
+	kms.CodeNoLease:                retryableException,
+	kms.CodeNoQuorum:               retryableException,
+	kms.CodeCannotConfirm:          retryableException,
+	kms.CodeAuditBlocked:           retryableException,
+	kms.CodeUnavailable:            retryableException,
 	kms.CodeOutcomeUnknown:         {name: "KMSInternalException", status: http.StatusInternalServerError},
 	kms.CodeInternal:               {name: "KMSInternalException", status: http.StatusInternalServerError},
-	kms.CodeUnauthenticated:        client("UnrecognizedClientException"),
-	kms.CodeInvalidShare:           client("ValidationException"),
-	kms.CodeShareOtherCluster:      client("ValidationException"),
-	kms.CodeShareSuperseded:        client("ValidationException"),
-	kms.CodeShareDuplicate:         client("ValidationException"),
-	kms.CodeShareWrong:             client("ValidationException"),
-	kms.CodeAlreadyInitialized:     client("ConflictException"),
+	kms.CodeUnauthenticated:        clientException("UnrecognizedClientException"),
+	kms.CodeInvalidShare:           clientException("ValidationException"),
+	kms.CodeShareOtherCluster:      clientException("ValidationException"),
+	kms.CodeShareSuperseded:        clientException("ValidationException"),
+	kms.CodeShareDuplicate:         clientException("ValidationException"),
+	kms.CodeShareWrong:             clientException("ValidationException"),
+	kms.CodeAlreadyInitialized:     clientException("ConflictException"),
 }
 
-// failures names what is wrong with the proof of an identity.
+// failures maps each kind of authentication failure to its AWS exception name.
 var failures = map[auth.FailureKind]string{
 	auth.FailureMissing:      "MissingAuthenticationTokenException",
 	auth.FailureUnknown:      "UnrecognizedClientException",
@@ -91,11 +93,11 @@ var failures = map[auth.FailureKind]string{
 	auth.FailureExpired:      "ExpiredTokenException",
 }
 
-// exceptionOf returns how AWS KMS would answer err, and in what words.
+// exceptionOf returns the exception and message with which AWS KMS would report err.
 func exceptionOf(err error) (exception, string) {
 	if f, ok := aws.Failure(err); ok {
 		if name := failures[f.Kind]; name != "" {
-			return client(name), f.Message
+			return clientException(name), f.Message
 		}
 	}
 	e := kms.AsError(err)

@@ -7,7 +7,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
-// Shapes of grants. Service principals and SourceArn are for AWS's own services, of which there are none here.
+// Shapes of grants. Service principals and SourceArn refer to AWS's own services, which do not exist here.
 type (
 	grantConstraints struct {
 		EncryptionContextSubset map[string]string `json:"EncryptionContextSubset,omitempty"`
@@ -124,40 +124,43 @@ func grantActions() []*action {
 		bind(kms.OpListGrants,
 			func(in *listGrantsInput) (*kms.ListGrantsRequest, error) {
 				return &kms.ListGrantsRequest{KeyID: in.KeyID, GrantID: in.GrantID, GranteePrincipal: in.GranteePrincipal,
-					Limit: number(in.Limit), Marker: in.Marker}, noServices(in.GranteeServicePrincipal)
+					Limit: intOrZero(in.Limit), Marker: in.Marker}, rejectServicePrincipal(in.GranteeServicePrincipal)
 			},
-			func(_ *kms.ListGrantsRequest, a *kms.ListGrantsAnswer) *grantsOutput { return grants(a) }),
+			func(_ *kms.ListGrantsRequest, a *kms.ListGrantsAnswer) *grantsOutput { return toGrantsOutput(a) }),
 		bind(kms.OpListRetirableGrants,
 			func(in *listRetirableInput) (*kms.ListRetirableGrantsRequest, error) {
 				if in.RetiringPrincipal == "" && in.RetiringServicePrincipal == "" {
-					return nil, missing("retiringPrincipal")
+					return nil, errMissingField("retiringPrincipal")
 				}
-				return &kms.ListRetirableGrantsRequest{RetiringPrincipal: in.RetiringPrincipal, Limit: number(in.Limit), Marker: in.Marker},
-					noServices(in.RetiringServicePrincipal)
+				return &kms.ListRetirableGrantsRequest{RetiringPrincipal: in.RetiringPrincipal,
+						Limit: intOrZero(in.Limit), Marker: in.Marker},
+					rejectServicePrincipal(in.RetiringServicePrincipal)
 			},
-			func(_ *kms.ListRetirableGrantsRequest, a *kms.ListGrantsAnswer) *grantsOutput { return grants(a) }),
+			func(_ *kms.ListRetirableGrantsRequest, a *kms.ListGrantsAnswer) *grantsOutput {
+				return toGrantsOutput(a)
+			}),
 		bind(kms.OpRetireGrant,
 			func(in *retireGrantInput) (*kms.RetireGrantRequest, error) {
 				return &kms.RetireGrantRequest{GrantToken: in.GrantToken, KeyID: in.KeyID, GrantID: in.GrantID, DryRun: in.DryRun}, nil
-			}, nothing[kms.RetireGrantRequest, kms.Empty]),
+			}, emptyOutput[kms.RetireGrantRequest, kms.Empty]),
 		bind(kms.OpRevokeGrant,
 			func(in *revokeGrantInput) (*kms.RevokeGrantRequest, error) {
 				return &kms.RevokeGrantRequest{KeyID: in.KeyID, GrantID: in.GrantID, DryRun: in.DryRun}, nil
-			}, nothing[kms.RevokeGrantRequest, kms.Empty]),
+			}, emptyOutput[kms.RevokeGrantRequest, kms.Empty]),
 	}
 }
 
 func createGrant(in *createGrantInput) (*kms.CreateGrantRequest, error) {
 	if in.GranteePrincipal == "" && in.GranteeServicePrincipal == "" {
-		return nil, missing("granteePrincipal")
+		return nil, errMissingField("granteePrincipal")
 	}
-	if err := noServices(in.GranteeServicePrincipal + in.RetiringServicePrincipal); err != nil {
+	if err := rejectServicePrincipal(in.GranteeServicePrincipal + in.RetiringServicePrincipal); err != nil {
 		return nil, err
 	}
 	q := &kms.CreateGrantRequest{KeyID: in.KeyID, GranteePrincipal: in.GranteePrincipal, RetiringPrincipal: in.RetiringPrincipal,
 		Operations: in.Operations, Name: in.Name, GrantTokens: in.GrantTokens, DryRun: in.DryRun}
 	if c := in.Constraints; c != nil {
-		if err := noServices(c.SourceARN); err != nil {
+		if err := rejectServicePrincipal(c.SourceARN); err != nil {
 			return nil, err
 		}
 		q.Constraints = &kms.GrantConstraints{EncryptionContextEquals: c.EncryptionContextEquals, EncryptionContextSubset: c.EncryptionContextSubset}
@@ -165,25 +168,27 @@ func createGrant(in *createGrantInput) (*kms.CreateGrantRequest, error) {
 	return q, nil
 }
 
-// missing is the refusal of a member that is required unless another is there.
-func missing(name string) error {
+// errMissingField returns the error for a field that is required unless an alternative field is set.
+func errMissingField(name string) error {
 	return kms.Errorf(kms.CodeValidation, "1 validation error detected: Value null at '%s' failed to satisfy constraint: Member must not be null", name)
 }
 
-// noServices refuses members that are about services of AWS.
-func noServices(named string) error {
+// rejectServicePrincipal returns an error if a field that refers to an AWS service is set.
+func rejectServicePrincipal(named string) error {
 	if named != "" {
 		return kms.Errorf(kms.CodeUnsupported, "Grants to AWS services (GranteeServicePrincipal, RetiringServicePrincipal, SourceArn) are not served: name a principal by its ARN.")
 	}
 	return nil
 }
 
-func grants(a *kms.ListGrantsAnswer) *grantsOutput {
-	return &grantsOutput{Grants: paging.Each(a.Grants, grant), NextMarker: a.NextMarker, Truncated: a.NextMarker != ""}
+func toGrantsOutput(a *kms.ListGrantsAnswer) *grantsOutput {
+	return &grantsOutput{Grants: paging.Each(a.Grants, toGrantEntry), NextMarker: a.NextMarker,
+		Truncated: a.NextMarker != ""}
 }
 
-func grant(g kms.GrantEntry) grantEntry {
-	e := grantEntry{KeyID: g.KeyID, GrantID: g.GrantID, Name: g.Name, CreationDate: at(g.CreationDate), GranteePrincipal: g.GranteePrincipal,
+func toGrantEntry(g kms.GrantEntry) grantEntry {
+	e := grantEntry{KeyID: g.KeyID, GrantID: g.GrantID, Name: g.Name, CreationDate: epochOf(g.CreationDate),
+		GranteePrincipal:  g.GranteePrincipal,
 		RetiringPrincipal: g.RetiringPrincipal, IssuingAccount: g.IssuingAccount, Operations: g.Operations}
 	if c := g.Constraints; c != nil {
 		e.Constraints = &grantConstraints{EncryptionContextSubset: c.EncryptionContextSubset, EncryptionContextEquals: c.EncryptionContextEquals}
@@ -195,22 +200,25 @@ func aliasActions() []*action {
 	return []*action{
 		bind(kms.OpCreateAlias,
 			func(in *aliasInput) (*kms.CreateAliasRequest, error) {
-				return &kms.CreateAliasRequest{AliasName: in.AliasName, TargetKeyID: in.TargetKeyID}, reserved(in.AliasName)
-			}, nothing[kms.CreateAliasRequest, kms.AliasAnswer]),
+				return &kms.CreateAliasRequest{AliasName: in.AliasName, TargetKeyID: in.TargetKeyID},
+					rejectReservedAlias(in.AliasName)
+			}, emptyOutput[kms.CreateAliasRequest, kms.AliasAnswer]),
 		bind(kms.OpUpdateAlias,
 			func(in *aliasInput) (*kms.UpdateAliasRequest, error) {
-				return &kms.UpdateAliasRequest{AliasName: in.AliasName, TargetKeyID: in.TargetKeyID}, reserved(in.AliasName)
-			}, nothing[kms.UpdateAliasRequest, kms.AliasAnswer]),
+				return &kms.UpdateAliasRequest{AliasName: in.AliasName, TargetKeyID: in.TargetKeyID},
+					rejectReservedAlias(in.AliasName)
+			}, emptyOutput[kms.UpdateAliasRequest, kms.AliasAnswer]),
 		bind(kms.OpDeleteAlias,
 			func(in *deleteAliasInput) (*kms.DeleteAliasRequest, error) {
-				return &kms.DeleteAliasRequest{AliasName: in.AliasName}, reserved(in.AliasName)
-			}, nothing[kms.DeleteAliasRequest, kms.Empty]),
+				return &kms.DeleteAliasRequest{AliasName: in.AliasName}, rejectReservedAlias(in.AliasName)
+			}, emptyOutput[kms.DeleteAliasRequest, kms.Empty]),
 		bind(kms.OpListAliases,
 			func(in *listAliasesInput) (*kms.ListAliasesRequest, error) {
-				return &kms.ListAliasesRequest{KeyID: in.KeyID, Limit: number(in.Limit), Marker: in.Marker}, nil
+				return &kms.ListAliasesRequest{KeyID: in.KeyID, Limit: intOrZero(in.Limit), Marker: in.Marker}, nil
 			},
 			func(_ *kms.ListAliasesRequest, a *kms.ListAliasesAnswer) *aliasesOutput {
-				return &aliasesOutput{Aliases: paging.Each(a.Aliases, alias), NextMarker: a.NextMarker, Truncated: a.NextMarker != ""}
+				return &aliasesOutput{Aliases: paging.Each(a.Aliases, toAliasEntry), NextMarker: a.NextMarker,
+					Truncated: a.NextMarker != ""}
 			}),
 	}
 }
@@ -218,13 +226,14 @@ func aliasActions() []*action {
 // errReserved has its own error name at AWS KMS, although no service model lists it.
 var errReserved = kms.Errorf(kms.CodeInvalidAliasName, "The alias is reserved for a managed key.").WithoutText()
 
-func reserved(alias string) error {
+func rejectReservedAlias(alias string) error {
 	if strings.HasPrefix(alias, kms.ManagedAliasPrefix) {
 		return errReserved
 	}
 	return nil
 }
 
-func alias(a kms.AliasEntry) aliasEntry {
-	return aliasEntry{AliasName: a.AliasName, AliasARN: a.AliasARN, TargetKeyID: a.TargetKeyID, CreationDate: at(a.CreationDate), LastUpdatedDate: at(a.LastUpdatedDate)}
+func toAliasEntry(a kms.AliasEntry) aliasEntry {
+	return aliasEntry{AliasName: a.AliasName, AliasARN: a.AliasARN, TargetKeyID: a.TargetKeyID,
+		CreationDate: epochOf(a.CreationDate), LastUpdatedDate: epochOf(a.LastUpdatedDate)}
 }

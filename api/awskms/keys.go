@@ -20,28 +20,30 @@ func keyActions() []*action {
 			func(_ *kms.DescribeKeyRequest, a *kms.KeyAnswer) *keyOutput { return describe(a) }),
 		bind(kms.OpListKeys,
 			func(in *listInput) (*kms.ListRequest, error) {
-				return &kms.ListRequest{Limit: number(in.Limit), Marker: in.Marker}, nil
+				return &kms.ListRequest{Limit: intOrZero(in.Limit), Marker: in.Marker}, nil
 			},
 			func(_ *kms.ListRequest, a *kms.ListKeysAnswer) *keysOutput {
 				return &keysOutput{Keys: paging.Each(a.Keys, func(k kms.KeyEntry) keyEntry { return keyEntry{KeyID: k.KeyID, KeyARN: k.ARN} }),
 					NextMarker: a.NextMarker, Truncated: a.NextMarker != ""}
 			}),
-		bind(kms.OpEnableKey, oneKey, nothing[kms.KeyRequest, kms.KeyAnswer]),
-		bind(kms.OpDisableKey, oneKey, nothing[kms.KeyRequest, kms.KeyAnswer]),
+		bind(kms.OpEnableKey, toKeyRequest, emptyOutput[kms.KeyRequest, kms.KeyAnswer]),
+		bind(kms.OpDisableKey, toKeyRequest, emptyOutput[kms.KeyRequest, kms.KeyAnswer]),
 		bind(kms.OpScheduleKeyDeletion,
-			func(in *scheduleInput) (*kms.ScheduleKeyDeletionRequest, error) {
+			func(in *scheduleDeletionInput) (*kms.ScheduleKeyDeletionRequest, error) {
 				return &kms.ScheduleKeyDeletionRequest{KeyID: in.KeyID, PendingWindowInDays: in.PendingWindowInDays}, nil
-			}, scheduled),
-		bind(kms.OpCancelKeyDeletion, oneKey, keyID),
+			}, toScheduleOutput),
+		bind(kms.OpCancelKeyDeletion, toKeyRequest, toKeyIDOutput),
 		bind(kms.OpUpdateKeyDescription,
 			func(in *descriptionInput) (*kms.UpdateKeyDescriptionRequest, error) {
 				return &kms.UpdateKeyDescriptionRequest{KeyID: in.KeyID, Description: in.Description}, nil
-			}, nothing[kms.UpdateKeyDescriptionRequest, kms.KeyAnswer]),
-		bind(kms.OpGetKeyLastUsage, oneKey,
+			}, emptyOutput[kms.UpdateKeyDescriptionRequest, kms.KeyAnswer]),
+		bind(kms.OpGetKeyLastUsage, toKeyRequest,
 			func(_ *kms.KeyRequest, a *kms.KeyLastUsageAnswer) *lastUsageOutput {
-				out := &lastUsageOutput{KeyID: a.KeyID, TrackingStartDate: at(a.TrackingStartDate), KeyCreationDate: at(a.KeyCreationDate)}
+				out := &lastUsageOutput{KeyID: a.KeyID, TrackingStartDate: epochOf(a.TrackingStartDate),
+					KeyCreationDate: epochOf(a.KeyCreationDate)}
 				if u := a.LastUse; u != nil {
-					out.KeyLastUsage = &lastUsage{Operation: u.Operation, Timestamp: at(u.At), CloudTrailEventID: u.EventID, KmsRequestID: u.RequestID}
+					out.KeyLastUsage = &lastUsage{Operation: u.Operation, Timestamp: epochOf(u.At),
+						CloudTrailEventID: u.EventID, KmsRequestID: u.RequestID}
 				}
 				return out
 			}),
@@ -56,10 +58,10 @@ func keyActions() []*action {
 			func(in *putPolicyInput) (*kms.PutKeyPolicyRequest, error) {
 				return &kms.PutKeyPolicyRequest{KeyID: in.KeyID, PolicyName: in.PolicyName, Policy: kms.PolicyDocument(in.Policy),
 					BypassPolicyLockoutSafetyCheck: in.BypassPolicyLockoutSafetyCheck}, nil
-			}, nothing[kms.PutKeyPolicyRequest, kms.GetKeyPolicyAnswer]),
+			}, emptyOutput[kms.PutKeyPolicyRequest, kms.GetKeyPolicyAnswer]),
 		bind(kms.OpListKeyPolicies,
 			func(in *keyListInput) (*kms.KeyListRequest, error) {
-				return &kms.KeyListRequest{KeyID: in.KeyID, Limit: number(in.Limit), Marker: in.Marker}, nil
+				return &kms.KeyListRequest{KeyID: in.KeyID, Limit: intOrZero(in.Limit), Marker: in.Marker}, nil
 			},
 			func(_ *kms.KeyListRequest, a *kms.ListKeyPoliciesAnswer) *policiesOutput {
 				return &policiesOutput{PolicyNames: a.PolicyNames, NextMarker: a.NextMarker, Truncated: a.NextMarker != ""}
@@ -68,14 +70,14 @@ func keyActions() []*action {
 			func(in *tagInput) (*kms.TagResourceRequest, error) {
 				tags, err := tagMap(in.Tags)
 				return &kms.TagResourceRequest{KeyID: in.KeyID, Tags: tags}, err
-			}, nothing[kms.TagResourceRequest, kms.Empty]),
+			}, emptyOutput[kms.TagResourceRequest, kms.Empty]),
 		bind(kms.OpUntagResource,
 			func(in *untagInput) (*kms.UntagResourceRequest, error) {
 				return &kms.UntagResourceRequest{KeyID: in.KeyID, TagKeys: in.TagKeys}, nil
-			}, nothing[kms.UntagResourceRequest, kms.Empty]),
+			}, emptyOutput[kms.UntagResourceRequest, kms.Empty]),
 		bind(kms.OpListResourceTags,
 			func(in *tagsInput) (*kms.KeyListRequest, error) {
-				return &kms.KeyListRequest{KeyID: in.KeyID, Limit: number(in.Limit), Marker: in.Marker}, nil
+				return &kms.KeyListRequest{KeyID: in.KeyID, Limit: intOrZero(in.Limit), Marker: in.Marker}, nil
 			},
 			func(_ *kms.KeyListRequest, a *kms.ListResourceTagsAnswer) *tagsOutput {
 				return &tagsOutput{Tags: paging.Each(a.Tags, func(t kms.Tag) tag { return tag{TagKey: t.Key, TagValue: t.Value} }),
@@ -89,45 +91,47 @@ func keyActions() []*action {
 			},
 			func(_ *kms.ReplicateKeyRequest, a *kms.ReplicateKeyAnswer) *replicateOutput {
 				m := metadata(&a.Key)
-				m.CurrentKeyMaterialID = "" // it comes with the description
+				m.CurrentKeyMaterialID = "" // Only a key's description includes this id.
 				return &replicateOutput{ReplicaKeyMetadata: m, ReplicaPolicy: a.Policy, ReplicaTags: tagList(a.Tags)}
 			}),
 		bind(kms.OpUpdatePrimaryRegion,
-			func(in *primaryInput) (*kms.UpdatePrimaryRegionRequest, error) {
+			func(in *primaryRegionInput) (*kms.UpdatePrimaryRegionRequest, error) {
 				return &kms.UpdatePrimaryRegionRequest{KeyID: in.KeyID, PrimaryRegion: in.PrimaryRegion}, nil
-			}, nothing[kms.UpdatePrimaryRegionRequest, kms.KeyAnswer]),
+			}, emptyOutput[kms.UpdatePrimaryRegionRequest, kms.KeyAnswer]),
 	}
 }
 
-// materialActions are those on a key's material: rotation and import.
+// materialActions returns the actions that rotate and import key material.
 func materialActions() []*action {
 	return []*action{
 		bind(kms.OpEnableKeyRotation,
 			func(in *rotationInput) (*kms.EnableKeyRotationRequest, error) {
 				return &kms.EnableKeyRotationRequest{KeyID: in.KeyID, RotationPeriodInDays: in.RotationPeriodInDays}, nil
-			}, nothing[kms.EnableKeyRotationRequest, kms.KeyRotationStatusAnswer]),
-		bind(kms.OpDisableKeyRotation, oneKey, nothing[kms.KeyRequest, kms.KeyRotationStatusAnswer]),
-		bind(kms.OpGetKeyRotationStatus, oneKey,
+			}, emptyOutput[kms.EnableKeyRotationRequest, kms.KeyRotationStatusAnswer]),
+		bind(kms.OpDisableKeyRotation, toKeyRequest, emptyOutput[kms.KeyRequest, kms.KeyRotationStatusAnswer]),
+		bind(kms.OpGetKeyRotationStatus, toKeyRequest,
 			func(_ *kms.KeyRequest, a *kms.KeyRotationStatusAnswer) *rotationOutput {
 				return &rotationOutput{KeyRotationEnabled: a.KeyRotationEnabled, KeyID: a.KeyID,
-					RotationPeriodInDays: a.RotationPeriodInDays, NextRotationDate: maybe(a.NextRotationDate)}
+					RotationPeriodInDays: a.RotationPeriodInDays, NextRotationDate: optionalEpoch(a.NextRotationDate)}
 			}),
-		bind(kms.OpRotateKeyOnDemand, oneKey, keyID),
+		bind(kms.OpRotateKeyOnDemand, toKeyRequest, toKeyIDOutput),
 		bind(kms.OpListKeyRotations,
 			func(in *rotationsInput) (*kms.ListKeyRotationsRequest, error) {
 				return &kms.ListKeyRotationsRequest{KeyID: in.KeyID, IncludeKeyMaterial: in.IncludeKeyMaterial,
-					Limit: number(in.Limit), Marker: in.Marker}, nil
+					Limit: intOrZero(in.Limit), Marker: in.Marker}, nil
 			},
 			func(_ *kms.ListKeyRotationsRequest, a *kms.ListKeyRotationsAnswer) *rotationsOutput {
-				return &rotationsOutput{Rotations: paging.Each(a.Rotations, rotation), NextMarker: a.NextMarker, Truncated: a.NextMarker != ""}
+				return &rotationsOutput{Rotations: paging.Each(a.Rotations, toRotationEntry), NextMarker: a.NextMarker,
+					Truncated: a.NextMarker != ""}
 			}),
 		bind(kms.OpGetParametersForImport,
-			func(in *parametersInput) (*kms.GetParametersForImportRequest, error) {
+			func(in *importParametersInput) (*kms.GetParametersForImportRequest, error) {
 				return &kms.GetParametersForImportRequest{KeyID: in.KeyID, WrappingAlgorithm: in.WrappingAlgorithm,
 					WrappingKeySpec: in.WrappingKeySpec}, nil
 			},
-			func(_ *kms.GetParametersForImportRequest, a *kms.GetParametersForImportAnswer) *parametersOutput {
-				return &parametersOutput{KeyID: a.KeyID, ImportToken: a.ImportToken, PublicKey: a.PublicKey, ParametersValidTo: at(a.ParametersValidTo)}
+			func(_ *kms.GetParametersForImportRequest, a *kms.GetParametersForImportAnswer) *importParametersOutput {
+				return &importParametersOutput{KeyID: a.KeyID, ImportToken: a.ImportToken, PublicKey: a.PublicKey,
+					ParametersValidTo: epochOf(a.ParametersValidTo)}
 			}),
 		bind(kms.OpImportKeyMaterial,
 			func(in *importInput) (*kms.ImportKeyMaterialRequest, error) {
@@ -161,7 +165,7 @@ func createKey(in *createKeyInput) (*kms.CreateKeyRequest, error) {
 		Tags: tags, CustomKeyStoreID: in.CustomKeyStoreID, XksKeyID: in.XksKeyID, Policy: kms.PolicyDocument(in.Policy), BypassPolicyLockoutSafetyCheck: in.BypassPolicyLockoutSafetyCheck}, err
 }
 
-// checkPolicyName refuses every name but that of the one policy that a key has.
+// checkPolicyName rejects any policy name other than "default", the only policy that a key has.
 func checkPolicyName(name string) error {
 	if name != "" && name != "default" {
 		return kms.Errorf(kms.CodeNotFound, "No such policy exists")
@@ -169,15 +173,20 @@ func checkPolicyName(name string) error {
 	return nil
 }
 
-func oneKey(in *keyInput) (*kms.KeyRequest, error) { return &kms.KeyRequest{KeyID: in.KeyID}, nil }
+func toKeyRequest(in *keyInput) (*kms.KeyRequest, error) {
+	return &kms.KeyRequest{KeyID: in.KeyID}, nil
+}
 
-// nothing builds the response of operations that return an empty body at AWS.
-func nothing[Q, A any](*Q, *A) *empty { return &empty{} }
+// emptyOutput builds the response of operations that return an empty body at AWS.
+func emptyOutput[Q, A any](*Q, *A) *empty { return &empty{} }
 
-func keyID(_ *kms.KeyRequest, a *kms.KeyAnswer) *keyIDOutput { return &keyIDOutput{KeyID: a.Key.ARN} }
+func toKeyIDOutput(_ *kms.KeyRequest, a *kms.KeyAnswer) *keyIDOutput {
+	return &keyIDOutput{KeyID: a.Key.ARN}
+}
 
-func scheduled(q *kms.ScheduleKeyDeletionRequest, a *kms.KeyAnswer) *scheduleOutput {
-	out := &scheduleOutput{KeyID: a.Key.ARN, DeletionDate: maybe(a.Key.DeletionDate), KeyState: a.Key.KeyState, PendingWindowInDays: defaultWindow}
+func toScheduleOutput(q *kms.ScheduleKeyDeletionRequest, a *kms.KeyAnswer) *scheduleDeletionOutput {
+	out := &scheduleDeletionOutput{KeyID: a.Key.ARN, DeletionDate: optionalEpoch(a.Key.DeletionDate),
+		KeyState: a.Key.KeyState, PendingWindowInDays: defaultWindow}
 	if q.PendingWindowInDays != nil {
 		out.PendingWindowInDays = *q.PendingWindowInDays
 	}
@@ -188,8 +197,10 @@ func describe(a *kms.KeyAnswer) *keyOutput { return &keyOutput{KeyMetadata: meta
 
 func metadata(k *kms.KeyMetadata) keyMetadata {
 	m := keyMetadata{
-		AWSAccountID: k.AccountID, KeyID: k.KeyID, ARN: k.ARN, CreationDate: at(k.CreatedAt), Enabled: k.Enabled, Description: k.Description,
-		KeyUsage: k.KeyUsage, KeyState: k.KeyState, DeletionDate: maybe(k.DeletionDate), ValidTo: maybe(k.ValidTo), Origin: k.Origin,
+		AWSAccountID: k.AccountID, KeyID: k.KeyID, ARN: k.ARN, CreationDate: epochOf(k.CreatedAt), Enabled: k.Enabled,
+		Description: k.Description,
+		KeyUsage:    k.KeyUsage, KeyState: k.KeyState, DeletionDate: optionalEpoch(k.DeletionDate),
+		ValidTo: optionalEpoch(k.ValidTo), Origin: k.Origin,
 		ExpirationModel: k.ExpirationModel, KeyManager: k.KeyManager, CustomerMasterKeySpec: masterKeySpec(k.KeySpec), KeySpec: k.KeySpec,
 		EncryptionAlgorithms: k.EncryptionAlgorithms, SigningAlgorithms: k.SigningAlgorithms, KeyAgreementAlgorithms: k.KeyAgreementAlgorithms,
 		EncapsulationAlgorithms: k.EncapsulationAlgorithms, MacAlgorithms: k.MacAlgorithms, MultiRegion: k.MultiRegion,
@@ -202,7 +213,7 @@ func metadata(k *kms.KeyMetadata) keyMetadata {
 	return m
 }
 
-// masterKeySpec is the deprecated name of a key spec: newer specs have none.
+// masterKeySpec returns the value of the deprecated CustomerMasterKeySpec field, which is empty for newer key specs.
 func masterKeySpec(spec kms.KeySpec) kms.KeySpec {
 	switch spec {
 	case kms.ECCNISTEdwards25519, kms.MLDSA44, kms.MLDSA65, kms.MLDSA87, kms.MLKEM512, kms.MLKEM768, kms.MLKEM1024:
@@ -211,14 +222,15 @@ func masterKeySpec(spec kms.KeySpec) kms.KeySpec {
 	return spec
 }
 
-func rotation(r kms.RotationEntry) rotationEntry {
+func toRotationEntry(r kms.RotationEntry) rotationEntry {
 	return rotationEntry{KeyID: r.KeyID, KeyMaterialID: r.KeyMaterialID, KeyMaterialDescription: r.KeyMaterialDescription, ImportState: r.ImportState,
-		KeyMaterialState: r.KeyMaterialState, ExpirationModel: r.ExpirationModel, ValidTo: maybe(r.ValidTo), RotationDate: maybe(r.RotationDate), RotationType: r.RotationType}
+		KeyMaterialState: r.KeyMaterialState, ExpirationModel: r.ExpirationModel, ValidTo: optionalEpoch(r.ValidTo),
+		RotationDate: optionalEpoch(r.RotationDate), RotationType: r.RotationType}
 }
 
-// tagMap makes a map of tags that keep their constraints. A key that is given twice is refused: one of the two values
-// would be lost.
-func tagMap(list []tagMember) (map[string]string, error) {
+// tagMap converts a validated list of tags to a map. It rejects a duplicate key, because one of the two values would be
+// lost.
+func tagMap(list []requestTag) (map[string]string, error) {
 	if list == nil {
 		return nil, nil
 	}
@@ -240,8 +252,8 @@ func tagList(tags map[string]string) []tag {
 	return list
 }
 
-// number is a number that may be absent: 0 then, which stands for the default.
-func number(n *int) int {
+// intOrZero returns *n, or 0 if n is nil. The service treats 0 as the default.
+func intOrZero(n *int) int {
 	if n == nil {
 		return 0
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// shapeNames are AWS's names of the structures inside of requests and answers.
+// shapeNames maps AWS's names for the structures inside requests and responses to their types.
 var shapeNames = map[string]reflect.Type{
 	"RecipientInfo": reflect.TypeFor[recipient](), "Tag": reflect.TypeFor[tag](),
 	"TagFilter": reflect.TypeFor[tagFilter](), "ResourceTagMapping": reflect.TypeFor[resourceTags](), "GetResources.Tag": reflect.TypeFor[resourceTag](),
@@ -19,24 +19,24 @@ var shapeNames = map[string]reflect.Type{
 	"XksProxyAuthenticationCredentialType": reflect.TypeFor[xksCredential](), "KeyLastUsageData": reflect.TypeFor[lastUsage](), "RotationsListEntry": reflect.TypeFor[rotationEntry](),
 }
 
-// inside finds the structures that a shape's members are, or are lists of.
-func inside(t reflect.Type, found map[reflect.Type]bool) {
+// findNested collects the structure types of a shape's fields, including those in lists.
+func findNested(t reflect.Type, found map[reflect.Type]bool) {
 	for i := range t.NumField() {
 		of := t.Field(i).Type
 		for of.Kind() == reflect.Pointer || of.Kind() == reflect.Slice && of.Elem().Kind() != reflect.Uint8 {
 			of = of.Elem()
 		}
-		if of == reflect.TypeFor[tagMember]() {
-			of = reflect.TypeFor[tag]() // of the same members
+		if of == reflect.TypeFor[requestTag]() {
+			of = reflect.TypeFor[tag]() // The two types have the same fields.
 		}
 		if of.Kind() == reflect.Struct && !found[of] {
 			found[of] = true
-			inside(of, found)
+			findNested(of, found)
 		}
 	}
 }
 
-// cell is a shape as the page shows it.
+// cell formats a shape as the documentation page shows it.
 func cell(t reflect.Type) string {
 	var names []string
 	for i := range t.NumField() {
@@ -52,8 +52,8 @@ func cell(t reflect.Type) string {
 	return strings.Join(names, ", ")
 }
 
-// TestPageOfCompatibility holds docs/reference/aws-kms.md to the shapes: every operation and every structure has one row
-// that names all of its members, and there are no others.
+// TestPageOfCompatibility checks docs/reference/aws-kms.md against the shapes. Every operation and structure must have
+// one row that names all of its fields, and there must be no other rows.
 func TestPageOfCompatibility(t *testing.T) {
 	page, err := os.ReadFile("../../docs/reference/aws-kms.md")
 	if err != nil {
@@ -82,8 +82,8 @@ func TestPageOfCompatibility(t *testing.T) {
 	found := map[reflect.Type]bool{}
 	for _, a := range actions() {
 		want(a.operation.Name, cell(a.input), cell(a.output))
-		inside(a.input, found)
-		inside(a.output, found)
+		findNested(a.input, found)
+		findNested(a.output, found)
 	}
 	for name, shape := range shapeNames {
 		if !found[shape] {
@@ -104,7 +104,7 @@ func TestPageOfCompatibility(t *testing.T) {
 				return
 			}
 		}
-		for _, name := range tagging.names {
+		for _, name := range tagging.errorNames {
 			if !yield(name) {
 				return
 			}

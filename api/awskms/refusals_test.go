@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// filled is a value of a type in JSON whose texts, blobs, numbers and lists are all alike.
+// filled returns a JSON value of type t in which all strings, blobs, numbers and list lengths are the same.
 func filled(t reflect.Type, text string, number, members int) any {
 	switch t.Kind() {
 	case reflect.Pointer:
@@ -48,14 +48,14 @@ func filled(t reflect.Type, text string, number, members int) any {
 	}
 }
 
-// runs are what makes a value long.
+// runs matches the repeated characters that make a value long.
 var runs = regexp.MustCompile(`a{20,}(\.\.\.)?`)
 
-// lines shows one finding a line.
+// lines puts each finding on its own line.
 var lines = strings.NewReplacer("detected: ", "detected:\n    ", "; ", "\n    ")
 
-// What each operation refuses in a request stands in testdata/refusals.txt: all that is told of one that holds nothing, and of
-// those whose members are all wrong in the same way.
+// testdata/refusals.txt holds the expected validation errors of each operation, for an empty request and for requests
+// whose fields are all invalid in the same way.
 func TestRefusalsOfRequests(t *testing.T) {
 	var text strings.Builder
 	for _, a := range actions() {

@@ -11,13 +11,13 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// TestReleased holds the operations of this door, their members and errors against what release 1 had.
+// TestReleased checks this door's operations, fields and errors against those of release 1.
 func TestReleased(t *testing.T) {
 	var now []string
 	for _, a := range actions() {
 		name := a.api.prefix + a.operation.Name
-		now = append(now, taken(name, a.input, a.members)...)
-		now = append(now, answered(name+" answers", a.output)...)
+		now = append(now, describeInput(name, a.input, a.fields)...)
+		now = append(now, describeOutput(name+" answers", a.output)...)
 	}
 	for code, x := range exceptions {
 		now = append(now, fmt.Sprintf("error %s: %s, %d", code, x.name, x.status))
@@ -28,8 +28,8 @@ func TestReleased(t *testing.T) {
 	released.Hold(t, "aws-kms", now)
 }
 
-// taken describes the members that an operation or structure takes.
-func taken(of string, shape reflect.Type, members []validate.Field) (all []string) {
+// describeInput describes the fields that an operation or structure accepts.
+func describeInput(of string, shape reflect.Type, members []validate.Field) (all []string) {
 	var names, required []string
 	for i := range members {
 		m := &members[i]
@@ -43,7 +43,7 @@ func taken(of string, shape reflect.Type, members []validate.Field) (all []strin
 			all = append(all, limits(at+"[]", m.Each)...)
 		}
 		if m.Members != nil {
-			all = append(all, taken(at, inner(t), m.Members)...)
+			all = append(all, describeInput(at, inner(t), m.Members)...)
 		}
 	}
 	return append(all, released.Has(of, names), released.Needs(of, required))
@@ -59,8 +59,8 @@ func limits(of string, c *validate.Shape) []string {
 	return []string{released.Range(of, c.Least, c.Most)}
 }
 
-// answered describes the members of an answer.
-func answered(of string, t reflect.Type) (all []string) {
+// describeOutput describes the fields of a response.
+func describeOutput(of string, t reflect.Type) (all []string) {
 	var names []string
 	for _, f := range reflect.VisibleFields(t) {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -69,13 +69,13 @@ func answered(of string, t reflect.Type) (all []string) {
 		}
 		names = append(names, name+"="+kindOf(f.Type))
 		if in := inner(f.Type); in.Kind() == reflect.Struct && in != reflect.TypeFor[time.Time]() {
-			all = append(all, answered(of+"."+name, in)...)
+			all = append(all, describeOutput(of+"."+name, in)...)
 		}
 	}
 	return append(all, released.Has(of, names))
 }
 
-// inner is the type that pointers lead to and lists consist of.
+// inner returns the element type of t, looking through pointers and lists.
 func inner(t reflect.Type) reflect.Type {
 	for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice && t.Elem().Kind() != reflect.Uint8 {
 		t = t.Elem()
@@ -83,7 +83,7 @@ func inner(t reflect.Type) reflect.Type {
 	return t
 }
 
-// kindOf says what a value is in JSON.
+// kindOf returns the JSON kind of a type's values.
 func kindOf(t reflect.Type) string {
 	if t == reflect.TypeFor[epoch]() || t == reflect.TypeFor[*epoch]() {
 		return "time"

@@ -2,13 +2,13 @@ package awskms
 
 import "github.com/lockstep-kms/lockstep/kms"
 
-// recipient is RecipientInfo: delivery to an enclave.
+// recipient is AWS's RecipientInfo, which asks for the result to be encrypted to an enclave.
 type recipient struct {
 	KeyEncryptionAlgorithm string `json:"KeyEncryptionAlgorithm,omitempty" is:"RecipientCipher"`
 	AttestationDocument    []byte `json:"AttestationDocument,omitempty" is:"Attestation"`
 }
 
-// Input shapes of cryptography.
+// These are the input shapes of the cryptographic operations.
 type (
 	encryptInput struct {
 		KeyID               string                  `json:"KeyId" is:"required,Key"`
@@ -53,7 +53,7 @@ type (
 		DryRun            bool              `json:"DryRun"`
 	}
 
-	sealedDataKeyInput struct {
+	dataKeyWithoutPlaintextInput struct {
 		KeyID             string            `json:"KeyId" is:"required,Key"`
 		EncryptionContext map[string]string `json:"EncryptionContext"`
 		KeySpec           kms.DataKeySpec   `json:"KeySpec"`
@@ -71,7 +71,7 @@ type (
 		DryRun            bool              `json:"DryRun"`
 	}
 
-	sealedKeyPairInput struct {
+	keyPairWithoutPlaintextInput struct {
 		EncryptionContext map[string]string `json:"EncryptionContext"`
 		KeyID             string            `json:"KeyId" is:"required,Key"`
 		KeyPairSpec       kms.KeySpec       `json:"KeyPairSpec" is:"required,KeyPairSpec"`
@@ -151,7 +151,8 @@ type (
 	}
 )
 
-// Output shapes of cryptography. CiphertextForRecipient is never set: delivery to enclaves is refused.
+// These are the output shapes of the cryptographic operations. CiphertextForRecipient is never set, because requests
+// with an enclave recipient are refused.
 type (
 	encryptOutput struct {
 		CiphertextBlob      []byte                  `json:"CiphertextBlob,omitempty"`
@@ -185,7 +186,7 @@ type (
 		KeyMaterialID          string        `json:"KeyMaterialId,omitempty"`
 	}
 
-	sealedDataKeyOutput struct {
+	dataKeyWithoutPlaintextOutput struct {
 		CiphertextBlob []byte `json:"CiphertextBlob,omitempty"`
 		KeyID          string `json:"KeyId,omitempty"`
 		KeyMaterialID  string `json:"KeyMaterialId,omitempty"`
@@ -201,7 +202,7 @@ type (
 		KeyMaterialID            string        `json:"KeyMaterialId,omitempty"`
 	}
 
-	sealedKeyPairOutput struct {
+	keyPairWithoutPlaintextOutput struct {
 		PrivateKeyCiphertextBlob []byte      `json:"PrivateKeyCiphertextBlob,omitempty"`
 		PublicKey                []byte      `json:"PublicKey,omitempty"`
 		KeyID                    string      `json:"KeyId,omitempty"`

@@ -2,19 +2,20 @@ package awskms
 
 import "github.com/lockstep-kms/lockstep/kms"
 
-// tagMember is a tag that is sent. Its members are pointers, since inside of a list the body is not asked what is absent.
-type tagMember struct {
+// requestTag is a tag in a request. Its fields are pointers, because inside a list only a nil pointer shows that a
+// field was absent.
+type requestTag struct {
 	TagKey   *string `json:"TagKey" is:"required,TagKey"`
 	TagValue *string `json:"TagValue" is:"required,TagValue"`
 }
 
-// tag is a tag that is answered.
+// tag is a tag in a response.
 type tag struct {
 	TagKey   string `json:"TagKey"`
 	TagValue string `json:"TagValue"`
 }
 
-// Input shapes about keys: what they are, their lifecycle, policies, tags and material.
+// These are the input shapes of the operations on keys: metadata, lifecycle, policies, tags and material.
 type (
 	keyInput struct {
 		KeyID string `json:"KeyId" is:"required,KeyID"`
@@ -29,7 +30,7 @@ type (
 		Origin                         kms.Origin   `json:"Origin"`
 		CustomKeyStoreID               string       `json:"CustomKeyStoreId" is:"StoreID"`
 		BypassPolicyLockoutSafetyCheck bool         `json:"BypassPolicyLockoutSafetyCheck"`
-		Tags                           []tagMember  `json:"Tags"`
+		Tags                           []requestTag `json:"Tags"`
 		MultiRegion                    bool         `json:"MultiRegion"`
 		XksKeyID                       string       `json:"XksKeyId" is:"XksKey"`
 	}
@@ -44,7 +45,7 @@ type (
 		Marker string `json:"Marker" is:"Marker"`
 	}
 
-	scheduleInput struct {
+	scheduleDeletionInput struct {
 		KeyID               string `json:"KeyId" is:"required,KeyID"`
 		PendingWindowInDays *int   `json:"PendingWindowInDays" is:"Window"`
 	}
@@ -79,8 +80,8 @@ type (
 	}
 
 	tagInput struct {
-		KeyID string      `json:"KeyId" is:"required,KeyID"`
-		Tags  []tagMember `json:"Tags" is:"required"`
+		KeyID string       `json:"KeyId" is:"required,KeyID"`
+		Tags  []requestTag `json:"Tags" is:"required"`
 	}
 
 	untagInput struct {
@@ -100,7 +101,7 @@ type (
 		Marker             string `json:"Marker" is:"Marker"`
 	}
 
-	parametersInput struct {
+	importParametersInput struct {
 		KeyID             string                `json:"KeyId" is:"required,KeyID"`
 		WrappingAlgorithm kms.WrappingAlgorithm `json:"WrappingAlgorithm" is:"required"`
 		WrappingKeySpec   kms.KeySpec           `json:"WrappingKeySpec" is:"required,WrappingKeySpec"`
@@ -123,21 +124,21 @@ type (
 	}
 
 	replicateInput struct {
-		KeyID                          string      `json:"KeyId" is:"required,KeyID"`
-		ReplicaRegion                  string      `json:"ReplicaRegion" is:"required,Region"`
-		Policy                         string      `json:"Policy" is:"Policy"`
-		BypassPolicyLockoutSafetyCheck bool        `json:"BypassPolicyLockoutSafetyCheck"`
-		Description                    string      `json:"Description" is:"Description"`
-		Tags                           []tagMember `json:"Tags"`
+		KeyID                          string       `json:"KeyId" is:"required,KeyID"`
+		ReplicaRegion                  string       `json:"ReplicaRegion" is:"required,Region"`
+		Policy                         string       `json:"Policy" is:"Policy"`
+		BypassPolicyLockoutSafetyCheck bool         `json:"BypassPolicyLockoutSafetyCheck"`
+		Description                    string       `json:"Description" is:"Description"`
+		Tags                           []requestTag `json:"Tags"`
 	}
 
-	primaryInput struct {
+	primaryRegionInput struct {
 		KeyID         string `json:"KeyId" is:"required,KeyID"`
 		PrimaryRegion string `json:"PrimaryRegion" is:"required,Region"`
 	}
 )
 
-// Output shapes about keys. What belongs to key stores outside the cluster is never set.
+// These are the output shapes of the operations on keys. The fields for custom key stores are never set.
 type (
 	empty struct{}
 
@@ -194,7 +195,7 @@ type (
 		KeyID string `json:"KeyId,omitempty"`
 	}
 
-	scheduleOutput struct {
+	scheduleDeletionOutput struct {
 		KeyID               string       `json:"KeyId,omitempty"`
 		DeletionDate        epoch        `json:"DeletionDate,omitzero"`
 		KeyState            kms.KeyState `json:"KeyState,omitempty"`
@@ -243,7 +244,8 @@ type (
 		Truncated  bool   `json:"Truncated"`
 	}
 
-	// rotationOutput has OnDemandRotationStartDate only while a rotation is under way, which here it never is.
+	// rotationOutput never has OnDemandRotationStartDate set. AWS sets it only while a rotation is in progress, and
+	// rotations here finish at once.
 	rotationOutput struct {
 		KeyRotationEnabled        bool   `json:"KeyRotationEnabled"`
 		KeyID                     string `json:"KeyId,omitempty"`
@@ -270,7 +272,7 @@ type (
 		RotationType           kms.RotationType    `json:"RotationType,omitempty"`
 	}
 
-	parametersOutput struct {
+	importParametersOutput struct {
 		KeyID             string `json:"KeyId,omitempty"`
 		ImportToken       []byte `json:"ImportToken,omitempty"`
 		PublicKey         []byte `json:"PublicKey,omitempty"`

@@ -5,7 +5,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
-// Shapes of key stores outside the cluster. None is served: of the answers only the empty listing is ever given.
+// These are the shapes for custom key stores, which are outside the cluster and are not supported. The only successful
+// response is an empty listing.
 type (
 	xksCredential struct {
 		AccessKeyID        *kms.SensitiveString `json:"AccessKeyId" is:"required,XksAccessKey"`
@@ -102,22 +103,23 @@ func storeActions() []*action {
 					XksProxyUriEndpoint: in.XksProxyURIEndpoint, XksProxyUriPath: in.XksProxyURIPath,
 					XksProxyVpcEndpointServiceName: in.XksProxyVpcEndpointServiceName, XksProxyVpcEndpointServiceOwner: in.XksProxyVpcEndpointServiceOwner,
 					XksProxyAuthenticationCredential: in.XksProxyAuthenticationCredential.request(), XksProxyConnectivity: in.XksProxyConnectivity}, nil
-			}, nothing[kms.UpdateCustomKeyStoreRequest, kms.Empty]),
-		bind(kms.OpDeleteCustomKeyStore, oneStore, nothing[kms.CustomKeyStoreRequest, kms.Empty]),
-		bind(kms.OpConnectCustomKeyStore, oneStore, nothing[kms.CustomKeyStoreRequest, kms.Empty]),
-		bind(kms.OpDisconnectCustomKeyStore, oneStore, nothing[kms.CustomKeyStoreRequest, kms.Empty]),
+			}, emptyOutput[kms.UpdateCustomKeyStoreRequest, kms.Empty]),
+		bind(kms.OpDeleteCustomKeyStore, toStoreRequest, emptyOutput[kms.CustomKeyStoreRequest, kms.Empty]),
+		bind(kms.OpConnectCustomKeyStore, toStoreRequest, emptyOutput[kms.CustomKeyStoreRequest, kms.Empty]),
+		bind(kms.OpDisconnectCustomKeyStore, toStoreRequest, emptyOutput[kms.CustomKeyStoreRequest, kms.Empty]),
 		bind(kms.OpDescribeCustomKeyStores,
 			func(in *storesInput) (*kms.DescribeCustomKeyStoresRequest, error) {
 				return &kms.DescribeCustomKeyStoresRequest{CustomKeyStoreID: in.CustomKeyStoreID, CustomKeyStoreName: in.CustomKeyStoreName,
-					Limit: number(in.Limit), Marker: in.Marker}, nil
+					Limit: intOrZero(in.Limit), Marker: in.Marker}, nil
 			},
 			func(_ *kms.DescribeCustomKeyStoresRequest, a *kms.DescribeCustomKeyStoresAnswer) *storesOutput {
-				return &storesOutput{CustomKeyStores: paging.Each(a.CustomKeyStores, keyStore), NextMarker: a.NextMarker, Truncated: a.NextMarker != ""}
+				return &storesOutput{CustomKeyStores: paging.Each(a.CustomKeyStores, toStoreEntry),
+					NextMarker: a.NextMarker, Truncated: a.NextMarker != ""}
 			}),
 	}
 }
 
-func oneStore(in *storeInput) (*kms.CustomKeyStoreRequest, error) {
+func toStoreRequest(in *storeInput) (*kms.CustomKeyStoreRequest, error) {
 	return &kms.CustomKeyStoreRequest{CustomKeyStoreID: in.CustomKeyStoreID}, nil
 }
 
@@ -128,10 +130,10 @@ func (c *xksCredential) request() *kms.XksProxyAuthenticationCredential {
 	return &kms.XksProxyAuthenticationCredential{AccessKeyID: *c.AccessKeyID, RawSecretAccessKey: *c.RawSecretAccessKey}
 }
 
-func keyStore(s kms.CustomKeyStoreEntry) storeEntry {
+func toStoreEntry(s kms.CustomKeyStoreEntry) storeEntry {
 	e := storeEntry{CustomKeyStoreID: s.CustomKeyStoreID, CustomKeyStoreName: s.CustomKeyStoreName, CloudHsmClusterID: s.CloudHsmClusterID,
 		TrustAnchorCertificate: s.TrustAnchorCertificate, ConnectionState: s.ConnectionState, ConnectionErrorCode: s.ConnectionErrorCode,
-		CreationDate: at(s.CreationDate), CustomKeyStoreType: s.CustomKeyStoreType}
+		CreationDate: epochOf(s.CreationDate), CustomKeyStoreType: s.CustomKeyStoreType}
 	if c := s.XksProxyConfiguration; c != nil {
 		e.XksProxyConfiguration = &xksConfiguration{Connectivity: c.Connectivity, AccessKeyID: c.AccessKeyID, URIEndpoint: c.UriEndpoint, URIPath: c.UriPath,
 			VpcEndpointServiceName: c.VpcEndpointServiceName, VpcEndpointServiceOwner: c.VpcEndpointServiceOwner}

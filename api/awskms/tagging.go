@@ -6,13 +6,14 @@ import (
 	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
-// tagging is the one operation of the AWS Resource Groups Tagging API that infrastructure tools ask for,
-// https://docs.aws.amazon.com/resourcegroupstagging/latest/APIReference/API_GetResources.html, over the same keys.
+// tagging describes the AWS Resource Groups Tagging API. The door serves only GetResources, which infrastructure tools
+// call, over the same keys as the KMS API. See
+// https://docs.aws.amazon.com/resourcegroupstagging/latest/APIReference/API_GetResources.html.
 var tagging = api{
-	prefix:  "ResourceGroupsTaggingAPI_20170126.",
-	scope:   aws.Scope{Name: "awskms", Services: []string{"tagging"}},
-	message: "Message",
-	names: map[string]string{
+	prefix:       "ResourceGroupsTaggingAPI_20170126.",
+	scope:        aws.Scope{Name: "awskms", Services: []string{"tagging"}},
+	messageField: "Message",
+	errorNames: map[string]string{
 		"ValidationException":           "InvalidParameterException",
 		"InvalidMarkerException":        "InvalidParameterException",
 		"UnsupportedOperationException": "InvalidParameterException",
@@ -22,7 +23,7 @@ var tagging = api{
 	},
 }
 
-// Shapes of GetResources.
+// These are the shapes of GetResources.
 type (
 	tagFilter struct {
 		Key    *string  `json:"Key" is:"required,TagKey"`
@@ -51,7 +52,7 @@ type (
 	}
 
 	resourcesOutput struct {
-		PaginationToken        string         `json:"PaginationToken"` // "" at the end, as AWS answers it
+		PaginationToken        string         `json:"PaginationToken"` // "" on the last page, as in AWS
 		ResourceTagMappingList []resourceTags `json:"ResourceTagMappingList"`
 	}
 )
@@ -65,7 +66,8 @@ func taggingActions() []*action {
 			return &kms.GetResourcesRequest{
 				TagFilters:          paging.Each(in.TagFilters, func(f tagFilter) kms.TagFilter { return kms.TagFilter{Key: *f.Key, Values: f.Values} }),
 				ResourceTypeFilters: in.ResourceTypeFilters, ResourceARNList: in.ResourceARNList,
-				ResourcesPerPage: number(in.ResourcesPerPage), TagsPerPage: number(in.TagsPerPage), PaginationToken: in.PaginationToken,
+				ResourcesPerPage: intOrZero(in.ResourcesPerPage), TagsPerPage: intOrZero(in.TagsPerPage),
+				PaginationToken: in.PaginationToken,
 			}, nil
 		},
 		func(_ *kms.GetResourcesRequest, a *kms.GetResourcesAnswer) *resourcesOutput {

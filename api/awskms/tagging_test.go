@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// The Resource Groups Tagging API has few names for errors: its own, and those that every API of AWS gives.
+// The Resource Groups Tagging API has only a few error names: its own, and those common to all AWS APIs.
 func TestErrorsOfTagging(t *testing.T) {
 	for _, code := range kms.Codes() {
 		w := serve(&fake{err: kms.Errorf(code, "Why.")}, "GetResources", "{}")

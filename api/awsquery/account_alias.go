@@ -15,11 +15,14 @@ type (
 
 func accountAliasOperations() []*operation {
 	return []*operation{
-		change(iam, kms.OpCreateAccountAlias, func(s *accountAlias) *kms.AccountAliasRequest { return (*kms.AccountAliasRequest)(s) }),
-		serve(iam, kms.OpListAccountAliases, whatever[whole], func(_ *whole, a *kms.ListAccountAliasesAnswer) *accountAliases {
-			return &accountAliases{AccountAliases: a.AccountAliases}
+		serveNoResult(iam, kms.OpCreateAccountAlias, func(s *accountAlias) *kms.AccountAliasRequest {
+			return (*kms.AccountAliasRequest)(s)
 		}),
-		change(iam, kms.OpDeleteAccountAlias, func(s *accountAlias) *kms.DeleteAccountAliasRequest {
+		serve(iam, kms.OpListAccountAliases, emptyRequest[unpaged],
+			func(_ *unpaged, a *kms.ListAccountAliasesAnswer) *accountAliases {
+				return &accountAliases{AccountAliases: a.AccountAliases}
+			}),
+		serveNoResult(iam, kms.OpDeleteAccountAlias, func(s *accountAlias) *kms.DeleteAccountAliasRequest {
 			return &kms.DeleteAccountAliasRequest{AccountAlias: s.AccountAlias}
 		}),
 	}

@@ -13,27 +13,28 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// Door answers form-encoded requests to POST /. It is safe for concurrent use.
+// Door serves form-encoded requests to POST /. It is safe for concurrent use.
 type Door struct {
-	edge   *aws.Edge
-	region string // of calls of IAM
-	scopes map[*api]*aws.Scope
-	served map[*api]map[string]*operation
+	edge       *aws.Edge
+	region     string // the region to which IAM calls are attributed
+	scopes     map[*api]*aws.Scope
+	operations map[*api]map[string]*operation
 }
 
-// global is the region that requests of IAM, which has no regions, are signed for whatever regions are served. Clients
-// that are given an endpoint may sign for their own instead: SDK for Go v2.
-// https://docs.aws.amazon.com/general/latest/gr/iam-service.html
-const global = "us-east-1"
+// iamSigningRegion is the region for which clients sign IAM requests, whichever regions the cluster serves, because IAM
+// is a global service. A client with a custom endpoint, such as the SDK for Go v2, may sign for its own region instead.
+// See https://docs.aws.amazon.com/general/latest/gr/iam-service.html.
+const iamSigningRegion = "us-east-1"
 
-// New returns the door. regions are those that are served; the operations of IAM are said to happen in the first.
+// New returns a door that serves the given regions. IAM operations are attributed to the first region.
 func New(e *aws.Edge, regions []string) *Door {
-	d := &Door{edge: e, region: regions[0], served: map[*api]map[string]*operation{sts: {}, iam: {}}, scopes: map[*api]*aws.Scope{
-		sts: {Name: "sts", Services: []string{"sts"}, Regions: regions},
-		iam: {Name: "iam", Services: []string{"iam"}, Regions: append(slices.Clone(regions), global)},
-	}}
+	d := &Door{edge: e, region: regions[0], operations: map[*api]map[string]*operation{sts: {}, iam: {}},
+		scopes: map[*api]*aws.Scope{
+			sts: {Name: "sts", Services: []string{"sts"}, Regions: regions},
+			iam: {Name: "iam", Services: []string{"iam"}, Regions: append(slices.Clone(regions), iamSigningRegion)},
+		}}
 	for _, o := range operations() {
-		d.served[o.api][o.op.Name] = o
+		d.operations[o.api][o.op.Name] = o
 	}
 	return d
 }
@@ -42,10 +43,10 @@ func New(e *aws.Edge, regions []string) *Door {
 func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	body, err := d.edge.ReadBody(w, q)
 	defer body.Release()
-	if err != nil { // what is asked for stands in the body
+	if err != nil { // The action is in the body, so it is unknown here.
 		a := apiOf(q.Header, nil)
 		d.edge.Refused(a.name, kms.CodeOf(err))
-		d.refuse(w, q, a, nil, err)
+		d.writeError(w, q, a, nil, err)
 		return
 	}
 	var busy error
@@ -62,11 +63,11 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	o, unknown := d.operation(a, f)
 	if unknown != nil {
 		code := kms.CodeNotFound
-		if earlier := first(busy, err); earlier != nil {
+		if earlier := firstError(busy, err); earlier != nil {
 			code = kms.CodeOf(earlier)
 		}
 		d.edge.Refused(a.name, code)
-		d.refuse(w, q, a, nil, first(busy, err, unknown))
+		d.writeError(w, q, a, nil, firstError(busy, err, unknown))
 		return
 	}
 	r := aws.Request{Operation: o.op, Refused: busy, Malformed: err}
@@ -86,7 +87,7 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	var answers []any
 	for _, r.Request = range requests {
 		if result, err = d.edge.Do(w, q, body.Bytes, d.scopes[a], r); err != nil {
-			d.refuse(w, q, a, result, err)
+			d.writeError(w, q, a, result, err)
 			return
 		}
 		answers = append(answers, result.Answer)
@@ -105,7 +106,7 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 
 const contentType = "text/xml"
 
-func first(errs ...error) error {
+func firstError(errs ...error) error {
 	for _, err := range errs {
 		if err != nil {
 			return err
@@ -114,8 +115,8 @@ func first(errs ...error) error {
 	return nil
 }
 
-// apiOf returns which service a request is for: the one whose signature it carries; for a request that says none, the one of its
-// version.
+// apiOf returns the API that a request is for. It goes by the service in the request's signature, or by the Version
+// parameter if the signature names neither STS nor IAM.
 func apiOf(h http.Header, f form) *api {
 	switch service := sigv4.Service(h); {
 	case service == iam.name, service != sts.name && f["Version"] == iam.version:
@@ -129,20 +130,21 @@ func apiOf(h http.Header, f form) *api {
 func (d *Door) operation(a *api, f form) (*operation, error) {
 	action, version := f["Action"], f["Version"]
 	if action == "" {
-		return nil, &refusal{"MissingAction", http.StatusBadRequest, "The request must contain the parameter Action."}
+		return nil, &apiError{"MissingAction", http.StatusBadRequest, "The request must contain the parameter Action."}
 	}
 	if version == "" {
 		version = "NO_VERSION_SPECIFIED"
 	}
-	if o := d.served[a][action]; o != nil && version == a.version {
+	if o := d.operations[a][action]; o != nil && version == a.version {
 		return o, nil
 	}
-	return nil, &refusal{"InvalidAction", http.StatusBadRequest, "Could not find operation " + kms.Printable(action) + " for version " + kms.Printable(version)}
+	return nil, &apiError{"InvalidAction", http.StatusBadRequest, "Could not find operation " + kms.Printable(action) +
+		" for version " + kms.Printable(version)}
 }
 
-// refuse answers an error.
-func (d *Door) refuse(w http.ResponseWriter, q *http.Request, a *api, result *gate.Result, err error) {
-	e := refusalOf(a, err)
+// writeError writes err as an XML error response.
+func (d *Door) writeError(w http.ResponseWriter, q *http.Request, a *api, result *gate.Result, err error) {
+	e := toAPIError(a, err)
 	fault := "Sender"
 	if e.status >= 500 {
 		fault = "Receiver"

@@ -22,7 +22,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// fake is a service that keeps the call and answers as told.
+// fake is a service that records the call and returns a preset response.
 type fake struct {
 	call   *gate.Call
 	answer any
@@ -32,7 +32,7 @@ type fake struct {
 func (f *fake) Do(_ context.Context, c *gate.Call) (*gate.Result, error) {
 	f.call = c
 	if err := errors.Join(c.Refused, c.Malformed); err != nil {
-		return nil, first(c.Refused, c.Malformed)
+		return nil, firstError(c.Refused, c.Malformed)
 	}
 	if f.err != nil {
 		return &gate.Result{Epoch: 2, Index: 41}, f.err
@@ -44,12 +44,13 @@ func (f *fake) Do(_ context.Context, c *gate.Call) (*gate.Result, error) {
 	return &gate.Result{Answer: answer, Epoch: 2, Index: 41}, nil
 }
 
-// served are the regions of the door.
+// served lists the regions that the door serves.
 var served = []string{"eu-north-1", "eu-west-1"}
 
 const timestamp = "20260102T030405Z"
 
-// send posts a form, signed for a scope unless that is "". The signature is none that verifies: the service is a fake.
+// send posts a form that is signed for scope, or unsigned if scope is "". The signature need not verify, because the
+// service is a fake.
 func send(f *fake, scope, target, body string) *httptest.ResponseRecorder {
 	d := door.New(door.Config{BodyLimit: 8 << 10})
 	h := d.Handler(New(aws.New(aws.Config{Service: f, Door: d}), served))
@@ -87,7 +88,8 @@ func errorOf(t *testing.T, w *httptest.ResponseRecorder) (e errorBody) {
 	return e
 }
 
-// Every operation is reached with its own request type, and what the service answers is well-formed XML under the operation's name.
+// Every operation reaches the service with its own request type, and the response is well-formed XML under the
+// operation's name.
 func TestEveryOperation(t *testing.T) {
 	needed := map[string]string{"UserName": "ann", "GroupName": "g", "RoleName": "r", "PolicyName": "p", "RoleArn": "arn:aws:iam::111122223333:role/r", "RoleSessionName": "s1",
 		"WebIdentityToken": "a.b.c", "PolicyArn": "arn:aws:iam::111122223333:policy/p", "PolicyDocument": "{}", "AssumeRolePolicyDocument": "{}", "PermissionsBoundary": "arn:aws:iam::111122223333:policy/p",
@@ -97,7 +99,7 @@ func TestEveryOperation(t *testing.T) {
 		shape, _ := o.decode(form{})
 		body := action(o.api, o.op.Name)
 		for _, name := range requiredOf(reflect.TypeOf(shape).Elem()) {
-			if name == "ActionNames" { // may not be empty
+			if name == "ActionNames" { // This list must not be empty.
 				name += ".member.1"
 			}
 			value, ok := needed[name]
@@ -141,8 +143,8 @@ func TestEveryOperation(t *testing.T) {
 	}
 }
 
-// A signature of STS is for a served region, one of IAM for a served one or us-east-1; where a call of IAM happens does not
-// depend on it.
+// An STS signature must name a served region, and an IAM signature a served region or us-east-1. The signed region does
+// not affect where an IAM call takes place.
 func TestSignedRegions(t *testing.T) {
 	for _, tt := range []struct {
 		a      *api
@@ -168,7 +170,7 @@ func TestSignedRegions(t *testing.T) {
 }
 
 func requiredOf(shape reflect.Type) (names []string) {
-	for _, m := range membersOf(shape) {
+	for _, m := range fieldsOf(shape) {
 		if m.Required {
 			names = append(names, m.Sent)
 		}
@@ -176,11 +178,11 @@ func requiredOf(shape reflect.Type) (names []string) {
 	return names
 }
 
-// notAWS are operations on identities and sessions that AWS has in another API or not at all.
+// notAWS lists the operations on identities and sessions that AWS has in another API or not at all.
 var notAWS = []*kms.Operation{kms.OpRevokeSessions, kms.OpCreateTrustAnchor, kms.OpGetTrustAnchor, kms.OpListTrustAnchors, kms.OpUpdateTrustAnchor, kms.OpDeleteTrustAnchor, kms.OpUpdateOIDCProvider,
 	kms.OpGetResources, kms.OpLookupEvents}
 
-// Every operation on identities and sessions is served here or is none of AWS's IAM and STS.
+// Every operation on identities and sessions is either served by this door or not part of AWS's IAM and STS.
 func TestEveryIdentityOperationIsServed(t *testing.T) {
 	served := map[*kms.Operation]bool{}
 	for _, o := range operations() {
@@ -200,7 +202,7 @@ func TestEveryIdentityOperationIsServed(t *testing.T) {
 	}
 }
 
-// The page says of every operation what is served of it, and of no other.
+// The documentation page describes the support for every served operation, and for no other.
 func TestThePageAgrees(t *testing.T) {
 	const page = "../../docs/reference/aws-iam.md"
 	text, err := os.ReadFile(page)
@@ -266,7 +268,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// Which policies and entities a filter shows.
+// TestFilters checks which policies and entities each filter shows.
 func TestFilters(t *testing.T) {
 	policies := []kms.PolicyEntry{{Name: "free", Path: "/"}, {Name: "attached", Path: "/", AttachmentCount: 1}, {Name: "bounds", Path: "/b/", BoundaryCount: 1}}
 	for query, want := range map[string]string{"": "free attached bounds", "&OnlyAttached=true": "attached", "&PolicyUsageFilter=PermissionsBoundary": "bounds",
@@ -297,7 +299,8 @@ func elements(text, name string) string {
 	return strings.Join(all, " ")
 }
 
-// What no operation can be found for is refused by the door alone; what is wrong with a request of one is told by the service.
+// The door itself refuses a request that matches no operation. Errors in a request for a known operation are reported
+// by the service.
 func TestPolicyVersions(t *testing.T) {
 	f := &fake{answer: &kms.ListPolicyVersionsAnswer{Versions: []kms.PolicyVersionEntry{{VersionID: "v1"}, {VersionID: "v9"}, {VersionID: "v10", IsDefaultVersion: true}}}}
 	w := send(f, ofIAM, "/", action(iam, "ListPolicyVersions&PolicyArn=arn:aws:iam::111122223333:policy/p"))
@@ -341,7 +344,7 @@ func TestRefusedRequests(t *testing.T) {
 	}
 }
 
-// A request without a signature is one of the API of its version: one operation needs none.
+// An unsigned request is assigned to an API by its Version parameter, because one operation needs no signature.
 func TestUnsigned(t *testing.T) {
 	f := &fake{}
 	if w := send(f, "", "/", action(sts, "AssumeRoleWithWebIdentity&RoleArn=arn:aws:iam::111122223333:role/r&RoleSessionName=s1&WebIdentityToken=a.b.c")); w.Code != 200 || f.call.Operation != kms.OpAssumeRoleWithWebIdentity || f.call.Region != "" {
@@ -356,7 +359,7 @@ func TestUnsigned(t *testing.T) {
 	}
 }
 
-// Session tags arrive with the keys of those that are transitive.
+// Session tags reach the service together with the keys of the transitive tags.
 func TestTransitiveTagKeysArrive(t *testing.T) {
 	f := &fake{}
 	w := send(f, ofSTS, "/", action(sts, "AssumeRole&RoleArn=arn:aws:iam::111122223333:role/r&RoleSessionName=s1&Tags.member.1.Key=a&Tags.member.1.Value=b&TransitiveTagKeys.member.1=a"))
@@ -368,8 +371,8 @@ func TestTransitiveTagKeysArrive(t *testing.T) {
 	}
 }
 
-// Every code of the service has a name and status that clients of both APIs classify rightly: what will pass is retried, what
-// will not is not.
+// Every error code of the service maps to a name and status that clients of both APIs classify correctly, so that they
+// retry temporary errors and no others.
 func TestEveryCodeIsMapped(t *testing.T) {
 	for _, a := range []*api{sts, iam} {
 		for _, code := range kms.Codes() {
@@ -434,21 +437,22 @@ func TestRefusals(t *testing.T) {
 		{sts, failed(auth.FailureExpired), "ExpiredToken", 403},
 	}
 	for _, tt := range tests {
-		if r := refusalOf(tt.a, tt.err); r.code != tt.code || r.status != tt.status || kms.CodeOf(tt.err) == kms.CodeUnauthenticated && r.message != "told" {
+		if r := toAPIError(tt.a, tt.err); r.code != tt.code || r.status != tt.status ||
+			kms.CodeOf(tt.err) == kms.CodeUnauthenticated && r.message != "told" {
 			t.Errorf("%s %v: %+v", tt.a.name, tt.err, r)
 		}
 	}
 	for kind := auth.FailureMissing; kind <= auth.FailureExpired; kind++ {
-		if failures[kind] == (known{}) {
+		if authErrorCodes[kind] == (errorCode{}) {
 			t.Errorf("the failure %d has no name", kind)
 		}
 	}
-	if strings.Contains(refusalOf(sts, errors.New("foreign")).message, "foreign") {
+	if strings.Contains(toAPIError(sts, errors.New("foreign")).message, "foreign") {
 		t.Error("the message tells of the inside")
 	}
 }
 
-// A simulation asks the service about each action with each resource, and no more than it may.
+// A simulation asks the service about each combination of action and resource, up to a limit.
 func TestSimulation(t *testing.T) {
 	ask := func(query string) string {
 		return action(iam, "SimulatePrincipalPolicy&PolicySourceArn=arn:aws:iam::111122223333:user/ann&ContextEntries.member.1.ContextKeyName=aws:SourceIp&ContextEntries.member.1.ContextKeyValues.member.1=192.0.2.1&ContextEntries.member.1.ContextKeyType=ip"+query)

@@ -9,25 +9,25 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// refusal is an error as AWS's clients of the query protocol see it.
-type refusal struct {
+// apiError is an error in the form that clients of the query protocol expect.
+type apiError struct {
 	code    string
 	status  int
 	message string
 }
 
-// Error implements error: what the door itself finds is one already.
-func (r *refusal) Error() string { return r.code + ": " + r.message }
+// Error implements error, so that the door can return an apiError directly for problems that it detects itself.
+func (r *apiError) Error() string { return r.code + ": " + r.message }
 
-// known is what a kind of refusal is called.
-type known struct {
+// errorCode is an AWS error code with its HTTP status.
+type errorCode struct {
 	code   string
 	status int
 }
 
-// failures are the refusals of who is not authenticated, as STS and IAM answer them.
-// https://docs.aws.amazon.com/STS/latest/APIReference/CommonErrors.html
-var failures = map[auth.FailureKind]known{
+// authErrorCodes maps authentication failures to the errors that STS and IAM return. See
+// https://docs.aws.amazon.com/STS/latest/APIReference/CommonErrors.html.
+var authErrorCodes = map[auth.FailureKind]errorCode{
 	auth.FailureMissing:      {"MissingAuthenticationToken", http.StatusForbidden},
 	auth.FailureUnknown:      {"InvalidClientTokenId", http.StatusForbidden},
 	auth.FailureMismatch:     {"SignatureDoesNotMatch", http.StatusForbidden},
@@ -37,9 +37,9 @@ var failures = map[auth.FailureKind]known{
 	auth.FailureExpired:      {"ExpiredToken", http.StatusForbidden},
 }
 
-// refusals are those that IAM has a name of its own for, see the errors of each operation of
-// https://docs.aws.amazon.com/IAM/latest/APIReference/. Those of STS are in stsRefusals.
-var refusals = map[kms.Code]known{
+// iamErrorCodes maps the service's error codes to IAM's, as listed for each operation in
+// https://docs.aws.amazon.com/IAM/latest/APIReference/. For STS, stsErrorCodes takes precedence.
+var iamErrorCodes = map[kms.Code]errorCode{
 	kms.CodeInvalidRequest:       {"MalformedInput", http.StatusBadRequest},
 	kms.CodeValidation:           {"ValidationError", http.StatusBadRequest},
 	kms.CodeUnsupported:          {"InvalidInput", http.StatusBadRequest},
@@ -49,9 +49,9 @@ var refusals = map[kms.Code]known{
 	kms.CodeInvalidTag:           {"InvalidInput", http.StatusBadRequest},
 	kms.CodeMalformedPolicy:      {"MalformedPolicyDocument", http.StatusBadRequest},
 	kms.CodeInvalidIdentityToken: {"InvalidIdentityToken", http.StatusBadRequest},
-	kms.CodeIssuerUnreachable:    {"IDPCommunicationError", http.StatusBadRequest}, // SDKs retry it by this name
+	kms.CodeIssuerUnreachable:    {"IDPCommunicationError", http.StatusBadRequest}, // SDKs retry on this error code.
 	kms.CodeDeleteConflict:       {"DeleteConflict", http.StatusConflict},
-	kms.CodeUnauthenticated:      {"InvalidClientTokenId", http.StatusForbidden}, // see failures
+	kms.CodeUnauthenticated:      {"InvalidClientTokenId", http.StatusForbidden}, // see authErrorCodes
 	kms.CodeAccessDenied:         {"AccessDenied", http.StatusForbidden},
 	kms.CodeNotFound:             {"NoSuchEntity", http.StatusNotFound},
 	kms.CodeInvalidState:         {"UnmodifiableEntity", http.StatusBadRequest},
@@ -62,8 +62,9 @@ var refusals = map[kms.Code]known{
 	kms.CodeThrottled:            {"Throttling", http.StatusBadRequest},
 }
 
-// stsRefusals are the errors that STS names differently. Its limits are the size of session policies and tags, and the cost of policy evaluation.
-var stsRefusals = map[kms.Code]known{
+// stsErrorCodes lists the errors that STS names differently from IAM. In STS, CodeLimitExceeded comes from the size of
+// session policies and tags, or from the cost of policy evaluation.
+var stsErrorCodes = map[kms.Code]errorCode{
 	kms.CodeInvalidARN:    {"ValidationError", http.StatusBadRequest},
 	kms.CodeInvalidTag:    {"ValidationError", http.StatusBadRequest},
 	kms.CodeLimitExceeded: {"PackedPolicyTooLarge", http.StatusBadRequest},
@@ -71,32 +72,34 @@ var stsRefusals = map[kms.Code]known{
 	kms.CodeLevelNotTaken: {"ValidationError", http.StatusBadRequest},
 }
 
-// refusalOf maps an error to what clients of a service know. What neither service can answer of itself is told by its class.
-func refusalOf(a *api, err error) *refusal {
-	if r, ok := errors.AsType[*refusal](err); ok {
+// toAPIError converts err to the error that clients of API a expect. A code that neither STS nor IAM has a name for is
+// mapped by its class.
+func toAPIError(a *api, err error) *apiError {
+	if r, ok := errors.AsType[*apiError](err); ok {
 		return r
 	}
 	e := kms.AsError(err)
 	if f, ok := aws.Failure(err); ok {
-		k, ok := failures[f.Kind]
+		k, ok := authErrorCodes[f.Kind]
 		if !ok {
-			k = refusals[kms.CodeUnauthenticated]
+			k = iamErrorCodes[kms.CodeUnauthenticated]
 		}
-		return &refusal{k.code, k.status, f.Message}
+		return &apiError{k.code, k.status, f.Message}
 	}
-	k, ok := stsRefusals[e.Code]
+	k, ok := stsErrorCodes[e.Code]
 	if !ok || a != sts {
-		k, ok = refusals[e.Code]
+		k, ok = iamErrorCodes[e.Code]
 	}
 	if !ok {
 		switch e.Code.Class() {
 		case kms.ClassUnavailable:
-			k = known{"ServiceUnavailable", http.StatusServiceUnavailable}
-		case kms.ClassInternal, kms.ClassUnknown: // a retry finds the first result
-			k = known{a.internal, http.StatusInternalServerError}
+			k = errorCode{"ServiceUnavailable", http.StatusServiceUnavailable}
+		case kms.ClassInternal, kms.ClassUnknown:
+			// If the outcome is unknown, a retry gets the result of the first attempt.
+			k = errorCode{a.internalErrorCode, http.StatusInternalServerError}
 		default:
-			k = refusals[kms.CodeValidation]
+			k = iamErrorCodes[kms.CodeValidation]
 		}
 	}
-	return &refusal{k.code, k.status, e.Message}
+	return &apiError{k.code, k.status, e.Message}
 }

@@ -14,18 +14,18 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// Bounds of a form. Nothing that is served needs more: 50 tags have 100 pairs.
+// These are the limits on a form. No supported request needs more. For example, 50 tags take 100 pairs.
 const (
 	maxPairs = 512
 	maxName  = 128 // bytes of a parameter's name
 )
 
-// form is the parameters of a request by name, "Tags.member.1.Key". Each was given once.
+// form holds a request's parameters by name, such as "Tags.member.1.Key". No name was given twice.
 type form map[string]string
 
-// parseForm reads application/x-www-form-urlencoded. What two readers could take for different things is refused: a
-// name that comes twice, loose escapes, what is not UTF-8. The message never holds a value. Beside an error the form
-// is what was read before it.
+// parseForm parses application/x-www-form-urlencoded. It rejects input that two parsers could read differently: a
+// repeated name, an invalid escape, or text that is not UTF-8. Error messages never contain a value. With an error,
+// parseForm also returns the parameters read so far.
 func parseForm(body string) (form, error) {
 	f := form{}
 	for body != "" {
@@ -59,74 +59,75 @@ func malformed(format string, args ...any) error {
 	return kms.Errorf(kms.CodeInvalidRequest, format, args...)
 }
 
-// membersOf reads the tags of a shape. A parameter is called as its field, or as the tag "aws" says.
-func membersOf(t reflect.Type) []validate.Field {
-	return validate.MembersOf(t, func(f *reflect.StructField) string { return cmp.Or(f.Tag.Get("aws"), f.Name) }, nil)
+// fieldsOf parses the tags of a shape. A parameter has the name of its Go field, unless the tag "aws" gives another
+// name.
+func fieldsOf(t reflect.Type) []validate.Field {
+	return validate.FieldsOf(t, func(f *reflect.StructField) string { return cmp.Or(f.Tag.Get("aws"), f.Name) }, nil)
 }
 
-// decode fills the shape that into points to from a form, and refuses in AWS's words what its members may not hold. Lists are
-// NAME.member.N as AWS encodes them, N from 1 on without gaps. A parameter that no member has is refused: AWS ignores it, but to
-// drop a limit that the caller believes in would be to lie.
+// decode fills the shape that into points to from a form, and reports invalid values in AWS's wording. Lists use AWS's
+// encoding NAME.member.N, with N counting from 1 without gaps. A parameter that matches no field is refused. AWS
+// ignores such parameters, but that could silently drop a restriction that the caller relies on.
 func decode(f form, into any, members []validate.Field) error {
-	d := decoder{form: f, wrong: validate.Findings{Bare: true}}
-	d.members("", "", reflect.ValueOf(into).Elem(), members)
+	d := decoder{form: f, findings: validate.Findings{Bare: true}}
+	d.decodeFields("", "", reflect.ValueOf(into).Elem(), members)
 	if d.err != nil {
 		return d.err
 	}
 	if d.used < len(f) {
 		for _, name := range sortedKeys(f) {
-			if !d.known[name] {
+			if !d.consumed[name] {
 				return kms.Errorf(kms.CodeValidation, "The parameter %s is not one that is served for this action.", kms.Printable(name))
 			}
 		}
 	}
-	return d.wrong.Err()
+	return d.findings.Err()
 }
 
 func sortedKeys[M ~map[string]string](m M) []string { return slices.Sorted(maps.Keys(m)) }
 
 type decoder struct {
-	form  form
-	known map[string]bool
-	used  int // len(known)
-	wrong validate.Findings
-	err   error // the first value that is of no form at all
+	form     form
+	consumed map[string]bool
+	used     int // len(consumed)
+	findings validate.Findings
+	err      error // the first value that could not be parsed at all
 }
 
-// take returns a parameter.
+// take returns a parameter and marks it as consumed.
 func (d *decoder) take(name string) (string, bool) {
 	value, ok := d.form[name]
-	if ok && !d.known[name] {
-		if d.known == nil {
-			d.known = map[string]bool{}
+	if ok && !d.consumed[name] {
+		if d.consumed == nil {
+			d.consumed = map[string]bool{}
 		}
-		d.known[name] = true
+		d.consumed[name] = true
 		d.used++
 	}
 	return value, ok
 }
 
-// members decodes the members of a structure and reports whether any was given. Parameters begin with prefix, and their names in
-// refusals with at.
-func (d *decoder) members(prefix, at string, v reflect.Value, members []validate.Field) (given bool) {
+// decodeFields decodes the fields of a struct and reports whether any field was given. prefix is prepended to parameter
+// names, and at to the field names in error messages.
+func (d *decoder) decodeFields(prefix, at string, v reflect.Value, members []validate.Field) (given bool) {
 	for i := range members {
 		m := &members[i]
 		field, one := v.FieldByIndex(m.Index), false
 		if field.Kind() == reflect.Slice {
-			one = d.list(prefix+m.Sent, at+m.Name, field, m)
+			one = d.decodeList(prefix+m.Sent, at+m.Name, field, m)
 		} else {
-			one = d.scalar(prefix+m.Sent, at+m.Name, field, m.Shape)
+			one = d.decodeScalar(prefix+m.Sent, at+m.Name, field, m.Shape)
 		}
 		if !one && m.Required {
-			d.wrong.Missing(at + m.Name)
+			d.findings.Missing(at + m.Name)
 		}
 		given = given || one
 	}
 	return given
 }
 
-// list decodes a list and reports whether it was given. An empty one is sent as the bare name.
-func (d *decoder) list(name, at string, v reflect.Value, m *validate.Field) (given bool) {
+// decodeList decodes a list and reports whether it was given. Clients send an empty list as the bare parameter name.
+func (d *decoder) decodeList(name, at string, v reflect.Value, m *validate.Field) (given bool) {
 	if value, ok := d.take(name); ok {
 		given = true
 		if value != "" && d.err == nil {
@@ -138,12 +139,12 @@ func (d *decoder) list(name, at string, v reflect.Value, m *validate.Field) (giv
 		name, at := name+".member."+strconv.Itoa(n), at+"."+strconv.Itoa(n)+".member"
 		found := false
 		if one.Kind() == reflect.Struct {
-			before := d.wrong
-			if found = d.members(name+".", at+".", one, m.Members); !found {
-				d.wrong = before // what is not there lacks nothing
+			before := d.findings
+			if found = d.decodeFields(name+".", at+".", one, m.Members); !found {
+				d.findings = before // The element is absent, so its required fields are not missing.
 			}
 		} else {
-			found = d.scalar(name, at, one, m.Each)
+			found = d.decodeScalar(name, at, one, m.Each)
 		}
 		if !found {
 			break
@@ -152,7 +153,7 @@ func (d *decoder) list(name, at string, v reflect.Value, m *validate.Field) (giv
 		v.Set(reflect.Append(v, one))
 	}
 	if given {
-		d.wrong.Length(at, v.Len(), m.Shape)
+		d.findings.Length(at, v.Len(), m.Shape)
 	}
 	if c, ok := v.Interface().(interface{ check() error }); ok && d.err == nil {
 		d.err = c.check()
@@ -160,8 +161,8 @@ func (d *decoder) list(name, at string, v reflect.Value, m *validate.Field) (giv
 	return given
 }
 
-// scalar decodes a text, number or truth value and reports whether it was given.
-func (d *decoder) scalar(name, at string, v reflect.Value, s *validate.Shape) bool {
+// decodeScalar decodes a string, number or boolean, and reports whether it was given.
+func (d *decoder) decodeScalar(name, at string, v reflect.Value, s *validate.Shape) bool {
 	text, ok := d.take(name)
 	if !ok {
 		return false
@@ -178,7 +179,7 @@ func (d *decoder) scalar(name, at string, v reflect.Value, s *validate.Shape) bo
 	switch v.Kind() {
 	case reflect.String:
 		v.SetString(text)
-		d.wrong.Text(at, text, s)
+		d.findings.Text(at, text, s)
 	case reflect.Int:
 		n, err := strconv.ParseInt(text, 10, 32)
 		if err != nil {
@@ -186,7 +187,7 @@ func (d *decoder) scalar(name, at string, v reflect.Value, s *validate.Shape) bo
 			break
 		}
 		v.SetInt(n)
-		d.wrong.Number(at, int(n), s)
+		d.findings.Number(at, int(n), s)
 	case reflect.Bool:
 		switch text {
 		case "true":

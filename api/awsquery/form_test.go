@@ -47,7 +47,7 @@ func TestParseForm(t *testing.T) {
 }
 
 type sample struct {
-	ofUser
+	userParam
 	Count *int `is:"SessionDuration"`
 	Flag  bool
 	Words []string `is:"IdentityTagKeys"`
@@ -59,7 +59,7 @@ type sample struct {
 func TestDecode(t *testing.T) {
 	one := func(n int) *int { return &n }
 	text := func(s string) *string { return &s }
-	ann := ofUser{"ann"}
+	ann := userParam{"ann"}
 	many := strings.Builder{}
 	for i := range 51 {
 		fmt.Fprintf(&many, "&Words.member.%d=a", i+1)
@@ -71,8 +71,8 @@ func TestDecode(t *testing.T) {
 	}{
 		"all": {"UserName=ann&Count=900&Flag=true&Words.member.1=a&Words.member.2=b&Tags.member.1.Key=k&Tags.member.1.Value=&Scope=All&Note=",
 			sample{ann, one(900), true, []string{"a", "b"}, tagList{{"k", ""}}, "All", text("")}, ""},
-		"least":       {"UserName=ann", sample{ofUser: ann}, ""},
-		"empty lists": {"UserName=ann&Tags=&Words=", sample{ofUser: ann}, ""},
+		"least":       {"UserName=ann", sample{userParam: ann}, ""},
+		"empty lists": {"UserName=ann&Tags=&Words=", sample{userParam: ann}, ""},
 
 		"nothing":        {"", sample{}, "1 validation error detected: Value null at 'userName' failed to satisfy constraint: Member must not be null"},
 		"empty":          {"UserName=", sample{}, "2 validation errors detected: Value at 'userName' failed to satisfy constraint: Member must have length greater than or equal to 1; Value at 'userName' failed to satisfy constraint: Member must satisfy regular expression pattern: [\\w+=,.@-]+"},
@@ -104,7 +104,7 @@ func TestDecode(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got sample
-		err = decode(f, &got, membersOf(reflect.TypeOf(got)))
+		err = decode(f, &got, fieldsOf(reflect.TypeOf(got)))
 		switch {
 		case tt.err == "" && (err != nil || !reflect.DeepEqual(got, tt.want)):
 			t.Errorf("%s: %+v, %v", name, got, err)
@@ -114,7 +114,7 @@ func TestDecode(t *testing.T) {
 	}
 }
 
-// However much is wrong with a form, what is said of it is short.
+// The error message stays short, however much is wrong with a form.
 func TestViolationsAreBounded(t *testing.T) {
 	body := "UserName=ann"
 	for i := range 50 {
@@ -125,20 +125,20 @@ func TestViolationsAreBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	var shape struct {
-		ofUser
+		userParam
 		Tags []tag
 	}
-	err = decode(f, &shape, membersOf(reflect.TypeOf(shape)))
+	err = decode(f, &shape, fieldsOf(reflect.TypeOf(shape)))
 	if kms.CodeOf(err) != kms.CodeValidation || len(err.Error()) > 16<<10 || !strings.Contains(err.Error(), "20 validation errors detected: ") {
 		t.Errorf("%v", err)
 	}
 }
 
-// Every member of every shape is of a type that decode knows.
+// Every field of every shape has a type that decode supports.
 func TestShapes(t *testing.T) {
 	var hold func(name string, shape reflect.Type)
 	hold = func(name string, shape reflect.Type) {
-		for _, m := range membersOf(shape) {
+		for _, m := range fieldsOf(shape) {
 			of := shape.FieldByIndex(m.Index).Type
 			if of.Kind() == reflect.Pointer {
 				of = of.Elem()
@@ -158,7 +158,8 @@ func TestShapes(t *testing.T) {
 	}
 }
 
-// Whatever is sent, decoding ends, makes no more than was sent, and refuses or understands all of it.
+// For any input, decoding terminates, produces no more data than was sent, and either rejects the input or understands
+// all of it.
 func FuzzDecode(f *testing.F) {
 	f.Add(0, "Action=AssumeRole&RoleArn=arn:aws:iam::111122223333:role/r&RoleSessionName=s&Tags.member.1.Key=a&Tags.member.1.Value=b&PolicyArns.member.1.arn=p")
 	f.Add(1, "UserName=ann&Tags.member.1.Key=a&Tags.member.1.Value=%C3%A9&Tags.member.2.Key=b")

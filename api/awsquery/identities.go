@@ -18,12 +18,12 @@ type (
 
 	listUsersResult struct {
 		Users []userShape
-		more
+		pageEnd
 	}
 
 	listIdentityTags[N named] struct {
 		Of N `is:"inline"`
-		whole
+		unpaged
 	}
 
 	tagIdentity[N named] struct {
@@ -37,11 +37,11 @@ type (
 	}
 )
 
-func tagging[N named](s *tagIdentity[N]) *kms.TagIdentityRequest {
+func tagRequest[N named](s *tagIdentity[N]) *kms.TagIdentityRequest {
 	return &kms.TagIdentityRequest{Name: s.Of.name(), Tags: tagMap(s.Tags)}
 }
 
-func untagging[N named](s *untagIdentity[N]) *kms.UntagIdentityRequest {
+func untagRequest[N named](s *untagIdentity[N]) *kms.UntagIdentityRequest {
 	return &kms.UntagIdentityRequest{Name: s.Of.name(), TagKeys: s.TagKeys}
 }
 
@@ -54,16 +54,18 @@ func userOperations() []*operation {
 		serve(iam, kms.OpCreateUser, func(s *createUser) *kms.CreateUserRequest {
 			return &kms.CreateUserRequest{Name: s.UserName, Path: s.Path, PermissionsBoundary: s.PermissionsBoundary, Tags: tagMap(s.Tags)}
 		}, func(_ *createUser, a *kms.UserAnswer) *userResult { return &userResult{userOf(&a.User)} }),
-		serve(iam, kms.OpGetUser, identityOf[self], func(_ *self, a *kms.UserAnswer) *userResult { return &userResult{userOf(&a.User)} }),
+		serve(iam, kms.OpGetUser, identityOf[optionalUserParam],
+			func(_ *optionalUserParam, a *kms.UserAnswer) *userResult { return &userResult{userOf(&a.User)} }),
 		serve(iam, kms.OpListUsers, (*listing).request, func(s *listing, a *kms.ListUsersAnswer) *listUsersResult {
-			return &listUsersResult{pageOf(a.Users, under(s.PathPrefix), listedUser), moreOf(a.NextMarker)}
+			return &listUsersResult{pageOf(a.Users, hasPathPrefix(s.PathPrefix), listedUser), pageEndOf(a.NextMarker)}
 		}),
-		change(iam, kms.OpDeleteUser, identityOf[ofUser]),
-		change(iam, kms.OpTagUser, tagging[ofUser]),
-		change(iam, kms.OpUntagUser, untagging[ofUser]),
-		serve(iam, kms.OpListUserTags, (*listIdentityTags[ofUser]).request, func(_ *listIdentityTags[ofUser], a *kms.UserAnswer) *listTagsResult {
-			return &listTagsResult{Tags: allTags(a.User.Tags)}
-		}),
+		serveNoResult(iam, kms.OpDeleteUser, identityOf[userParam]),
+		serveNoResult(iam, kms.OpTagUser, tagRequest[userParam]),
+		serveNoResult(iam, kms.OpUntagUser, untagRequest[userParam]),
+		serve(iam, kms.OpListUserTags, (*listIdentityTags[userParam]).request,
+			func(_ *listIdentityTags[userParam], a *kms.UserAnswer) *listTagsResult {
+				return &listTagsResult{Tags: allTags(a.User.Tags)}
+			}),
 	}
 }
 
@@ -79,8 +81,8 @@ type (
 	accessKeyResult struct{ AccessKey accessKey }
 
 	listAccessKeys struct {
-		self
-		whole
+		optionalUserParam
+		unpaged
 	}
 
 	listAccessKeysResult struct {
@@ -89,13 +91,13 @@ type (
 	}
 
 	updateAccessKey struct {
-		self
+		optionalUserParam
 		AccessKeyId string              `is:"required,AccessKeyID"`
 		Status      kms.AccessKeyStatus `is:"required,AccessKeyStatus"`
 	}
 
 	deleteAccessKey struct {
-		self
+		optionalUserParam
 		AccessKeyId string `is:"required,AccessKeyID"`
 	}
 
@@ -116,11 +118,12 @@ type (
 )
 
 func accessKeyOf(e *kms.AccessKeyEntry) accessKey {
-	return accessKey{UserName: holderOf(e.UserName), AccessKeyId: e.AccessKeyID, Status: string(e.Status), CreateDate: e.CreatedAt}
+	return accessKey{UserName: holderName(e.UserName), AccessKeyId: e.AccessKeyID, Status: string(e.Status),
+		CreateDate: e.CreatedAt}
 }
 
-// holderOf leaves out the name of the root, which AWS has none for.
-func holderOf(name string) string {
+// holderName returns the user name of an access key's holder. It returns "" for the root, which has no name in AWS.
+func holderName(name string) string {
 	if name == kms.RootName {
 		return ""
 	}
@@ -129,18 +132,19 @@ func holderOf(name string) string {
 
 func accessKeyOperations() []*operation {
 	return []*operation{
-		serve(iam, kms.OpCreateAccessKey, identityOf[self], func(_ *self, a *kms.AccessKeyAnswer) *accessKeyResult {
-			key := accessKeyOf(&a.AccessKey)
-			key.SecretAccessKey = a.SecretAccessKey
-			return &accessKeyResult{key}
-		}),
+		serve(iam, kms.OpCreateAccessKey, identityOf[optionalUserParam],
+			func(_ *optionalUserParam, a *kms.AccessKeyAnswer) *accessKeyResult {
+				key := accessKeyOf(&a.AccessKey)
+				key.SecretAccessKey = a.SecretAccessKey
+				return &accessKeyResult{key}
+			}),
 		serve(iam, kms.OpListAccessKeys, identityOf[listAccessKeys], func(_ *listAccessKeys, a *kms.ListAccessKeysAnswer) *listAccessKeysResult {
-			return &listAccessKeysResult{AccessKeyMetadata: pageOf(a.AccessKeys, everything, accessKeyOf)}
+			return &listAccessKeysResult{AccessKeyMetadata: pageOf(a.AccessKeys, keepAll, accessKeyOf)}
 		}),
 		serve[updateAccessKey, kms.UpdateAccessKeyRequest, kms.AccessKeyAnswer, struct{}](iam, kms.OpUpdateAccessKey, func(s *updateAccessKey) *kms.UpdateAccessKeyRequest {
 			return &kms.UpdateAccessKeyRequest{Name: s.name(), AccessKeyID: s.AccessKeyId, Status: s.Status}
 		}, nil),
-		change(iam, kms.OpDeleteAccessKey, func(s *deleteAccessKey) *kms.DeleteAccessKeyRequest {
+		serveNoResult(iam, kms.OpDeleteAccessKey, func(s *deleteAccessKey) *kms.DeleteAccessKeyRequest {
 			return &kms.DeleteAccessKeyRequest{Name: s.name(), AccessKeyID: s.AccessKeyId}
 		}),
 		serve(iam, kms.OpGetAccessKeyLastUsed, func(s *accessKeyLastUsed) *kms.AccessKeyRequest {
@@ -150,7 +154,7 @@ func accessKeyOperations() []*operation {
 			if a.LastUsedDate != nil {
 				used = lastUsed{*a.LastUsedDate, a.ServiceName, a.Region}
 			}
-			return &accessKeyLastUsedResult{holderOf(a.UserName), used}
+			return &accessKeyLastUsedResult{holderName(a.UserName), used}
 		}),
 	}
 }
@@ -164,29 +168,29 @@ type (
 	groupResult struct{ Group groupShape }
 
 	getGroup struct {
-		ofGroup
+		groupParam
 		paging
 	}
 
 	getGroupResult struct {
 		Group groupShape
 		Users []userShape
-		more
+		pageEnd
 	}
 
 	listGroupsResult struct {
 		Groups []groupShape
-		more
+		pageEnd
 	}
 
 	groupMember struct {
-		ofGroup
+		groupParam
 		UserName string `is:"required,UserName"`
 	}
 
 	listGroupsForUser struct {
-		ofUser
-		whole
+		userParam
+		unpaged
 	}
 )
 
@@ -202,16 +206,16 @@ func groupOperations() []*operation {
 		serve(iam, kms.OpGetGroup, func(s *getGroup) *kms.IdentityListRequest {
 			return &kms.IdentityListRequest{Name: s.GroupName, Limit: s.limit(), Marker: s.Marker}
 		}, func(_ *getGroup, a *kms.GetGroupAnswer) *getGroupResult {
-			return &getGroupResult{groupOf(&a.Group), pageOf(a.Users, everything, listedUser), moreOf(a.NextMarker)}
+			return &getGroupResult{groupOf(&a.Group), pageOf(a.Users, keepAll, listedUser), pageEndOf(a.NextMarker)}
 		}),
 		serve(iam, kms.OpListGroups, (*listing).request, func(s *listing, a *kms.ListGroupsAnswer) *listGroupsResult {
-			return &listGroupsResult{pageOf(a.Groups, under(s.PathPrefix), groupOf), moreOf(a.NextMarker)}
+			return &listGroupsResult{pageOf(a.Groups, hasPathPrefix(s.PathPrefix), groupOf), pageEndOf(a.NextMarker)}
 		}),
-		change(iam, kms.OpDeleteGroup, identityOf[ofGroup]),
-		change(iam, kms.OpAddUserToGroup, (*groupMember).request),
-		change(iam, kms.OpRemoveUserFromGroup, (*groupMember).request),
+		serveNoResult(iam, kms.OpDeleteGroup, identityOf[groupParam]),
+		serveNoResult(iam, kms.OpAddUserToGroup, (*groupMember).request),
+		serveNoResult(iam, kms.OpRemoveUserFromGroup, (*groupMember).request),
 		serve(iam, kms.OpListGroupsForUser, identityOf[listGroupsForUser], func(_ *listGroupsForUser, a *kms.ListGroupsAnswer) *listGroupsResult {
-			return &listGroupsResult{Groups: pageOf(a.Groups, everything, groupOf)}
+			return &listGroupsResult{Groups: pageOf(a.Groups, keepAll, groupOf)}
 		}),
 	}
 }
@@ -231,22 +235,22 @@ type (
 
 	listRolesResult struct {
 		Roles []roleShape
-		more
+		pageEnd
 	}
 
 	updateRole struct {
-		ofRole
+		roleParam
 		Description        *string `is:"RoleDescription"`
 		MaxSessionDuration *int    `is:"RoleDuration"`
 	}
 
 	updateRoleDescription struct {
-		ofRole
+		roleParam
 		Description *string `is:"required,RoleDescription"`
 	}
 
 	updateAssumeRolePolicy struct {
-		ofRole
+		roleParam
 		PolicyDocument kms.PolicyDocument `is:"required,Policy"`
 	}
 )
@@ -257,11 +261,13 @@ func roleOperations() []*operation {
 			return &kms.CreateRoleRequest{Name: s.RoleName, Path: s.Path, AssumeRolePolicyDocument: s.AssumeRolePolicyDocument, Description: s.Description,
 				MaxSessionDuration: s.MaxSessionDuration, PermissionsBoundary: s.PermissionsBoundary, Tags: tagMap(s.Tags)}
 		}, func(_ *createRole, a *kms.RoleAnswer) *roleResult { return &roleResult{roleOf(&a.Role)} }),
-		serve(iam, kms.OpGetRole, identityOf[ofRole], func(_ *ofRole, a *kms.RoleAnswer) *roleResult { return &roleResult{roleOf(&a.Role)} }),
-		serve(iam, kms.OpListRoles, (*listing).request, func(s *listing, a *kms.ListRolesAnswer) *listRolesResult {
-			return &listRolesResult{pageOf(a.Roles, under(s.PathPrefix), listedRole), moreOf(a.NextMarker)}
+		serve(iam, kms.OpGetRole, identityOf[roleParam], func(_ *roleParam, a *kms.RoleAnswer) *roleResult {
+			return &roleResult{roleOf(&a.Role)}
 		}),
-		change(iam, kms.OpDeleteRole, identityOf[ofRole]),
+		serve(iam, kms.OpListRoles, (*listing).request, func(s *listing, a *kms.ListRolesAnswer) *listRolesResult {
+			return &listRolesResult{pageOf(a.Roles, hasPathPrefix(s.PathPrefix), listedRole), pageEndOf(a.NextMarker)}
+		}),
+		serveNoResult(iam, kms.OpDeleteRole, identityOf[roleParam]),
 		serve(iam, kms.OpUpdateRole, func(s *updateRole) *kms.UpdateRoleRequest {
 			return &kms.UpdateRoleRequest{Name: s.RoleName, Description: s.Description, MaxSessionDuration: s.MaxSessionDuration}
 		}, func(*updateRole, *kms.RoleAnswer) *struct{} { return &struct{}{} }),
@@ -269,11 +275,12 @@ func roleOperations() []*operation {
 			func(s *updateAssumeRolePolicy) *kms.UpdateAssumeRolePolicyRequest {
 				return &kms.UpdateAssumeRolePolicyRequest{Name: s.RoleName, PolicyDocument: s.PolicyDocument}
 			}, nil),
-		change(iam, kms.OpTagRole, tagging[ofRole]),
-		change(iam, kms.OpUntagRole, untagging[ofRole]),
-		serve(iam, kms.OpListRoleTags, (*listIdentityTags[ofRole]).request, func(_ *listIdentityTags[ofRole], a *kms.RoleAnswer) *listTagsResult {
-			return &listTagsResult{Tags: allTags(a.Role.Tags)}
-		}),
+		serveNoResult(iam, kms.OpTagRole, tagRequest[roleParam]),
+		serveNoResult(iam, kms.OpUntagRole, untagRequest[roleParam]),
+		serve(iam, kms.OpListRoleTags, (*listIdentityTags[roleParam]).request,
+			func(_ *listIdentityTags[roleParam], a *kms.RoleAnswer) *listTagsResult {
+				return &listTagsResult{Tags: allTags(a.Role.Tags)}
+			}),
 		serve(iam, kms.OpUpdateRoleDescription, func(s *updateRoleDescription) *kms.UpdateRoleRequest {
 			return &kms.UpdateRoleRequest{Name: s.RoleName, Description: s.Description}
 		}, func(_ *updateRoleDescription, a *kms.RoleAnswer) *roleResult { return &roleResult{roleOf(&a.Role)} }),

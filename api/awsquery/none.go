@@ -2,77 +2,81 @@ package awsquery
 
 import "github.com/lockstep-kms/lockstep/kms"
 
-// What this product has none of: tools ask for it all before they delete a user or role. The lists are empty by type, so that
-// they cannot hold anything.
+// These are the shapes for IAM resources that Lockstep does not have. Tools list them all before they delete a user or
+// role. The lists have the type emptyList, so that they cannot hold any data.
 type (
-	nothing []struct{}
+	emptyList []struct{}
 
 	selfListing struct {
-		self
-		whole
+		optionalUserParam
+		unpaged
 	}
 
 	roleListing struct {
-		ofRole
-		whole
+		roleParam
+		unpaged
 	}
 
 	serviceCredentials struct {
-		self
+		optionalUserParam
 		ServiceName string
 		AllUsers    bool
-		whole
+		unpaged
 	}
 
 	virtualDevices struct {
 		AssignmentStatus string `is:"AssignmentStatus"`
-		whole
+		unpaged
 	}
 
 	noInstanceProfiles struct {
-		InstanceProfiles nothing
+		InstanceProfiles emptyList
 		IsTruncated      bool
 	}
 
 	noMFADevices struct {
-		MFADevices  nothing
+		MFADevices  emptyList
 		IsTruncated bool
 	}
 
 	noCertificates struct {
-		Certificates nothing
+		Certificates emptyList
 		IsTruncated  bool
 	}
 
 	noSSHPublicKeys struct {
-		SSHPublicKeys nothing
+		SSHPublicKeys emptyList
 		IsTruncated   bool
 	}
 
 	noServiceCredentials struct {
-		ServiceSpecificCredentials nothing
+		ServiceSpecificCredentials emptyList
 		IsTruncated                bool
 	}
 
 	noVirtualDevices struct {
-		VirtualMFADevices nothing
+		VirtualMFADevices emptyList
 		IsTruncated       bool
 	}
 )
 
-func empty[Result, Shape any](*Shape, *kms.Empty) *Result { return new(Result) }
+func emptyResult[Result, Shape any](*Shape, *kms.Empty) *Result { return new(Result) }
 
-func whatever[Shape any](*Shape) *kms.Empty { return &kms.Empty{} }
+func emptyRequest[Shape any](*Shape) *kms.Empty { return &kms.Empty{} }
 
-func noneOperations() []*operation {
+func absentResourceOperations() []*operation {
 	return []*operation{
-		serve(iam, kms.OpListInstanceProfilesForRole, identityOf[roleListing], empty[noInstanceProfiles, roleListing]),
-		serve(iam, kms.OpListMFADevices, identityOf[selfListing], empty[noMFADevices, selfListing]),
-		serve(iam, kms.OpListSigningCertificates, identityOf[selfListing], empty[noCertificates, selfListing]),
-		serve(iam, kms.OpListSSHPublicKeys, identityOf[selfListing], empty[noSSHPublicKeys, selfListing]),
-		serve(iam, kms.OpListServiceSpecificCredentials, identityOf[serviceCredentials], empty[noServiceCredentials, serviceCredentials]),
-		serve(iam, kms.OpListVirtualMFADevices, whatever[virtualDevices], empty[noVirtualDevices, virtualDevices]),
-		change(iam, kms.OpGetLoginProfile, identityOf[self]), // refused by the service: no user has a password
-		change(iam, kms.OpDeleteLoginProfile, identityOf[self]),
+		serve(iam, kms.OpListInstanceProfilesForRole, identityOf[roleListing],
+			emptyResult[noInstanceProfiles, roleListing]),
+		serve(iam, kms.OpListMFADevices, identityOf[selfListing], emptyResult[noMFADevices, selfListing]),
+		serve(iam, kms.OpListSigningCertificates, identityOf[selfListing], emptyResult[noCertificates, selfListing]),
+		serve(iam, kms.OpListSSHPublicKeys, identityOf[selfListing], emptyResult[noSSHPublicKeys, selfListing]),
+		serve(iam, kms.OpListServiceSpecificCredentials, identityOf[serviceCredentials],
+			emptyResult[noServiceCredentials, serviceCredentials]),
+		serve(iam, kms.OpListVirtualMFADevices, emptyRequest[virtualDevices],
+			emptyResult[noVirtualDevices, virtualDevices]),
+		// The service refuses this operation, because users have no passwords.
+		serveNoResult(iam, kms.OpGetLoginProfile, identityOf[optionalUserParam]),
+		serveNoResult(iam, kms.OpDeleteLoginProfile, identityOf[optionalUserParam]),
 	}
 }

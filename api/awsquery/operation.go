@@ -6,35 +6,39 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// api is one of the services that this door is.
+// api describes one of the AWS services that this door implements.
 type api struct {
-	name      string // as SigV4 scopes have it
-	version   string
-	namespace string // of the XML
-	internal  string // error code of failures inside
+	name              string // service name in SigV4 scopes
+	version           string
+	namespace         string // XML namespace of responses
+	internalErrorCode string // error code for internal failures
 }
 
 var (
-	sts = &api{name: "sts", version: "2011-06-15", namespace: "https://sts.amazonaws.com/doc/2011-06-15/", internal: "InternalFailure"}
-	iam = &api{name: "iam", version: "2010-05-08", namespace: "https://iam.amazonaws.com/doc/2010-05-08/", internal: "ServiceFailure"}
+	sts = &api{name: "sts", version: "2011-06-15", namespace: "https://sts.amazonaws.com/doc/2011-06-15/",
+		internalErrorCode: "InternalFailure"}
+	iam = &api{name: "iam", version: "2010-05-08", namespace: "https://iam.amazonaws.com/doc/2010-05-08/",
+		internalErrorCode: "ServiceFailure"}
 )
 
-// operation is how one operation of AWS is served: its parameters as AWS documents them become a request of the service, whose
-// answer becomes the result as AWS documents it.
+// operation describes how one AWS operation is served. It converts AWS's parameters to a service request, and the
+// service's response to AWS's result.
 type operation struct {
 	api *api
 	op  *kms.Operation
-	// decode reads the parameters.
+	// decode parses the form into the operation's input shape.
 	decode func(form) (shape any, err error)
-	// requests makes the service's requests of the parameters: one, but where AWS asks several questions at once.
+	// requests converts the input shape to service requests. There is a single request, unless the AWS operation asks
+	// several questions at once.
 	requests func(shape any) []any
-	// result makes what the answer's Result element holds of their answers; nil: the answer has none.
+	// result builds the content of the Result element from the service's responses. It is nil if the operation has no
+	// Result element.
 	result func(shape any, answers []any) any
 }
 
-// serve binds an operation of the service to shapes of AWS.
+// serve binds a service operation to AWS's input and result shapes.
 func serve[Shape, Request, Answer, Result any](a *api, op *kms.Operation, request func(*Shape) *Request, result func(*Shape, *Answer) *Result) *operation {
-	members := membersOf(reflect.TypeFor[Shape]())
+	members := fieldsOf(reflect.TypeFor[Shape]())
 	o := &operation{api: a, op: op,
 		decode:   func(f form) (any, error) { s := new(Shape); return s, decode(f, s, members) },
 		requests: func(shape any) []any { return []any{request(shape.(*Shape))} }}
@@ -44,8 +48,8 @@ func serve[Shape, Request, Answer, Result any](a *api, op *kms.Operation, reques
 	return o
 }
 
-// change is serve of an operation whose answer has no result.
-func change[Shape, Request any](a *api, op *kms.Operation, request func(*Shape) *Request) *operation {
+// serveNoResult is like serve, for an operation whose response has no Result element.
+func serveNoResult[Shape, Request any](a *api, op *kms.Operation, request func(*Shape) *Request) *operation {
 	return serve[Shape, Request, kms.Empty, struct{}](a, op, request, nil)
 }
 
@@ -53,8 +57,12 @@ func change[Shape, Request any](a *api, op *kms.Operation, request func(*Shape) 
 func operations() []*operation {
 	var all []*operation
 	for _, some := range [][]*operation{stsOperations(), userOperations(), accessKeyOperations(), groupOperations(), roleOperations(),
-		managedPolicyOperations(), attachmentOperations[ofUser](&kms.UserPolicyOperations), attachmentOperations[ofGroup](&kms.GroupPolicyOperations), attachmentOperations[ofRole](&kms.RolePolicyOperations),
-		boundaryOperations[ofUser](&kms.UserPolicyOperations), boundaryOperations[ofRole](&kms.RolePolicyOperations), providerOperations(), accountAliasOperations(), noneOperations(), {simulation()}} {
+		managedPolicyOperations(), attachmentOperations[userParam](&kms.UserPolicyOperations),
+		attachmentOperations[groupParam](&kms.GroupPolicyOperations),
+		attachmentOperations[roleParam](&kms.RolePolicyOperations),
+		boundaryOperations[userParam](&kms.UserPolicyOperations),
+		boundaryOperations[roleParam](&kms.RolePolicyOperations), providerOperations(), accountAliasOperations(),
+		absentResourceOperations(), {simulation()}} {
 		all = append(all, some...)
 	}
 	return all

@@ -45,17 +45,17 @@ type (
 
 	listPoliciesResult struct {
 		Policies []policyShape
-		more
+		pageEnd
 	}
 
 	createPolicyVersion struct {
-		ofPolicy
+		policyParam
 		PolicyDocument kms.PolicyDocument `is:"required,Policy"`
 		SetAsDefault   bool
 	}
 
 	policyVersion struct {
-		ofPolicy
+		policyParam
 		VersionId string `is:"required,PolicyVersion"`
 	}
 
@@ -69,8 +69,8 @@ type (
 	versionResult struct{ PolicyVersion versionShape }
 
 	listPolicyVersions struct {
-		ofPolicy
-		whole
+		policyParam
+		unpaged
 	}
 
 	listPolicyVersionsResult struct {
@@ -81,26 +81,26 @@ type (
 
 type (
 	tagPolicy struct {
-		ofPolicy
+		policyParam
 		Tags tagList `is:"required,Tags"`
 	}
 
 	untagPolicy struct {
-		ofPolicy
+		policyParam
 		TagKeys []string `is:"required,IdentityTagKeys"`
 	}
 
 	listPolicyTags struct {
-		ofPolicy
-		whole
+		policyParam
+		unpaged
 	}
 
 	listEntities struct {
-		ofPolicy
+		policyParam
 		EntityFilter      string `is:"EntityFilter"`
 		PathPrefix        string `is:"Path"`
 		PolicyUsageFilter string `is:"PolicyUsage"`
-		whole
+		unpaged
 	}
 
 	policyGroup struct{ GroupName, GroupId string }
@@ -117,8 +117,9 @@ type (
 	}
 )
 
-// shown returns what a listing shows of users, groups or roles. A filter for kinds of policies shows none of them.
-func (s *listEntities) shown(kind string) func(*kms.PolicyEntity) bool {
+// filter returns the predicate that selects the listed entities of one kind: users, groups or roles. An EntityFilter
+// that names a kind of policy selects no entity.
+func (s *listEntities) filter(kind string) func(*kms.PolicyEntity) bool {
 	return func(e *kms.PolicyEntity) bool {
 		return (s.EntityFilter == "" || s.EntityFilter == kind) && strings.HasPrefix(e.Path, s.PathPrefix) &&
 			(s.PolicyUsageFilter == "" || s.PolicyUsageFilter == "PermissionsPolicy" && e.Attached || s.PolicyUsageFilter == "PermissionsBoundary" && e.Bounds)
@@ -136,8 +137,9 @@ func listedPolicy(e *kms.PolicyEntry) policyShape {
 		AttachmentCount: e.AttachmentCount, PermissionsBoundaryUsageCount: e.BoundaryCount, IsAttachable: true, CreateDate: e.CreatedAt, UpdateDate: e.UpdatedAt}
 }
 
-// shown reports whether a listing that was asked for shows a policy. AWS has none here.
-func (s *listPolicies) shown(e *kms.PolicyEntry) bool {
+// matches reports whether a policy passes the filters of the listing. The scope AWS matches nothing, because there are
+// no AWS-managed policies.
+func (s *listPolicies) matches(e *kms.PolicyEntry) bool {
 	uses := e.AttachmentCount
 	if s.PolicyUsageFilter == "PermissionsBoundary" {
 		uses = e.BoundaryCount
@@ -157,7 +159,7 @@ func policyRequest[S interface{ arn() string }](s *S) *kms.PolicyRequest {
 	return &kms.PolicyRequest{PolicyARN: (*s).arn()}
 }
 
-func (s ofPolicy) arn() string { return s.PolicyArn }
+func (s policyParam) arn() string { return s.PolicyArn }
 
 func (s *policyVersion) request() *kms.PolicyVersionRequest {
 	return &kms.PolicyVersionRequest{PolicyARN: s.PolicyArn, VersionID: s.VersionId}
@@ -168,29 +170,30 @@ func managedPolicyOperations() []*operation {
 		serve(iam, kms.OpCreatePolicy, func(s *createPolicy) *kms.CreatePolicyRequest {
 			return &kms.CreatePolicyRequest{Name: s.PolicyName, Path: s.Path, PolicyDocument: s.PolicyDocument, Description: s.Description, Tags: tagMap(s.Tags)}
 		}, func(_ *createPolicy, a *kms.PolicyAnswer) *policyResult { return &policyResult{policyOf(&a.Policy)} }),
-		serve(iam, kms.OpGetPolicy, policyRequest[ofPolicy], func(_ *ofPolicy, a *kms.PolicyAnswer) *policyResult { return &policyResult{policyOf(&a.Policy)} }),
+		serve(iam, kms.OpGetPolicy, policyRequest[policyParam],
+			func(_ *policyParam, a *kms.PolicyAnswer) *policyResult { return &policyResult{policyOf(&a.Policy)} }),
 		serve(iam, kms.OpListPolicies, func(s *listPolicies) *kms.ListRequest { return s.request() }, func(s *listPolicies, a *kms.ListPoliciesAnswer) *listPoliciesResult {
-			return &listPoliciesResult{pageOf(a.Policies, s.shown, listedPolicy), moreOf(a.NextMarker)}
+			return &listPoliciesResult{pageOf(a.Policies, s.matches, listedPolicy), pageEndOf(a.NextMarker)}
 		}),
-		change(iam, kms.OpDeletePolicy, policyRequest[ofPolicy]),
+		serveNoResult(iam, kms.OpDeletePolicy, policyRequest[policyParam]),
 		serve(iam, kms.OpCreatePolicyVersion, func(s *createPolicyVersion) *kms.CreatePolicyVersionRequest {
 			return &kms.CreatePolicyVersionRequest{PolicyARN: s.PolicyArn, PolicyDocument: s.PolicyDocument, SetAsDefault: s.SetAsDefault}
 		}, func(_ *createPolicyVersion, a *kms.PolicyVersionAnswer) *versionResult {
-			a.PolicyVersion.Document = "" // AWS does not repeat it
+			a.PolicyVersion.Document = "" // AWS does not echo the document.
 			return &versionResult{versionOf(&a.PolicyVersion)}
 		}),
 		serve(iam, kms.OpGetPolicyVersion, func(s *policyVersion) *kms.GetPolicyVersionRequest {
 			return &kms.GetPolicyVersionRequest{PolicyARN: s.PolicyArn, VersionID: s.VersionId}
 		}, versionResultOf[policyVersion]),
 		serve(iam, kms.OpListPolicyVersions, policyRequest[listPolicyVersions], func(_ *listPolicyVersions, a *kms.ListPolicyVersionsAnswer) *listPolicyVersionsResult {
-			versions := pageOf(a.Versions, everything, versionOf)
-			slices.Reverse(versions) // AWS begins with the newest
+			versions := pageOf(a.Versions, keepAll, versionOf)
+			slices.Reverse(versions) // AWS lists the newest version first.
 			return &listPolicyVersionsResult{Versions: versions}
 		}),
-		change(iam, kms.OpTagPolicy, func(s *tagPolicy) *kms.TagPolicyRequest {
+		serveNoResult(iam, kms.OpTagPolicy, func(s *tagPolicy) *kms.TagPolicyRequest {
 			return &kms.TagPolicyRequest{PolicyARN: s.PolicyArn, Tags: tagMap(s.Tags)}
 		}),
-		change(iam, kms.OpUntagPolicy, func(s *untagPolicy) *kms.UntagPolicyRequest {
+		serveNoResult(iam, kms.OpUntagPolicy, func(s *untagPolicy) *kms.UntagPolicyRequest {
 			return &kms.UntagPolicyRequest{PolicyARN: s.PolicyArn, TagKeys: s.TagKeys}
 		}),
 		serve(iam, kms.OpListPolicyTags, policyRequest[listPolicyTags], func(_ *listPolicyTags, a *kms.PolicyAnswer) *listTagsResult {
@@ -198,12 +201,18 @@ func managedPolicyOperations() []*operation {
 		}),
 		serve(iam, kms.OpListEntitiesForPolicy, policyRequest[listEntities], func(s *listEntities, a *kms.ListEntitiesForPolicyAnswer) *listEntitiesResult {
 			return &listEntitiesResult{
-				PolicyGroups: pageOf(a.Groups, s.shown("Group"), func(e *kms.PolicyEntity) policyGroup { return policyGroup{e.Name, e.ID} }),
-				PolicyUsers:  pageOf(a.Users, s.shown("User"), func(e *kms.PolicyEntity) policyUser { return policyUser{e.Name, e.ID} }),
-				PolicyRoles:  pageOf(a.Roles, s.shown("Role"), func(e *kms.PolicyEntity) policyRole { return policyRole{e.Name, e.ID} })}
+				PolicyGroups: pageOf(a.Groups, s.filter("Group"), func(e *kms.PolicyEntity) policyGroup {
+					return policyGroup{e.Name, e.ID}
+				}),
+				PolicyUsers: pageOf(a.Users, s.filter("User"), func(e *kms.PolicyEntity) policyUser {
+					return policyUser{e.Name, e.ID}
+				}),
+				PolicyRoles: pageOf(a.Roles, s.filter("Role"), func(e *kms.PolicyEntity) policyRole {
+					return policyRole{e.Name, e.ID}
+				})}
 		}),
-		change(iam, kms.OpSetDefaultPolicyVersion, (*policyVersion).request),
-		change(iam, kms.OpDeletePolicyVersion, (*policyVersion).request),
+		serveNoResult(iam, kms.OpSetDefaultPolicyVersion, (*policyVersion).request),
+		serveNoResult(iam, kms.OpDeletePolicyVersion, (*policyVersion).request),
 	}
 }
 
@@ -216,7 +225,7 @@ type (
 	listAttached[N named] struct {
 		Of         N      `is:"inline"`
 		PathPrefix string `is:"PathPrefix"`
-		whole
+		unpaged
 	}
 
 	attachedPolicy struct {
@@ -247,7 +256,7 @@ type (
 
 	listInline[N named] struct {
 		Of N `is:"inline"`
-		whole
+		unpaged
 	}
 
 	listInlineResult struct {
@@ -275,17 +284,17 @@ func pathOf(arn string) string {
 	return "/" + path[:strings.LastIndexByte(path, '/')+1]
 }
 
-// attachmentOperations are those on the policies of users, groups or roles.
+// attachmentOperations returns the operations on the attached and inline policies of users, groups or roles.
 func attachmentOperations[N named](s *kms.PolicyOperations) []*operation {
 	return []*operation{
-		change(iam, s.Attach, (*attachment[N]).request),
-		change(iam, s.Detach, (*attachment[N]).request),
+		serveNoResult(iam, s.Attach, (*attachment[N]).request),
+		serveNoResult(iam, s.Detach, (*attachment[N]).request),
 		serve(iam, s.ListAttached, func(s *listAttached[N]) *kms.IdentityRequest { return &kms.IdentityRequest{Name: s.Of.name()} },
 			func(s *listAttached[N], a *kms.ListAttachedPoliciesAnswer) *listAttachedResult {
 				shown := func(e *kms.AttachedPolicy) bool { return strings.HasPrefix(pathOf(e.PolicyARN), s.PathPrefix) }
 				return &listAttachedResult{AttachedPolicies: pageOf(a.AttachedPolicies, shown, attachedOf)}
 			}),
-		change(iam, s.Put, func(s *putPolicy[N]) *kms.PutInlinePolicyRequest {
+		serveNoResult(iam, s.Put, func(s *putPolicy[N]) *kms.PutInlinePolicyRequest {
 			return &kms.PutInlinePolicyRequest{Name: s.Of.name(), PolicyName: s.PolicyName, PolicyDocument: s.PolicyDocument}
 		}),
 		serve(iam, s.Get, func(s *inlinePolicy[N]) *kms.GetInlinePolicyRequest {
@@ -293,7 +302,7 @@ func attachmentOperations[N named](s *kms.PolicyOperations) []*operation {
 		}, func(s *inlinePolicy[N], a *kms.InlinePolicyAnswer) *inlinePolicyResult[N] {
 			return &inlinePolicyResult[N]{s.Of, a.PolicyName, documentOf(a.PolicyDocument)}
 		}),
-		change(iam, s.Delete, func(s *inlinePolicy[N]) *kms.DeleteInlinePolicyRequest {
+		serveNoResult(iam, s.Delete, func(s *inlinePolicy[N]) *kms.DeleteInlinePolicyRequest {
 			return &kms.DeleteInlinePolicyRequest{Name: s.Of.name(), PolicyName: s.PolicyName}
 		}),
 		serve(iam, s.List, func(s *listInline[N]) *kms.IdentityRequest { return &kms.IdentityRequest{Name: s.Of.name()} },
@@ -303,12 +312,12 @@ func attachmentOperations[N named](s *kms.PolicyOperations) []*operation {
 	}
 }
 
-// boundaryOperations are those on the permissions boundaries of users or roles.
+// boundaryOperations returns the operations on the permissions boundaries of users or roles.
 func boundaryOperations[N named](s *kms.PolicyOperations) []*operation {
 	return []*operation{
-		change(iam, s.PutBoundary, func(s *putBoundary[N]) *kms.PutBoundaryRequest {
+		serveNoResult(iam, s.PutBoundary, func(s *putBoundary[N]) *kms.PutBoundaryRequest {
 			return &kms.PutBoundaryRequest{Name: s.Of.name(), PermissionsBoundary: s.PermissionsBoundary}
 		}),
-		change(iam, s.DeleteBoundary, identityOf[N]),
+		serveNoResult(iam, s.DeleteBoundary, identityOf[N]),
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 type (
-	ofProvider struct {
+	providerParam struct {
 		OpenIDConnectProviderArn string `is:"required,ARN"`
 	}
 
@@ -35,23 +35,23 @@ type (
 	}
 
 	updateThumbprint struct {
-		ofProvider
+		providerParam
 		ThumbprintList []string `is:"required,Thumbprints"`
 	}
 
 	tagProvider struct {
-		ofProvider
+		providerParam
 		Tags tagList `is:"required,Tags"`
 	}
 
 	untagProvider struct {
-		ofProvider
+		providerParam
 		TagKeys []string `is:"required,IdentityTagKeys"`
 	}
 
 	listProviderTags struct {
-		ofProvider
-		whole
+		providerParam
+		unpaged
 	}
 
 	providerARN struct{ Arn string }
@@ -59,12 +59,12 @@ type (
 	listProvidersResult struct{ OpenIDConnectProviderList []providerARN }
 
 	clientID struct {
-		ofProvider
+		providerParam
 		ClientID string `is:"required,Audience"`
 	}
 )
 
-func (s *ofProvider) request() *kms.ProviderRequest {
+func (s *providerParam) request() *kms.ProviderRequest {
 	return &kms.ProviderRequest{Provider: s.OpenIDConnectProviderArn}
 }
 
@@ -79,22 +79,25 @@ func providerOperations() []*operation {
 		}, func(_ *createProvider, a *kms.OIDCProviderAnswer) *createProviderResult {
 			return &createProviderResult{a.Provider.ARN, tagsOf(a.Provider.Tags)}
 		}),
-		serve(iam, kms.OpGetOIDCProvider, (*ofProvider).request, func(_ *ofProvider, a *kms.OIDCProviderAnswer) *providerResult {
-			return &providerResult{strings.TrimPrefix(a.Provider.URL, "https://"), a.Provider.ClientIDList, a.Provider.ThumbprintList, a.Provider.CreatedAt, tagsOf(a.Provider.Tags)}
-		}),
+		serve(iam, kms.OpGetOIDCProvider, (*providerParam).request,
+			func(_ *providerParam, a *kms.OIDCProviderAnswer) *providerResult {
+				return &providerResult{strings.TrimPrefix(a.Provider.URL, "https://"), a.Provider.ClientIDList, a.Provider.ThumbprintList, a.Provider.CreatedAt, tagsOf(a.Provider.Tags)}
+			}),
 		serve(iam, kms.OpListOIDCProviders, func(*struct{}) *kms.Empty { return &kms.Empty{} }, func(_ *struct{}, a *kms.ListOIDCProvidersAnswer) *listProvidersResult {
-			return &listProvidersResult{pageOf(a.Providers, everything, func(e *kms.OIDCProviderEntry) providerARN { return providerARN{e.ARN} })}
+			return &listProvidersResult{pageOf(a.Providers, keepAll, func(e *kms.OIDCProviderEntry) providerARN {
+				return providerARN{e.ARN}
+			})}
 		}),
-		change(iam, kms.OpDeleteOIDCProvider, (*ofProvider).request),
-		change(iam, kms.OpAddClientIDToOIDCProvider, (*clientID).request),
-		change(iam, kms.OpRemoveClientIDFromOIDCProvider, (*clientID).request),
-		change(iam, kms.OpUpdateOIDCThumbprint, func(s *updateThumbprint) *kms.UpdateThumbprintRequest {
+		serveNoResult(iam, kms.OpDeleteOIDCProvider, (*providerParam).request),
+		serveNoResult(iam, kms.OpAddClientIDToOIDCProvider, (*clientID).request),
+		serveNoResult(iam, kms.OpRemoveClientIDFromOIDCProvider, (*clientID).request),
+		serveNoResult(iam, kms.OpUpdateOIDCThumbprint, func(s *updateThumbprint) *kms.UpdateThumbprintRequest {
 			return &kms.UpdateThumbprintRequest{Provider: s.OpenIDConnectProviderArn, ThumbprintList: s.ThumbprintList}
 		}),
-		change(iam, kms.OpTagOIDCProvider, func(s *tagProvider) *kms.TagProviderRequest {
+		serveNoResult(iam, kms.OpTagOIDCProvider, func(s *tagProvider) *kms.TagProviderRequest {
 			return &kms.TagProviderRequest{Provider: s.OpenIDConnectProviderArn, Tags: tagMap(s.Tags)}
 		}),
-		change(iam, kms.OpUntagOIDCProvider, func(s *untagProvider) *kms.UntagProviderRequest {
+		serveNoResult(iam, kms.OpUntagOIDCProvider, func(s *untagProvider) *kms.UntagProviderRequest {
 			return &kms.UntagProviderRequest{Provider: s.OpenIDConnectProviderArn, TagKeys: s.TagKeys}
 		}),
 		serve(iam, kms.OpListOIDCProviderTags, (*listProviderTags).request, func(_ *listProviderTags, a *kms.OIDCProviderAnswer) *listTagsResult {

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// fill gives every parameter of a shape the same text or number, and every list as many members.
+// fill gives every parameter of a shape the same text or number, and every list the same number of elements.
 func fill(f form, prefix string, t reflect.Type, members []validate.Field, text string, number, many int) {
 	for _, m := range members {
 		of := t.FieldByIndex(m.Index).Type
@@ -41,14 +41,14 @@ func fill(f form, prefix string, t reflect.Type, members []validate.Field, text 
 }
 
 var (
-	// runs are what makes a value long.
+	// runs matches the repeated characters that make a value long.
 	runs = regexp.MustCompile("a{20,}")
-	// lines shows one finding a line.
+	// lines puts each finding on its own line.
 	lines = strings.NewReplacer("detected: ", "detected:\n    ", "; ", "\n    ")
 )
 
-// What each operation refuses in a request stands in testdata/refusals.txt: all that is told of one that holds nothing, and of
-// those whose parameters are all wrong in the same way.
+// testdata/refusals.txt holds the expected validation errors of each operation, for an empty request and for requests
+// whose parameters are all invalid in the same way.
 func TestRefusalsOfRequests(t *testing.T) {
 	var text strings.Builder
 	for _, o := range operations() {
@@ -60,7 +60,7 @@ func TestRefusalsOfRequests(t *testing.T) {
 			f := form{}
 			if shape, _ := o.decode(f); of.members >= 0 {
 				t := reflect.TypeOf(shape).Elem()
-				fill(f, "", t, membersOf(t), of.text, of.number, of.members)
+				fill(f, "", t, fieldsOf(t), of.text, of.number, of.members)
 			}
 			if _, err := o.decode(f); err != nil {
 				fmt.Fprintf(&text, "  %s: %s\n", of.words, lines.Replace(runs.ReplaceAllString(err.Error(), "aa...")))

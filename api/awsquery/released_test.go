@@ -11,33 +11,35 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// TestReleased holds the operations of STS and IAM, their parameters, results and errors against what release 1 had.
+// TestReleased checks the STS and IAM operations, parameters, results and errors against those of release 1.
 func TestReleased(t *testing.T) {
 	var now []string
 	for _, o := range operations() {
 		name := o.api.name + " " + o.api.version + " " + o.op.Name
-		shape, _ := o.decode(form{"ActionNames.member.1": "kms:Encrypt"}) // whatever it lacks; a simulation answers for each action
-		now = append(now, taken(name, reflect.TypeOf(shape).Elem())...)
+		// Missing parameters do not matter here. One action is needed because a simulation has a result for each
+		// action.
+		shape, _ := o.decode(form{"ActionNames.member.1": "kms:Encrypt"})
+		now = append(now, describeInput(name, reflect.TypeOf(shape).Elem())...)
 		if o.result != nil {
 			answer := reflect.New(o.op.AnswerType()).Interface()
-			now = append(now, answered(name+" answers", reflect.TypeOf(o.result(shape, []any{answer})))...)
+			now = append(now, describeOutput(name+" answers", reflect.TypeOf(o.result(shape, []any{answer})))...)
 		}
 	}
-	for what, table := range map[string]map[kms.Code]known{"iam": refusals, "sts": stsRefusals} {
+	for what, table := range map[string]map[kms.Code]errorCode{"iam": iamErrorCodes, "sts": stsErrorCodes} {
 		for code, x := range table {
 			now = append(now, fmt.Sprintf("%s error %s: %s, %d", what, code, x.code, x.status))
 		}
 	}
-	for kind, x := range failures {
+	for kind, x := range authErrorCodes {
 		now = append(now, fmt.Sprintf("failed authentication %v: %s, %d", kind, x.code, x.status))
 	}
 	released.Hold(t, "aws-sts-iam", now)
 }
 
-// taken describes the parameters in a shape.
-func taken(of string, t reflect.Type) (all []string) {
+// describeInput describes the parameters in a shape.
+func describeInput(of string, t reflect.Type) (all []string) {
 	var names, required []string
-	for _, m := range membersOf(t) {
+	for _, m := range fieldsOf(t) {
 		at, kind := of+"."+m.Sent, t.FieldByIndex(m.Index).Type
 		names = append(names, m.Sent+"="+kindOf(kind))
 		if m.Required {
@@ -48,7 +50,7 @@ func taken(of string, t reflect.Type) (all []string) {
 			all = append(all, limits(at+"[]", m.Each))
 		}
 		if in := inner(kind); in.Kind() == reflect.Struct {
-			all = append(all, taken(at, in)...)
+			all = append(all, describeInput(at, in)...)
 		}
 	}
 	return append(all, released.Has(of, names), released.Needs(of, required))
@@ -64,20 +66,20 @@ func limits(of string, s *validate.Shape) string {
 	return released.Range(of, s.Least, s.Most)
 }
 
-// answered describes the elements of a result.
-func answered(of string, t reflect.Type) (all []string) {
+// describeOutput describes the elements of a result.
+func describeOutput(of string, t reflect.Type) (all []string) {
 	if t = inner(t); t.Kind() != reflect.Struct || t == reflect.TypeFor[time.Time]() {
 		return nil
 	}
 	var names []string
 	eachField(t, func(f reflect.StructField) {
 		names = append(names, f.Name+"="+kindOf(f.Type))
-		all = append(all, answered(of+"."+f.Name, f.Type)...)
+		all = append(all, describeOutput(of+"."+f.Name, f.Type)...)
 	})
 	return append(all, released.Has(of, names))
 }
 
-// eachField visits the fields that are elements.
+// eachField visits the fields of t that become XML elements.
 func eachField(t reflect.Type, visit func(f reflect.StructField)) {
 	for i := range t.NumField() {
 		if f := t.Field(i); f.Anonymous || f.Tag.Get("is") == "inline" {

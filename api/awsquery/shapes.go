@@ -8,48 +8,49 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// What several operations have.
+// These shapes are shared by several operations.
 type (
-	ofUser struct {
+	userParam struct {
 		UserName string `is:"required,UserName"`
 	}
 
-	// self is ofUser where AWS takes the caller without a name.
-	self struct {
+	// optionalUserParam is like userParam, for operations in which AWS defaults to the caller if no name is given.
+	optionalUserParam struct {
 		UserName *string `is:"UserName"`
 	}
 
-	ofGroup struct {
+	groupParam struct {
 		GroupName string `is:"required,GroupName"`
 	}
 
-	ofRole struct {
+	roleParam struct {
 		RoleName string `is:"required,RoleName"`
 	}
 
-	ofPolicy struct {
+	policyParam struct {
 		PolicyArn string `is:"required,ARN"`
 	}
 
-	// tag is a pair of tags.
+	// tag is the key and value of one tag.
 	tag struct {
 		Key   string `is:"required,IdentityTagKey"`
 		Value string `is:"required,IdentityTagValue"`
 	}
 
-	// paging is for listings that the service pages.
+	// paging holds the paging parameters of listings that the service splits into pages.
 	paging struct {
 		Marker   string `is:"IdentityMarker"`
 		MaxItems *int   `is:"Page1000"`
 	}
 
-	// whole is paging of listings that the service answers whole: nobody has a marker of one.
-	whole struct {
+	// unpaged holds the paging parameters of listings that the service returns in full. Such listings never issue a
+	// marker, so any marker is rejected.
+	unpaged struct {
 		Marker   *string `is:"Nothing"`
 		MaxItems *int    `is:"Page1000"`
 	}
 
-	// listing is paging with the filter that listings of what has a path take.
+	// listing holds the paging parameters and the path filter of listings whose entries have a path.
 	listing struct {
 		PathPrefix string `is:"PathPrefix"`
 		paging
@@ -60,8 +61,8 @@ type (
 		IsTruncated bool
 	}
 
-	// more ends a page.
-	more struct {
+	// pageEnd holds the result fields that say whether another page follows.
+	pageEnd struct {
 		IsTruncated bool
 		Marker      string
 	}
@@ -70,29 +71,30 @@ type (
 // named is a shape that names a user, group or role.
 type named interface{ name() string }
 
-func (s ofUser) name() string  { return s.UserName }
-func (s ofGroup) name() string { return s.GroupName }
-func (s ofRole) name() string  { return s.RoleName }
+func (s userParam) name() string  { return s.UserName }
+func (s groupParam) name() string { return s.GroupName }
+func (s roleParam) name() string  { return s.RoleName }
 
-// name is "" for the caller.
-func (s self) name() string { return value(s.UserName) }
+// name returns the user name, or "" for the caller.
+func (s optionalUserParam) name() string { return valueOrZero(s.UserName) }
 
 func identityOf[N named](s *N) *kms.IdentityRequest { return &kms.IdentityRequest{Name: (*s).name()} }
 
-func value[T any](p *T) (v T) {
+func valueOrZero[T any](p *T) (v T) {
 	if p != nil {
 		v = *p
 	}
 	return v
 }
 
-func (p paging) limit() int { return value(p.MaxItems) }
+func (p paging) limit() int { return valueOrZero(p.MaxItems) }
 
 func (l *listing) request() *kms.ListRequest {
 	return &kms.ListRequest{Limit: l.limit(), Marker: l.Marker}
 }
 
-// pageOf shows what of a page is under the path prefix. A page may hold less than was asked for, as at AWS.
+// pageOf converts the entries that pass the shown filter. As at AWS, a filtered page may have fewer entries than were
+// requested.
 func pageOf[E, R any](entries []E, shown func(*E) bool, shape func(*E) R) []R {
 	all := make([]R, 0, len(entries))
 	for i := range entries {
@@ -103,13 +105,13 @@ func pageOf[E, R any](entries []E, shown func(*E) bool, shape func(*E) R) []R {
 	return all
 }
 
-func under(prefix string) func(*kms.IdentityEntry) bool {
+func hasPathPrefix(prefix string) func(*kms.IdentityEntry) bool {
 	return func(e *kms.IdentityEntry) bool { return strings.HasPrefix(e.Path, prefix) }
 }
 
-func everything[E any](*E) bool { return true }
+func keepAll[E any](*E) bool { return true }
 
-// tagMap returns tags as the service has them. Keys that differ in case only are one, see tagList.check.
+// tagMap converts tags to the service's map form. Keys that differ only in case count as duplicates; see tagList.check.
 func tagMap(tags tagList) map[string]string {
 	if len(tags) == 0 {
 		return nil
@@ -123,7 +125,7 @@ func tagMap(tags tagList) map[string]string {
 
 type tagList []tag
 
-// check refuses two tags of one key, of which a map would lose one.
+// check rejects duplicate tag keys, because converting them to a map would lose a tag.
 func (l tagList) check() error {
 	seen := make(map[string]bool, len(l))
 	for _, t := range l {
@@ -136,7 +138,7 @@ func (l tagList) check() error {
 	return nil
 }
 
-// tagsOf returns tags as AWS answers them, sorted by key.
+// tagsOf converts tags to AWS's list form, sorted by key. It returns nil if there are no tags.
 func tagsOf(tags map[string]string) *tagList {
 	if len(tags) == 0 {
 		return nil
@@ -148,10 +150,10 @@ func tagsOf(tags map[string]string) *tagList {
 	return &all
 }
 
-// allTags is tagsOf for answers that always have the list.
-func allTags(tags map[string]string) tagList { return value(tagsOf(tags)) }
+// allTags is like tagsOf, for responses that always include the list.
+func allTags(tags map[string]string) tagList { return valueOrZero(tagsOf(tags)) }
 
-// document is a policy document as IAM answers it: percent-encoded by RFC 3986.
+// document is a policy document as IAM returns it, percent-encoded according to RFC 3986.
 type document string
 
 func documentOf(text string) document {
@@ -209,7 +211,7 @@ func userOf(e *kms.IdentityEntry) userShape {
 	return u
 }
 
-// listedUser leaves out what listings leave out.
+// listedUser returns a user as listings show it, without its permissions boundary and tags.
 func listedUser(e *kms.IdentityEntry) userShape {
 	return userShape{Path: e.Path, UserName: e.Name, UserId: e.ID, Arn: e.ARN, CreateDate: e.CreatedAt}
 }
@@ -229,4 +231,4 @@ func listedRole(e *kms.IdentityEntry) roleShape {
 		AssumeRolePolicyDocument: documentOf(e.AssumeRolePolicyDocument), Description: e.Description, MaxSessionDuration: e.MaxSessionDuration}
 }
 
-func moreOf(marker string) more { return more{marker != "", marker} }
+func pageEndOf(marker string) pageEnd { return pageEnd{marker != "", marker} }

@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// maxSimulated is how many actions times resources one request asks about.
+// maxSimulated is the maximum number of pairs of action and resource in one simulation.
 const maxSimulated = 100
 
 type (
@@ -25,7 +25,7 @@ type (
 		ActionNames     []string    `is:"required,Actions"`
 		ResourceArns    []string    `is:"Resources"`
 		ContextEntries  contextList `is:"ContextEntries"`
-		whole
+		unpaged
 	}
 
 	matchedStatement struct {
@@ -38,7 +38,7 @@ type (
 		EvalResourceName     string
 		EvalDecision         string
 		MatchedStatements    []matchedStatement
-		MissingContextValues nothing
+		MissingContextValues emptyList
 	}
 
 	simulationResult struct {
@@ -47,7 +47,8 @@ type (
 	}
 )
 
-// check refuses a key that is given twice, of which the question would lose one. Names of context keys have no case.
+// check rejects duplicate context keys, because the simulation would lose one of the values. Context key names are
+// case-insensitive.
 func (l contextList) check() error {
 	for i, e := range l {
 		if slices.ContainsFunc(l[:i], func(before contextEntry) bool { return strings.EqualFold(before.ContextKeyName, e.ContextKeyName) }) {
@@ -57,7 +58,7 @@ func (l contextList) check() error {
 	return nil
 }
 
-// resources are the resources that are asked about: everything when none is named.
+// resources returns the resources to simulate, or "*" if the request names no resource.
 func (s *simulatePrincipalPolicy) resources() []string {
 	if len(s.ResourceArns) == 0 {
 		return []string{"*"}
@@ -65,9 +66,10 @@ func (s *simulatePrincipalPolicy) resources() []string {
 	return s.ResourceArns
 }
 
-// simulation asks the service one question for each action and resource, as many as it answers at once.
+// simulation returns the SimulatePrincipalPolicy operation. The service evaluates one action on one resource per
+// request, so the operation sends a request for each pair.
 func simulation() *operation {
-	members := membersOf(reflect.TypeFor[simulatePrincipalPolicy]())
+	members := fieldsOf(reflect.TypeFor[simulatePrincipalPolicy]())
 	return &operation{api: iam, op: kms.OpSimulatePrincipalPolicy,
 		decode: func(f form) (any, error) {
 			s := new(simulatePrincipalPolicy)
@@ -105,7 +107,8 @@ func simulation() *operation {
 		}}
 }
 
-// policyType says of what kind the policy is that decided, in IAM's words. An inline policy is named by its holder's ARN.
+// policyType returns IAM's name for the kind of policy that made the decision. An inline policy is identified by the
+// ARN of the user, group or role that holds it.
 func policyType(v *kms.Verdict) string {
 	if slices.Contains([]string{"key policy", "trust policy"}, v.Source) {
 		return "resource"

@@ -13,7 +13,7 @@ type (
 		Arn     string
 	}
 
-	// policyARN is a managed policy as a session policy.
+	// policyARN names a managed policy that is used as a session policy.
 	policyARN struct {
 		ARN string `aws:"arn" is:"required,ARN"`
 	}
@@ -82,13 +82,15 @@ func stsOperations() []*operation {
 			return &kms.AssumeRoleRequest{RoleARN: s.RoleArn, RoleSessionName: s.RoleSessionName, DurationSeconds: s.DurationSeconds, Policy: s.Policy,
 				PolicyARNs: policyARNs(s.PolicyArns), Tags: tagMap(s.Tags), TransitiveTagKeys: s.TransitiveTagKeys, ExternalID: s.ExternalId}
 		}, func(_ *assumeRole, a *kms.SessionAnswer) *assumeRoleResult {
-			return &assumeRoleResult{credentialsOf(a), assumedRoleUser{a.AssumedRoleID, a.AssumedRoleARN}, packed(a)}
+			return &assumeRoleResult{credentialsOf(a), assumedRoleUser{a.AssumedRoleID, a.AssumedRoleARN},
+				packedPolicySize(a)}
 		}),
 		serve(sts, kms.OpAssumeRoleWithWebIdentity, func(s *assumeRoleWithWebIdentity) *kms.AssumeRoleWithWebIdentityRequest {
 			return &kms.AssumeRoleWithWebIdentityRequest{RoleARN: s.RoleArn, RoleSessionName: s.RoleSessionName, WebIdentityToken: s.WebIdentityToken,
 				DurationSeconds: s.DurationSeconds, Policy: s.Policy, PolicyARNs: policyARNs(s.PolicyArns)}
 		}, func(_ *assumeRoleWithWebIdentity, a *kms.SessionAnswer) *assumeRoleWithWebIdentityResult {
-			return &assumeRoleWithWebIdentityResult{credentialsOf(a), a.Subject, assumedRoleUser{a.AssumedRoleID, a.AssumedRoleARN}, packed(a), a.Provider, a.Audience}
+			return &assumeRoleWithWebIdentityResult{credentialsOf(a), a.Subject,
+				assumedRoleUser{a.AssumedRoleID, a.AssumedRoleARN}, packedPolicySize(a), a.Provider, a.Audience}
 		}),
 		serve(sts, kms.OpGetSessionToken, func(s *getSessionToken) *kms.GetSessionTokenRequest {
 			return &kms.GetSessionTokenRequest{DurationSeconds: s.DurationSeconds}
@@ -109,8 +111,8 @@ func credentialsOf(a *kms.SessionAnswer) credentials {
 	return credentials{a.AccessKeyID, a.SecretAccessKey, a.SessionToken, a.Expiration}
 }
 
-// packed is absent when the session has no policies and tags.
-func packed(a *kms.SessionAnswer) *int {
+// packedPolicySize returns the session's packed policy size, or nil if the session has no policies or tags.
+func packedPolicySize(a *kms.SessionAnswer) *int {
 	if a.PackedPolicySize == 0 {
 		return nil
 	}

@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// appendXML writes a value as the element called name: structs by their fields, lists as <member> elements, times in ISO 8601. What
-// is optional at AWS is absent when it is empty: texts, times, nil pointers. Lists, numbers and truth values are always there.
+// appendXML writes v as an element with the given name. Structs are written field by field, lists as <member> elements,
+// and times in ISO 8601. Empty strings, zero times and nil pointers are omitted, because they are optional at AWS.
+// Lists, numbers and booleans are always written.
 func appendXML(b *bytes.Buffer, name string, v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -35,14 +36,14 @@ func appendXML(b *bytes.Buffer, name string, v reflect.Value) {
 		appendFields(b, v)
 	case reflect.Slice:
 		for i := range v.Len() {
-			if v.Index(i).Kind() == reflect.String { // an empty member is one, too
+			if v.Index(i).Kind() == reflect.String { // An empty string is still a list element.
 				appendText(b, "member", v.Index(i).String())
 			} else {
 				appendXML(b, "member", v.Index(i))
 			}
 		}
 	case reflect.String:
-		xml.EscapeText(b, []byte(v.String())) // a buffer takes everything
+		xml.EscapeText(b, []byte(v.String())) // Writes to a bytes.Buffer cannot fail.
 	case reflect.Int:
 		b.WriteString(strconv.FormatInt(v.Int(), 10))
 	case reflect.Bool:
@@ -53,8 +54,8 @@ func appendXML(b *bytes.Buffer, name string, v reflect.Value) {
 	b.WriteString("</" + name + ">")
 }
 
-// appendFields writes the fields of a struct; those of an embedded one are its own. A text that is required, such as the
-// value of a tag, is there also when it is empty.
+// appendFields writes the fields of a struct, inlining embedded structs. A required string, such as the value of a tag,
+// is written even if it is empty.
 func appendFields(b *bytes.Buffer, v reflect.Value) {
 	for i := range v.NumField() {
 		if field := v.Type().Field(i); field.Anonymous || field.Tag.Get("is") == "inline" {

@@ -22,72 +22,72 @@ import (
 )
 
 const (
-	maxAnswer = 16 << 20               // bytes of an answer
-	pauseMax  = 2 * time.Second        // between two rounds over the addresses
-	pauseMin  = 100 * time.Millisecond // the same
+	maxResponseBytes = 16 << 20               // maximum size of a response, in bytes
+	pauseMax         = 2 * time.Second        // longest pause between two rounds over the addresses
+	pauseMin         = 100 * time.Millisecond // shortest pause between two rounds
 )
 
-// repeat says when a route may be sent again.
-type repeat int
+// retryPolicy says when a request may be sent again.
+type retryPolicy int
 
 const (
-	never   repeat = iota // only when no connection could be made
-	anytime               // reads, computations, and writes with an idempotency key
+	retryIfUnsent retryPolicy = iota // retry only if no connection could be made
+	retryAlways                      // reads, computations, and writes with an idempotency key
 )
 
 // target says which nodes a call may go to and when it may be sent again.
 type target struct {
-	pinned bool // to the first address only
-	again  repeat
+	pinned bool // use only the first address
+	retry  retryPolicy
 }
 
 func targetOf(rt wire.Route, request any) target {
 	switch r := request.(type) {
 	case *InitRequest, *wire.CancelUnsealRequest:
-		return target{pinned: true, again: never}
+		return target{pinned: true, retry: retryIfUnsent}
 	case *ceremony.RestoreSnapshotRequest, *ceremony.MergeSnapshotRequest:
-		return target{again: never}
+		return target{retry: retryIfUnsent}
 	case *UnsealRequest:
-		return target{pinned: !r.Cluster, again: never}
-	case *RootAccessKeyRequest: // a second one takes the place of the first
-		return target{again: anytime}
-	case *ceremony.AddAutoUnsealRequest: // another node would add its own provider
-		return target{pinned: true, again: anytime}
+		return target{pinned: !r.Cluster, retry: retryIfUnsent}
+	case *RootAccessKeyRequest: // A second root access key simply replaces the first.
+		return target{retry: retryAlways}
+	case *ceremony.AddAutoUnsealRequest: // Another node would add its own provider.
+		return target{pinned: true, retry: retryAlways}
 	case *kms.SealRequest:
-		return target{pinned: !r.Cluster, again: anytime}
+		return target{pinned: !r.Cluster, retry: retryAlways}
 	default:
-		return target{pinned: rt.Operation == nil, again: anytime}
+		return target{pinned: rt.Operation == nil, retry: retryAlways}
 	}
 }
 
-// call sends one request to the cluster and decodes the answer into answer.
+// call sends one request to the cluster and decodes the response into answer.
 func (c *Client) call(ctx context.Context, rt wire.Route, request, answer any, opts []Option) error {
-	o := collect(opts)
+	o := applyOptions(opts)
 	t := targetOf(rt, request)
 	if rt.Operation != nil && rt.Operation.Mutates && o.idempotencyKey == "" {
-		o.idempotencyKey = newKey()
+		o.idempotencyKey = newIdempotencyKey()
 	}
 	send, err := c.prepare(rt, request, o)
 	if err != nil {
 		return err
 	}
-	return c.overNodes(ctx, t, o, func(ctx context.Context, n *node) error {
+	return c.tryNodes(ctx, t, o, func(ctx context.Context, n *node) error {
 		return c.attempt(ctx, n, send, o, answer)
 	})
 }
 
-// prepared is a request without its address.
-type prepared struct {
+// preparedRequest is an encoded request that can be sent to any address.
+type preparedRequest struct {
 	method, path string
 	body         []byte
 	header       http.Header
 }
 
-func (c *Client) prepare(rt wire.Route, request any, o *options) (*prepared, error) {
-	p := &prepared{method: rt.Method, path: rt.Path, header: http.Header{"User-Agent": {c.cfg.UserAgent}}}
+func (c *Client) prepare(rt wire.Route, request any, o *options) (*preparedRequest, error) {
+	p := &preparedRequest{method: rt.Method, path: rt.Path, header: http.Header{"User-Agent": {c.cfg.UserAgent}}}
 	query := url.Values{}
 	if request != nil {
-		if err := fill(rt, request, p, query); err != nil {
+		if err := encodeRequest(rt, request, p, query); err != nil {
 			return nil, err
 		}
 	}
@@ -109,20 +109,21 @@ func (c *Client) prepare(rt wire.Route, request any, o *options) (*prepared, err
 		}
 	}
 	if o.idempotencyKey != "" {
-		// In lower case, net/http does not know the name. Otherwise it would send the request again by itself after the connection broke, and return
-		// the second error alone: that no connection could be made, although the change may have been made the first time.
+		// The header name is in lower case so that net/http does not recognize it. Otherwise net/http would resend the
+		// request by itself after a broken connection and return only the second error. That error could say that no
+		// connection was made, although the first attempt may have applied the change.
 		p.header[strings.ToLower(wire.HeaderIdempotencyKey)] = []string{o.idempotencyKey}
 	}
 	if p.body != nil {
 		p.header.Set("Content-Type", "application/json")
 	}
-	if rt.Operation == nil || !rt.Open { // do not send a secret where no identity is needed
+	if rt.Operation == nil || !rt.Open { // Do not send credentials to a route that needs no identity.
 		c.authenticate(p.header)
 	}
 	return p, nil
 }
 
-// authenticate puts the client's identity into a request's headers.
+// authenticate adds the client's credentials to a request's headers.
 func (c *Client) authenticate(h http.Header) {
 	switch {
 	case c.cfg.SessionToken != "":
@@ -133,8 +134,8 @@ func (c *Client) authenticate(h http.Header) {
 	}
 }
 
-// queryText renders a query field; "" is one that is not given. The elements of a list are separated by
-// commas, so none may hold one.
+// queryText formats the value of a query parameter, or returns "" if the value is unset. List elements are joined with
+// commas, so an element must not contain a comma.
 func queryText(name string, v reflect.Value) (string, error) {
 	if v.IsZero() {
 		return "", nil
@@ -151,8 +152,8 @@ func queryText(name string, v reflect.Value) (string, error) {
 	return strings.Join(list, ","), nil
 }
 
-// fill puts the request's fields where the route wants them: path, query or body.
-func fill(rt wire.Route, request any, p *prepared, query url.Values) error {
+// encodeRequest puts each field of the request where the route expects it: in the path, the query or the body.
+func encodeRequest(rt wire.Route, request any, p *preparedRequest, query url.Values) error {
 	v := reflect.Indirect(reflect.ValueOf(request))
 	hasBody := false
 	for i := range v.NumField() {
@@ -191,44 +192,45 @@ func fill(rt wire.Route, request any, p *prepared, query url.Values) error {
 	return nil
 }
 
-// overNodes asks one node after the other, beginning with the one that answered last, until one
-// answers something final. After a whole round it pauses as the nodes asked for.
-func (c *Client) overNodes(ctx context.Context, t target, o *options, ask func(context.Context, *node) error) error {
+// tryNodes calls ask for one node after another, starting with the node that last responded, until the call succeeds or
+// fails with an error that cannot be retried. After each full round, it pauses for as long as the last error requests.
+func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask func(context.Context, *node) error) error {
 	order, attempts := c.order(), c.cfg.Attempts
 	if t.pinned {
 		order, attempts = c.nodes[:1], min(attempts, 2)
 	}
 	var err error
-	failed := make([]error, len(c.nodes)) // the last error of each
+	failed := make([]error, len(c.nodes)) // the last error from each node
 	for i := range attempts {
 		if i > 0 && i%len(order) == 0 && !pause(ctx, err) {
-			return c.unanswered(failed)
+			return c.combineErrors(failed)
 		}
 		n := order[i%len(order)]
 		o.meta.Attempts = i + 1
-		err = c.limited(ctx, o, n, ask)
+		err = c.withTimeout(ctx, o, n, ask)
 		if err == nil || errors.As(err, new(*Error)) {
 			o.meta.Addr = n.base
 		}
 		if err == nil {
-			c.last.Store(int32(n.at))
+			c.last.Store(int32(n.index))
 			return nil
 		}
-		if !mayRepeat(err, t.again) {
+		if !mayRetry(err, t.retry) {
 			return err
 		}
-		if o.idempotencyKey == "" || !mayHaveApplied(failed[n.at]) { // a later refusal does not undo that attempt
-			failed[n.at] = err
+		// Keep the error of a write that may have been applied, because a later rejection does not undo it.
+		if o.idempotencyKey == "" || !mayHaveApplied(failed[n.index]) {
+			failed[n.index] = err
 		}
 		if ctx.Err() != nil {
 			break
 		}
 	}
-	return c.unanswered(failed)
+	return c.combineErrors(failed)
 }
 
-// unanswered is the error when every attempt failed.
-func (c *Client) unanswered(failed []error) error {
+// combineErrors returns the error to report after all attempts have failed.
+func (c *Client) combineErrors(failed []error) error {
 	var u Unanswered
 	for i, err := range failed {
 		if err != nil {
@@ -241,23 +243,24 @@ func (c *Client) unanswered(failed []error) error {
 	return &u
 }
 
-func (c *Client) limited(ctx context.Context, o *options, n *node, ask func(context.Context, *node) error) error {
+func (c *Client) withTimeout(ctx context.Context, o *options, n *node, ask func(context.Context, *node) error) error {
 	limit := c.cfg.Timeout + o.timeout
 	if o.wait == "all" && o.timeout == 0 {
-		return ask(ctx, n) // as long as the slowest member's lease
+		return ask(ctx, n) // No timeout applies, because the call can last as long as the slowest member's lease.
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	return ask(ctx, n)
 }
 
-// order returns the nodes, beginning with the one that answered last.
+// order returns the nodes, starting with the node that last responded.
 func (c *Client) order() []*node {
 	last := int(c.last.Load())
 	return append(slices.Clone(c.nodes[last:]), c.nodes[:last]...)
 }
 
-// pause waits between two rounds for as long as the last error asks.
+// pause waits between two rounds for the delay that err requests, within pauseMin and pauseMax. It returns false if ctx
+// ends first.
 func pause(ctx context.Context, err error) bool {
 	wait := pauseMin
 	if e, ok := errors.AsType[*Error](err); ok {
@@ -273,13 +276,13 @@ func pause(ctx context.Context, err error) bool {
 	}
 }
 
-// mayRepeat reports whether another node, or the same one later, may be asked after err.
-func mayRepeat(err error, again repeat) bool {
+// mayRetry reports whether a request that failed with err may be retried, on the same node or another.
+func mayRetry(err error, again retryPolicy) bool {
 	e, answered := errors.AsType[*Error](err)
 	switch {
 	case !answered && neverSent(err):
 		return true
-	case again == never:
+	case again == retryIfUnsent:
 		return false
 	case answered:
 		class := e.Err.Code.Class()
@@ -289,7 +292,7 @@ func mayRepeat(err error, again repeat) bool {
 	}
 }
 
-// mayHaveApplied reports whether a write that ended with err may have taken effect nevertheless.
+// mayHaveApplied reports whether a write that failed with err may still have taken effect.
 func mayHaveApplied(err error) bool {
 	if e, answered := errors.AsType[*Error](err); answered {
 		return e.Err.Code.Class() == kms.ClassUnknown
@@ -297,24 +300,25 @@ func mayHaveApplied(err error) bool {
 	return err != nil && !neverSent(err)
 }
 
-// neverSent reports whether a connection could not even be made.
+// neverSent reports whether err is a failure to connect, which means that the request was never sent.
 func neverSent(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
 	return ok && op.Op == "dial"
 }
 
-// attempt sends p to one node and decodes the answer.
-func (c *Client) attempt(ctx context.Context, n *node, p *prepared, o *options, answer any) error {
+// attempt sends p to one node and decodes the response.
+func (c *Client) attempt(ctx context.Context, n *node, p *preparedRequest, o *options, answer any) error {
 	return c.exchange(ctx, n, p, o, func(r *http.Response, body []byte) error {
 		if r.StatusCode < 200 || r.StatusCode > 299 {
-			return answeredError(n, r, body)
+			return responseError(n, r, body)
 		}
-		return decodeAnswer(n, r.StatusCode, body, o, answer)
+		return decodeResponse(n, r.StatusCode, body, o, answer)
 	})
 }
 
-// exchange sends p to one node and hands over what came back.
-func (c *Client) exchange(ctx context.Context, n *node, p *prepared, o *options, take func(*http.Response, []byte) error) error {
+// exchange sends p to one node and passes the response and its body to take.
+func (c *Client) exchange(ctx context.Context, n *node, p *preparedRequest, o *options,
+	take func(*http.Response, []byte) error) error {
 	return c.send(ctx, n, p, o, func(r *http.Response) error {
 		body, err := bodyOf(n, r)
 		if err != nil {
@@ -324,8 +328,9 @@ func (c *Client) exchange(ctx context.Context, n *node, p *prepared, o *options,
 	})
 }
 
-// receive is exchange for an answer that is too large for memory.
-func (c *Client) receive(ctx context.Context, n *node, p *prepared, o *options, take func(*http.Response) error) error {
+// stream is like exchange, for a response that is too large to hold in memory.
+func (c *Client) stream(ctx context.Context, n *node, p *preparedRequest, o *options,
+	take func(*http.Response) error) error {
 	return c.send(ctx, n, p, o, func(r *http.Response) error {
 		if r.StatusCode == http.StatusOK {
 			return take(r)
@@ -334,30 +339,31 @@ func (c *Client) receive(ctx context.Context, n *node, p *prepared, o *options, 
 		if err != nil {
 			return err
 		}
-		return answeredError(n, r, body)
+		return responseError(n, r, body)
 	})
 }
 
 func bodyOf(n *node, r *http.Response) ([]byte, error) {
-	body, err := io.ReadAll(io.LimitReader(r.Body, maxAnswer+1))
+	body, err := io.ReadAll(io.LimitReader(r.Body, maxResponseBytes+1))
 	if err != nil {
 		return nil, fmt.Errorf("reading the answer of %s: %w", n.base, err)
 	}
-	if len(body) > maxAnswer {
-		return nil, fmt.Errorf("the answer of %s is larger than %d bytes", n.base, maxAnswer)
+	if len(body) > maxResponseBytes {
+		return nil, fmt.Errorf("the answer of %s is larger than %d bytes", n.base, maxResponseBytes)
 	}
 	return body, nil
 }
 
 // send sends p to one node.
-func (c *Client) send(ctx context.Context, n *node, p *prepared, o *options, take func(*http.Response) error) error {
+func (c *Client) send(ctx context.Context, n *node, p *preparedRequest, o *options,
+	take func(*http.Response) error) error {
 	q, err := http.NewRequestWithContext(ctx, p.method, n.base+p.path, bytes.NewReader(p.body))
 	if err != nil {
 		return fmt.Errorf("client: %w", err)
 	}
 	q.Header = p.header.Clone()
 	if o.idempotencyKey == "" && p.method != http.MethodGet {
-		q.GetBody = nil // net/http must not send it again by itself
+		q.GetBody = nil // Prevent net/http from resending the request by itself.
 	}
 	r, err := c.cfg.HTTP.Do(q)
 	if err != nil {
@@ -368,7 +374,7 @@ func (c *Client) send(ctx context.Context, n *node, p *prepared, o *options, tak
 	return take(r)
 }
 
-func decodeAnswer(n *node, status int, body []byte, o *options, answer any) error {
+func decodeResponse(n *node, status int, body []byte, o *options, answer any) error {
 	var waiting struct {
 		Awaiting []string `json:"awaiting"`
 	}
@@ -385,9 +391,9 @@ func decodeAnswer(n *node, status int, body []byte, o *options, answer any) erro
 	return nil
 }
 
-// answeredError turns an answer that is no success into an *Error. What did not come from a node (a
-// proxy's page) counts as unavailable.
-func answeredError(n *node, r *http.Response, body []byte) error {
+// responseError converts an unsuccessful response to an *Error. A response that did not come from a node, such as a
+// proxy's error page, is reported as unavailable if its status is 5xx, and as an invalid request otherwise.
+func responseError(n *node, r *http.Response, body []byte) error {
 	var in wire.ErrorBody
 	if err := json.Unmarshal(body, &in); err != nil || in.Error.Code == "" {
 		in.Error = wire.ErrorDetail{Code: kms.CodeUnavailable, Reason: "not_a_node",

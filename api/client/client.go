@@ -45,46 +45,49 @@ type (
 	UnsealAnswer         = wire.UnsealAnswer
 )
 
-// Config is what New needs. Only Addrs must be set.
+// Config configures a Client. Only Addrs is required.
 type Config struct {
-	Addrs           []string // base URLs, "https://node1:8200"
+	Addrs           []string // base URLs, such as "https://node1:8200"
 	AccessKeyID     string
 	SecretAccessKey string
-	SessionToken    string        // of a session; it is sent as bearer token, instead of the access key
-	Region          string        // "" means the first region that the cluster serves
-	Account         string        // that a client certificate in TLS logs in to; "" means the operator account. Other identities have one
-	TLS             *tls.Config   // nil means the system's roots
-	HTTP            *http.Client  // nil means one of the client's own, with TLS
-	Timeout         time.Duration // of one attempt, default 15 s; wait=all adds what it waits
-	Attempts        int           // in all, over all addresses; 1 never repeats. Default: each address twice
-	UserAgent       string
+	SessionToken    string // sent as a bearer token, instead of the access key
+	Region          string // "" means the first region that the cluster serves
+	// Account is the account to which a TLS client certificate logs in; "" means the operator account. Other
+	// credentials already belong to an account.
+	Account string
+	TLS     *tls.Config   // nil means the system's roots
+	HTTP    *http.Client  // nil means a default client that uses TLS
+	Timeout time.Duration // timeout of one attempt, default 15 s; WaitAll extends it by its limit
+	// Attempts is the total number of attempts over all addresses; 1 disables retries. The default is two per address.
+	Attempts  int
+	UserAgent string
 }
 
 // Client calls one cluster. It is safe for concurrent use.
 type Client struct {
 	cfg    Config
 	nodes  []*node
-	last   atomic.Int32            // position of the node that answered last
+	last   atomic.Int32            // index of the node that last responded
 	routes map[string][]wire.Route // by name
 }
 
-// node is one address.
+// node is one of the configured addresses.
 type node struct {
-	base string
-	at   int // position in Client.nodes
+	base  string
+	index int // index in Client.nodes
 }
 
-// Error is a refusal or failure that a node answered. It unwraps to the *kms.Error.
+// Error is an error response from a node. It unwraps to the *kms.Error.
 type Error struct {
 	Err       *kms.Error // code, message, reason and when to retry
 	Status    int
-	RequestID string // finds the request in the node's log and audit
-	Addr      string // of the node that answered
+	RequestID string // identifies the request in the node's log and audit trail
+	Addr      string // address of the node that responded
 }
 
-// Error returns the message with its code and, if a node answered, the request id.
+// Error returns the message, the error code and, if the response came from a node, the request ID.
 func (e *Error) Error() string {
-	if e.RequestID == "" { // what answered is no node
+	if e.RequestID == "" { // The response did not come from a node.
 		return fmt.Sprintf("%s (%s)", e.Err.Message, e.Err.Code)
 	}
 	return fmt.Sprintf("%s (%s, request %s)", e.Err.Message, e.Err.Code, e.RequestID)
@@ -93,7 +96,8 @@ func (e *Error) Error() string {
 // Unwrap returns the *kms.Error.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Unanswered is the error when several nodes were asked and none could serve the request. It has each node's reason.
+// Unanswered is the error returned when several nodes were tried and none could serve the request. It holds each node's
+// error.
 type Unanswered struct{ Nodes []NodeError } // in the order of the addresses
 
 // NodeError says why one node could not serve the request.
@@ -102,13 +106,13 @@ type NodeError struct {
 	Err  error
 }
 
-// Error says it in a line for each node.
+// Error lists each node's error on its own line.
 func (u *Unanswered) Error() string {
 	var b strings.Builder
 	b.WriteString("no node could do this")
 	for _, n := range u.Nodes {
 		err := n.Err
-		if e, ok := errors.AsType[*url.Error](err); ok { // which repeats the address
+		if e, ok := errors.AsType[*url.Error](err); ok { // A url.Error would repeat the address.
 			err = e.Err
 		}
 		fmt.Fprintf(&b, "\n%s: %v", n.Addr, err)
@@ -116,8 +120,8 @@ func (u *Unanswered) Error() string {
 	return b.String()
 }
 
-// Unwrap returns the nodes' errors, first what was answered: that has a code. An unknown outcome comes before all,
-// since the other nodes' refusals do not mean that nothing was done.
+// Unwrap returns the nodes' errors. Error responses come before transport errors, because they carry a code. An unknown
+// outcome comes first of all, because a rejection by another node does not prove that nothing was done.
 func (u *Unanswered) Unwrap() []error {
 	var answered, silent []error
 	for _, n := range u.Nodes {
@@ -144,7 +148,8 @@ func New(c Config) (*Client, error) {
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 			return nil, fmt.Errorf("client: %q is not an http or https URL", addr)
 		}
-		cl.nodes = append(cl.nodes, &node{at: i, base: strings.TrimRight(u.Scheme+"://"+u.Host+u.EscapedPath(), "/")})
+		cl.nodes = append(cl.nodes,
+			&node{index: i, base: strings.TrimRight(u.Scheme+"://"+u.Host+u.EscapedPath(), "/")})
 	}
 	if cl.cfg.Timeout <= 0 {
 		cl.cfg.Timeout = 15 * time.Second
@@ -166,23 +171,25 @@ func New(c Config) (*Client, error) {
 				IdleConnTimeout:     90 * time.Second,
 				ForceAttemptHTTP2:   true,
 			},
-			// The door never redirects, and credentials must not follow one.
+			// The API never redirects, and credentials must not be sent to a redirect's target.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		}
 	}
 	return cl, nil
 }
 
-// Meta is what an answer says beside its body.
+// Meta holds the metadata of a response.
 type Meta struct {
-	Addr      string // of the node that answered
-	Index     string // EPOCH.INDEX of the state it saw
+	Addr      string // address of the node that responded
+	Index     string // EPOCH.INDEX of the state that the node used
 	RequestID string
-	Awaiting  []string // with WaitAll and a limit: not nil if the limit came first; the members that may still honour the old state
-	Attempts  int
+	// Awaiting lists the members that may still honour the old state. It is non-nil only if the limit given to WaitAll
+	// expired.
+	Awaiting []string
+	Attempts int
 }
 
-// options are those of one call.
+// options holds the options of one call.
 type options struct {
 	idempotencyKey string
 	minIndex       string
@@ -192,17 +199,18 @@ type options struct {
 	meta           *Meta
 }
 
-// Option changes one call.
+// Option configures one call.
 type Option func(*options)
 
-// IdempotencyKey makes calls with the same key one write. Without it the client makes one up for each
-// call that changes something.
+// IdempotencyKey makes all calls with the same key count as one write. Without this option, the client generates a new
+// key for each call that changes something.
 func IdempotencyKey(key string) Option { return func(o *options) { o.idempotencyKey = key } }
 
-// MinIndex asks for a state that is at least as new as an answer's Meta.Index.
+// MinIndex requires a state at least as new as the Meta.Index of an earlier response.
 func MinIndex(index string) Option { return func(o *options) { o.minIndex = index } }
 
-// WaitAll makes the call return when every member honours the change, or after limit; 0 is no limit.
+// WaitAll makes the call wait until every member honours the change, or until limit has passed. A limit of 0 means no
+// limit.
 func WaitAll(limit time.Duration) Option {
 	return func(o *options) { o.wait, o.timeout = "all", limit }
 }
@@ -210,13 +218,13 @@ func WaitAll(limit time.Duration) Option {
 // WaitNone makes the call return without waiting for other members.
 func WaitNone() Option { return func(o *options) { o.wait = "none" } }
 
-// Stale reads the node's own state without asking the leader.
+// Stale makes the call read the node's local state without contacting the leader.
 func Stale() Option { return func(o *options) { o.stale = true } }
 
-// WithMeta fills m when the call ends, failed or not.
+// WithMeta fills in m when the call ends, even if the call fails.
 func WithMeta(m *Meta) Option { return func(o *options) { o.meta = m } }
 
-func collect(opts []Option) *options {
+func applyOptions(opts []Option) *options {
 	o := &options{}
 	for _, f := range opts {
 		f(o)
@@ -227,8 +235,8 @@ func collect(opts []Option) *options {
 	return o
 }
 
-// newKey returns an idempotency key that nobody else uses.
-func newKey() string { return rand.Text() }
+// newIdempotencyKey returns a random idempotency key.
+func newIdempotencyKey() string { return rand.Text() }
 
 var routesByName = sync.OnceValue(func() map[string][]wire.Route {
 	all := map[string][]wire.Route{}

@@ -25,7 +25,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// node is an HTTP server that keeps the requests it got and answers as told.
+// node is an HTTP server that records its requests and sends preset responses.
 type node struct {
 	*httptest.Server
 	mu     sync.Mutex
@@ -62,10 +62,10 @@ func refuse(code kms.Code) func(int, http.ResponseWriter, *http.Request) {
 	}
 }
 
-// hangUp reads the request and closes the connection without an answer.
+// hangUp reads the request and closes the connection without a response.
 func hangUp(_ int, _ http.ResponseWriter, _ *http.Request) { panic(http.ErrAbortHandler) }
 
-// deadAddr is an address where nobody listens.
+// deadAddr returns an address on which nothing listens.
 func deadAddr(t *testing.T) string {
 	return "http://" + freeport.Addr(t)
 }
@@ -100,7 +100,7 @@ func TestFailsOverWhenNobodyListens(t *testing.T) {
 	}
 }
 
-// The node that failed is not asked first by the next call.
+// The next call does not try the failed node first.
 func TestRemembersWhoFailed(t *testing.T) {
 	sealed, alive := newNode(t, refuse(kms.CodeSealed)), newNode(t, ok)
 	c := connect(t, client.Config{Addrs: []string{sealed.URL, alive.URL}})
@@ -142,7 +142,7 @@ func TestWhatIsRepeated(t *testing.T) {
 	tests := map[string]struct {
 		call   func(*client.Client) error
 		first  func(int, http.ResponseWriter, *http.Request)
-		repeat bool // at the second node
+		repeat bool // whether the request is repeated at the second node
 	}{
 		"write, no lease here":    {create, refuse(kms.CodeNoLease), true},
 		"write, no quorum":        {create, refuse(kms.CodeNoQuorum), true},
@@ -180,7 +180,7 @@ func TestWhatIsRepeated(t *testing.T) {
 	}
 }
 
-// What is never sent twice goes on only when nothing was sent.
+// A request that must not be sent twice moves on to the next address only if nothing was sent.
 func TestUnsealSkipsADeadAddressForTheCluster(t *testing.T) {
 	alive := newNode(t, ok)
 	c := connect(t, client.Config{Addrs: []string{deadAddr(t), alive.URL}})
@@ -192,7 +192,7 @@ func TestUnsealSkipsADeadAddressForTheCluster(t *testing.T) {
 	}
 }
 
-// All attempts of one write carry the same key, and two writes carry two.
+// All attempts of one write carry the same idempotency key, and different writes carry different keys.
 func TestIdempotencyKeys(t *testing.T) {
 	n := newNode(t, func(n int, w http.ResponseWriter, q *http.Request) {
 		if n%2 == 1 {
@@ -291,12 +291,13 @@ func TestRedirectsAreNotFollowed(t *testing.T) {
 	if err == nil || len(other.requests()) != 0 {
 		t.Fatalf("%v, %d requests followed", err, len(other.requests()))
 	}
-	if !strings.HasSuffix(err.Error(), " (invalid_request)") { // it has no request id: no node has answered
+	// The error has no request id, because no node responded.
+	if !strings.HasSuffix(err.Error(), " (invalid_request)") {
 		t.Errorf("%q", err)
 	}
 }
 
-// A session's token is its whole identity.
+// A session token is the only credential that the client sends for a session.
 func TestSessionToken(t *testing.T) {
 	n := newNode(t, ok)
 	c := connect(t, client.Config{Addrs: []string{n.URL}, AccessKeyID: "ASIA", SecretAccessKey: "s", SessionToken: "a.b.c"})
@@ -316,7 +317,7 @@ func TestSessionToken(t *testing.T) {
 	}
 }
 
-// A policy arrives as it was written: positions in messages about it are those of the author's file.
+// A policy arrives exactly as it was written, so that positions in error messages match the author's file.
 func TestPolicyIsSentAsItIs(t *testing.T) {
 	const text = "\n {\t\"Statement\" : [ \"<&>\u2028ü\" ] }\n"
 	var got kms.PutKeyPolicyRequest
@@ -350,7 +351,7 @@ func TestHealthOfANodeThatCannotServe(t *testing.T) {
 	}
 }
 
-// recorder is a service behind a real door.
+// recorder is a fake service behind a real door.
 type recorder struct {
 	mu   sync.Mutex
 	call *gate.Call
@@ -410,7 +411,7 @@ func TestMethodsAgainstTheDoor(t *testing.T) {
 			t.Errorf("%s reached %s with %+v, want %+v", name, s.call.Operation.Name, s.call.Request, want)
 		}
 		identity := "Basic QUtJQTpz"
-		if op == kms.OpAssumeRoleWithWebIdentity { // the token in the request is the identity
+		if op == kms.OpAssumeRoleWithWebIdentity { // The token in the request serves as the identity.
 			identity = ""
 		}
 		if got := s.call.Auth.Header.Get("Authorization"); s.call.Region != "eu-west-1" || got != identity {
@@ -424,7 +425,7 @@ func TestMethodsAgainstTheDoor(t *testing.T) {
 	}
 }
 
-// fill sets every field to something that must survive the way.
+// fill sets every field to a value that must reach the service unchanged.
 func fill(v reflect.Value) {
 	for i := range v.NumField() {
 		f := v.Field(i)
@@ -434,7 +435,8 @@ func fill(v reflect.Value) {
 		case reflect.Int:
 			f.SetInt(7)
 		case reflect.Bool:
-			f.SetBool(v.Type().Field(i).Name != "WithoutPlaintext") // which would turn one operation into another
+			// WithoutPlaintext would turn the operation into a different operation.
+			f.SetBool(v.Type().Field(i).Name != "WithoutPlaintext")
 		case reflect.Slice:
 			list := reflect.MakeSlice(f.Type(), 2, 2)
 			switch f.Type().Elem().Kind() {
@@ -456,9 +458,9 @@ func fill(v reflect.Value) {
 			case *int:
 				*p = 3
 			case *bool:
-				*p = false // is not nil
+				*p = false // A pointer to false must stay distinct from nil.
 			case *string:
-				*p = "" // is not nil
+				*p = "" // A pointer to "" must stay distinct from nil.
 			case *time.Time:
 				*p = time.Date(2026, 1, 2, 3, 4, 5, 6e6, time.UTC)
 			default:
@@ -506,15 +508,15 @@ func TestOptionsAgainstTheDoor(t *testing.T) {
 	if _, err := c.DescribeKey(context.Background(), &kms.DescribeKeyRequest{KeyID: ".."}); kms.CodeOf(err) != kms.CodeValidation {
 		t.Errorf("a key named ..: %v", err)
 	}
-	for _, token := range []string{"a,b", ""} { // the door would read it as two, or as none
+	for _, token := range []string{"a,b", ""} { // The door would read these as two tokens, or as none.
 		if _, err := c.GetPublicKey(context.Background(), &kms.GetPublicKeyRequest{KeyID: "k", GrantTokens: []string{token}}); kms.CodeOf(err) != kms.CodeValidation {
 			t.Errorf("the grant token %q: %v", token, err)
 		}
 	}
 }
 
-// TestBrokenConnection has a node take a change over a connection that was used before, and end without an answer. The client must not be told that
-// the change was never sent, as a second attempt that net/http makes by itself would be.
+// TestBrokenConnection has a node accept a change on a reused connection and then exit without responding. The client
+// must not report that the change was never sent, which is the error that an automatic retry by net/http would produce.
 func TestBrokenConnection(t *testing.T) {
 	t.Parallel()
 	var changes atomic.Int32

@@ -8,7 +8,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// "No quorum" means that nothing was done, which must not be said after an attempt that may have been applied.
+// "No quorum" means that nothing was done, so the client must not report it after an attempt that may have been
+// applied.
 func TestUnknownOutcomeOutlastsLaterRefusals(t *testing.T) {
 	for _, others := range []int{0, 2} {
 		var addrs []string

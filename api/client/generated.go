@@ -369,12 +369,12 @@ func (c *Client) DemoteMember(ctx context.Context, r *kms.MemberRequest, opts ..
 	return c.call(ctx, c.routes["DemoteMember"][0], r, new(kms.Empty), opts)
 }
 
-// TransferLeadership has a node lead the cluster, or the fittest other one when none is named.
+// TransferLeadership transfers leadership to the named node, or to the most suitable other node if none is named.
 func (c *Client) TransferLeadership(ctx context.Context, r *kms.TransferLeadershipRequest, opts ...Option) (*kms.TransferLeadershipAnswer, error) {
 	return do[kms.TransferLeadershipAnswer](ctx, c, c.routes["TransferLeadership"][0], r, opts)
 }
 
-// GetLevel says how the cluster stands between two releases.
+// GetLevel returns the cluster's format level and the progress of an upgrade.
 func (c *Client) GetLevel(ctx context.Context, opts ...Option) (*kms.LevelAnswer, error) {
 	return do[kms.LevelAnswer](ctx, c, c.routes["GetLevel"][0], nil, opts)
 }
@@ -419,7 +419,7 @@ func (c *Client) DestructionStatus(ctx context.Context, r *ceremony.DestructionS
 	return do[ceremony.DestructionStatusAnswer](ctx, c, c.routes["DestructionStatus"][0], r, opts)
 }
 
-// GetClusterStatus says how every node is, what needs doing, and what was asked in the last hour.
+// GetClusterStatus returns the health of every node, the problems that need attention, and the requests of the last hour.
 func (c *Client) GetClusterStatus(ctx context.Context, opts ...Option) (*kms.ClusterStatusAnswer, error) {
 	return do[kms.ClusterStatusAnswer](ctx, c, c.routes["GetClusterStatus"][0], nil, opts)
 }
@@ -429,12 +429,12 @@ func (c *Client) GetAutoUnseal(ctx context.Context, opts ...Option) (*ceremony.A
 	return do[ceremony.AutoUnsealAnswer](ctx, c, c.routes["GetAutoUnseal"][0], nil, opts)
 }
 
-// AddAutoUnseal has the provider of this node keep a key that unseals the cluster, with a threshold of the key shares.
+// AddAutoUnseal adds an auto-unseal key that this node's provider protects. Requires a threshold of the key shares.
 func (c *Client) AddAutoUnseal(ctx context.Context, r *ceremony.AddAutoUnsealRequest, opts ...Option) (*ceremony.AutoUnsealAnswer, error) {
 	return do[ceremony.AutoUnsealAnswer](ctx, c, c.routes["AddAutoUnseal"][0], r, opts)
 }
 
-// RemoveAutoUnseal has a key of a provider unseal no more.
+// RemoveAutoUnseal removes an auto-unseal key of a provider.
 func (c *Client) RemoveAutoUnseal(ctx context.Context, r *ceremony.RemoveAutoUnsealRequest, opts ...Option) (*ceremony.AutoUnsealAnswer, error) {
 	return do[ceremony.AutoUnsealAnswer](ctx, c, c.routes["RemoveAutoUnseal"][0], r, opts)
 }
@@ -454,7 +454,7 @@ func (c *Client) MergeSnapshot(ctx context.Context, r *ceremony.MergeSnapshotReq
 	return do[ceremony.MergeSnapshotAnswer](ctx, c, c.routes["MergeSnapshot"][0], r, opts)
 }
 
-// ReleaseRestored is Release without agreeing: it fails if keys would go at once.
+// ReleaseRestored resumes held deletions like Release, but fails if keys would be deleted immediately.
 func (c *Client) ReleaseRestored(ctx context.Context, opts ...Option) error {
 	return c.call(ctx, c.routes["ReleaseRestored"][0], nil, new(kms.Empty), opts)
 }
@@ -804,7 +804,7 @@ func (c *Client) ListPolicyVersions(ctx context.Context, r *kms.PolicyRequest, o
 	return do[kms.ListPolicyVersionsAnswer](ctx, c, c.routes["ListPolicyVersions"][0], r, opts)
 }
 
-// SetDefaultPolicyVersion makes a version of a managed policy the one that counts.
+// SetDefaultPolicyVersion sets the default version of a managed policy.
 func (c *Client) SetDefaultPolicyVersion(ctx context.Context, r *kms.PolicyVersionRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["SetDefaultPolicyVersion"][0], r, new(kms.Empty), opts)
 }

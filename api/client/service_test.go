@@ -44,7 +44,7 @@ func wantCode(t *testing.T, what string, err error, code kms.Code) {
 	}
 }
 
-// A key's life through client, door and service, on two nodes.
+// TestAKeysLife runs a key's whole lifecycle through client, door and service, on two nodes.
 func TestAKeysLife(t *testing.T) {
 	ctx := context.Background()
 	cluster := servicetest.New(t)
@@ -90,7 +90,7 @@ func TestAKeysLife(t *testing.T) {
 	wantCode(t, "wrong secret", err, kms.CodeUnauthenticated)
 }
 
-// The answer to a write is lost; the client's own retry, on another node, makes no second key.
+// The response to a write is lost. The client's own retry on another node must not create a second key.
 func TestALostAnswerMakesOneKey(t *testing.T) {
 	ctx := context.Background()
 	cluster := servicetest.New(t)
@@ -139,7 +139,7 @@ func TestASealedNodeIsPassedOver(t *testing.T) {
 	wantCode(t, "alone", err, kms.CodeSealed)
 }
 
-// What the door refuses changes nothing and is no call.
+// A request that the door refuses changes nothing and runs no operation.
 func TestMalformedChangesNothing(t *testing.T) {
 	cluster := servicetest.New(t)
 	n := cluster.Node(servicetest.Options{})

@@ -10,12 +10,12 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 )
 
-// The answer to a share does not come in time. What the node says then decides.
+// The response to a share does not arrive in time, so the node's seal status decides the result.
 func TestUnsealWaitsForANodeThatOpens(t *testing.T) {
 	t.Parallel()
 	const opening, sealed, unsealed = `{"sealed":true,"opening":true}`, `{"sealed":true}`, `{"sealed":false}`
 	for name, row := range map[string]struct {
-		says []string // "": nothing
+		says []string // "" means no response
 		ok   bool
 	}{
 		"it opens":                {[]string{opening, "", opening, unsealed}, true},
@@ -36,7 +36,7 @@ func TestUnsealWaitsForANodeThatOpens(t *testing.T) {
 	}
 }
 
-// scripted answers each request with its next body.
+// scripted responds to each request with its next body.
 type scripted []string
 
 func (s *scripted) RoundTrip(q *http.Request) (*http.Response, error) {

@@ -7,7 +7,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// identityKind has the operations on users, roles or groups.
+// identityKind holds the operations for one kind of identity: users, roles or groups.
 type identityKind struct {
 	list, attached, attach, detach, inline, getInline, putInline, deleteInline *kms.Operation
 }
@@ -34,10 +34,10 @@ func showAccess(v *visit) error {
 		op = kms.OpListPolicies
 	}
 	if op == nil {
-		return showNothing(v)
+		return showNotFound(v)
 	}
 	v.Data["Kind"] = kind
-	switch answer, _ := v.ask("List", op, &kms.ListRequest{Marker: v.Field("marker")}); a := answer.(type) {
+	switch answer, _ := v.loadPart("List", op, &kms.ListRequest{Marker: v.Field("marker")}); a := answer.(type) {
 	case *kms.ListUsersAnswer:
 		v.Data["Identities"] = a.Users
 	case *kms.ListRolesAnswer:
@@ -70,15 +70,15 @@ func getIdentity(kind, name, marker string) (*kms.Operation, any) {
 func showIdentity(v *visit) error {
 	kind, known := identityKinds[v.Field("kind")]
 	if !known {
-		return showNothing(v)
+		return showNotFound(v)
 	}
 	who := &kms.IdentityRequest{Name: v.Field("name")}
 	op, request := getIdentity(v.Field("kind"), who.Name, v.Field("marker"))
-	switch answer, err := v.ask("Described", op, request); a := answer.(type) {
+	switch answer, err := v.loadPart("Described", op, request); a := answer.(type) {
 	case *kms.UserAnswer:
 		v.Data["Identity"] = a.User
-		v.ask("AccessKeys", kms.OpListAccessKeys, who)
-		v.ask("Groups", kms.OpListGroupsForUser, who)
+		v.loadPart("AccessKeys", kms.OpListAccessKeys, who)
+		v.loadPart("Groups", kms.OpListGroupsForUser, who)
 	case *kms.RoleAnswer:
 		v.Data["Identity"] = a.Role
 	case *kms.GetGroupAnswer:
@@ -86,16 +86,16 @@ func showIdentity(v *visit) error {
 	default:
 		return err
 	}
-	v.ask("Attached", kind.attached, who)
-	v.ask("Inline", kind.inline, who)
-	v.ask("Policies", kms.OpListPolicies, &kms.ListRequest{})
+	v.loadPart("Attached", kind.attached, who)
+	v.loadPart("Inline", kind.inline, who)
+	v.loadPart("Policies", kms.OpListPolicies, &kms.ListRequest{})
 	return nil
 }
 
 func changeIdentity(v *visit) error {
 	kind, known := identityKinds[v.Field("kind")]
 	if !known {
-		return errForm()
+		return errUnknownForm()
 	}
 	name, what := v.Field("name"), v.Field("what")
 	page, attachment := identityPage(v.Field("kind"), name), &kms.AttachPolicyRequest{Name: name, PolicyARN: v.arn(v.Who.Account, "policy/", what)}
@@ -103,7 +103,7 @@ func changeIdentity(v *visit) error {
 	case "attach":
 		return v.change(kind.attach, attachment, page, "The policy is attached.")
 	case "detach":
-		return v.change(kind.detach, attachment, page, short(what)+" is detached.")
+		return v.change(kind.detach, attachment, page, arnResource(what)+" is detached.")
 	case "delete":
 		return v.change(kind.deleteInline, &kms.DeleteInlinePolicyRequest{Name: name, PolicyName: what}, page, "The policy "+what+" is deleted.")
 	case "join":
@@ -113,17 +113,18 @@ func changeIdentity(v *visit) error {
 	case string(kms.AccessKeyActive), string(kms.AccessKeyInactive):
 		return v.change(kms.OpUpdateAccessKey, &kms.UpdateAccessKeyRequest{Name: name, AccessKeyID: what, Status: kms.AccessKeyStatus(do)}, page, "The access key is "+strings.ToLower(do)+".")
 	}
-	return errForm()
+	return errUnknownForm()
 }
 
 func showPolicy(v *visit) error {
 	p := &kms.PolicyRequest{PolicyARN: v.Field("arn")}
-	if _, err := v.ask("Policy", kms.OpGetPolicy, p); err != nil {
+	if _, err := v.loadPart("Policy", kms.OpGetPolicy, p); err != nil {
 		return err
 	}
-	v.ask("Version", kms.OpGetPolicyVersion, &kms.GetPolicyVersionRequest{PolicyARN: p.PolicyARN, VersionID: v.Field("version")})
-	v.ask("Versions", kms.OpListPolicyVersions, p)
-	v.ask("Holders", kms.OpListEntitiesForPolicy, p)
+	v.loadPart("Version", kms.OpGetPolicyVersion, &kms.GetPolicyVersionRequest{PolicyARN: p.PolicyARN,
+		VersionID: v.Field("version")})
+	v.loadPart("Versions", kms.OpListPolicyVersions, p)
+	v.loadPart("Holders", kms.OpListEntitiesForPolicy, p)
 	return nil
 }
 
@@ -135,5 +136,5 @@ func changePolicy(v *visit) error {
 	case "delete":
 		return v.change(kms.OpDeletePolicyVersion, r, policyPage(r.PolicyARN), r.VersionID+" is deleted.")
 	}
-	return errForm()
+	return errUnknownForm()
 }

@@ -11,21 +11,21 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// chart is a row of bars. Each has a whole and a part, which is drawn stronger.
+// chart is a bar chart. Each bar shows a total (Whole) and a highlighted portion of it (Part).
 type chart struct {
 	Title, Figure, Caption string
-	Whole, Part            string // the legend
-	From, To, Top          string // the axes
+	Whole, Part            string // legend labels
+	From, To, Top          string // axis labels
 	Bad                    bool
 	Bars                   []bar
 }
 
 type bar struct {
-	Whole, Part float64 // in percent of the height, once scaled
+	Whole, Part float64 // percent of the chart's height, after scaling
 	Label       string
 }
 
-// scaled fits the bars to the height. What is not nothing stays visible.
+// scaled scales the bars to the chart's height. Non-zero values get a minimum height, so that they stay visible.
 func (c chart) scaled(unit func(float64) string) chart {
 	top := 0.0
 	for _, b := range c.Bars {
@@ -53,17 +53,20 @@ func hourCharts(minutes []kms.Minute) []chart {
 	var all, refused, failed int64
 	for i, m := range minutes {
 		ago := fmt.Sprintf("%d min ago: ", len(minutes)-1-i)
-		rate.Bars = append(rate.Bars, bar{float64(m.Requests), float64(m.Requests), ago + count(m.Requests)})
-		took.Bars = append(took.Bars, bar{m.P99Seconds, m.P50Seconds, ago + "median " + seconds(m.P50Seconds) + ", p99 " + seconds(m.P99Seconds)})
-		errs.Bars = append(errs.Bars, bar{float64(m.Refused + m.Failed), float64(m.Failed), ago + count(m.Refused) + " refused, " + count(m.Failed) + " failed"})
+		rate.Bars = append(rate.Bars, bar{float64(m.Requests), float64(m.Requests), ago + formatCount(m.Requests)})
+		took.Bars = append(took.Bars, bar{m.P99Seconds, m.P50Seconds, ago + "median " + formatSeconds(m.P50Seconds) +
+			", p99 " + formatSeconds(m.P99Seconds)})
+		errs.Bars = append(errs.Bars, bar{float64(m.Refused + m.Failed), float64(m.Failed),
+			ago + formatCount(m.Refused) + " refused, " + formatCount(m.Failed) + " failed"})
 		all, refused, failed = all+m.Requests, refused+m.Refused, failed+m.Failed
 		if m.Requests > 0 {
-			took.Figure, took.Caption = seconds(m.P50Seconds), "latest median, p99 "+seconds(m.P99Seconds)
+			took.Figure, took.Caption = formatSeconds(m.P50Seconds), "latest median, p99 "+formatSeconds(m.P99Seconds)
 		}
 	}
-	rate.Figure, errs.Figure, errs.Caption = count(all), count(failed), "failed, "+count(refused)+" refused"
-	perMinute := func(n float64) string { return count(int64(n)) + " a minute" }
-	return []chart{rate.scaled(perMinute), took.scaled(seconds), errs.scaled(perMinute)}
+	rate.Figure, errs.Figure, errs.Caption = formatCount(all), formatCount(failed),
+		"failed, "+formatCount(refused)+" refused"
+	perMinute := func(n float64) string { return formatCount(int64(n)) + " a minute" }
+	return []chart{rate.scaled(perMinute), took.scaled(formatSeconds), errs.scaled(perMinute)}
 }
 
 func usesChart(days []kms.DayUses, now time.Time) chart {
@@ -75,24 +78,25 @@ func usesChart(days []kms.DayUses, now time.Time) chart {
 			uses = days[i].Uses
 		}
 		all, c.From = all+uses, cmp.Or(c.From, day.Format("Jan 2"))
-		c.Bars = append(c.Bars, bar{float64(uses), float64(uses), day.Format("Jan 2: ") + count(uses)})
+		c.Bars = append(c.Bars, bar{float64(uses), float64(uses), day.Format("Jan 2: ") + formatCount(uses)})
 	}
-	c.Figure = count(all)
-	return c.scaled(func(n float64) string { return count(int64(n)) + " a day" })
+	c.Figure = formatCount(all)
+	return c.scaled(func(n float64) string { return formatCount(int64(n)) + " a day" })
 }
 
-// moment is a point in the life of a key.
-type moment struct {
+// keyEvent is a point on a key's timeline.
+type keyEvent struct {
 	What, How string
 	At        time.Time
-	Kind      string // past, due or end
+	Kind      string // "past", "due" or "end"
 }
 
-// life puts in order what happened to a key and what is due. All but k may be nil.
-func life(k *kms.KeyMetadata, rotations *kms.ListKeyRotationsAnswer, rotation *kms.KeyRotationStatusAnswer, usage *kms.KeyLastUsageAnswer) (all []moment) {
+// keyTimeline returns a key's past and scheduled events in chronological order. All arguments except k may be nil.
+func keyTimeline(k *kms.KeyMetadata, rotations *kms.ListKeyRotationsAnswer, rotation *kms.KeyRotationStatusAnswer,
+	usage *kms.KeyLastUsageAnswer) (all []keyEvent) {
 	add := func(what, how string, at *time.Time, kind string) {
 		if at != nil {
-			all = append(all, moment{what, how, *at, kind})
+			all = append(all, keyEvent{what, how, *at, kind})
 		}
 	}
 	add("Created", "", &k.CreatedAt, "past")
@@ -103,7 +107,7 @@ func life(k *kms.KeyMetadata, rotations *kms.ListKeyRotationsAnswer, rotation *k
 			shown = shown[earlier:]
 		}
 		for _, r := range shown {
-			add("Rotated", strings.ToLower(words(r.RotationType)), r.RotationDate, "past")
+			add("Rotated", strings.ToLower(humanize(r.RotationType)), r.RotationDate, "past")
 		}
 	}
 	last := k.LastUse
@@ -111,16 +115,16 @@ func life(k *kms.KeyMetadata, rotations *kms.ListKeyRotationsAnswer, rotation *k
 		last = usage.LastUse
 	}
 	if last != nil {
-		add("Last used", last.Operation+" by "+short(last.PrincipalARN), &last.At, "past")
+		add("Last used", last.Operation+" by "+arnResource(last.PrincipalARN), &last.At, "past")
 	}
 	if rotation != nil {
 		add("Next rotation", fmt.Sprintf("every %d days", rotation.RotationPeriodInDays), rotation.NextRotationDate, "due")
 	}
 	add("Material expires", "import it again before", k.ValidTo, "end")
 	add("Deletion", "for good", k.DeletionDate, "end")
-	slices.SortStableFunc(all, func(a, b moment) int { return a.At.Compare(b.At) })
+	slices.SortStableFunc(all, func(a, b keyEvent) int { return a.At.Compare(b.At) })
 	if all[len(all)-1].Kind == "past" && rotation != nil {
-		all = append(all, moment{What: "Nothing is due", Kind: "due"})
+		all = append(all, keyEvent{What: "Nothing is due", Kind: "due"})
 	}
 	return all
 }

@@ -5,10 +5,10 @@ import (
 )
 
 func showCluster(v *visit) error {
-	if _, err := v.ask("Status", kms.OpGetClusterStatus, &kms.Empty{}); err != nil {
+	if _, err := v.loadPart("Status", kms.OpGetClusterStatus, &kms.Empty{}); err != nil {
 		return err
 	}
-	s := answered[kms.ClusterStatusAnswer](v, "Status")
+	s := partResponse[kms.ClusterStatusAnswer](v, "Status")
 	keys, healthy := 0, 0
 	for _, n := range s.Keys {
 		keys += n

@@ -17,13 +17,14 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// page is what one address shows and does.
+// page describes how one URL of the console is rendered and how its forms are handled.
 type page struct {
 	path     string
-	template string // in pages/
-	section  string // of the navigation; "" for pages that need no session
+	template string // template name in pages/
+	section  string // navigation section; "" for pages that need no session
 	show     func(*visit) error
-	act      func(*visit) error // takes the page's forms; unless it leads elsewhere, the page is shown, with the error if there is one
+	// act handles the page's forms. Unless it redirects, the page is then shown, along with any error.
+	act func(*visit) error
 }
 
 const (
@@ -37,7 +38,7 @@ const (
 var pages = []page{
 	{homePath + "{$}", "sign-in", "", showHome, nil},
 	{signInPath, "sign-in", "", showSignIn, signIn},
-	{signInPath + "/{account}", "onward", "", backFromProvider, nil},
+	{signInPath + "/{account}", "onward", "", finishProviderSignIn, nil},
 	{startPath, "start", "", showStart, start},
 	{provePath, "prove", "", showProof, prove},
 	{unsealPath, "unseal", "", showUnseal, unseal},
@@ -55,25 +56,25 @@ var pages = []page{
 	{"/ui/access/check", "check", "Access", showCheck, nil},
 	{"/ui/trail", "trail", "Trail", showTrail, nil},
 	{"/ui/trail/{event}", "record", "Trail", showRecord, nil},
-	{homePath, "problem", "", showNothing, nil},
+	{homePath, "problem", "", showNotFound, nil},
 }
 
-// pageNames are the parameters that say which thing a page is about.
-var pageNames = []string{"of", "name", "policy", "kind", "arn", "region", "again"}
+// pageIDParams lists the query parameters that identify the object that a page shows.
+var pageIDParams = []string{"of", "name", "policy", "kind", "arn", "region", "again"}
 
-// Service is what the door calls; *service.Service is one.
+// Service executes operations for the console. It is implemented by *service.Service.
 type Service interface {
 	Do(ctx context.Context, c *gate.Call) (*gate.Result, error)
 }
 
-// Config is what New needs.
+// Config configures the console door.
 type Config struct {
 	Service   Service
 	Door      *door.Door
-	System    *sys.Door // whose bound on requests holds here too
+	System    *sys.Door // the system door, whose request limit also applies to the console
 	Node      sys.Node
 	Partition string
-	Regions   []string // served; the first is the default
+	Regions   []string // the regions served; the first is the default
 	Operator  string   // the operator account
 }
 
@@ -94,7 +95,8 @@ func New(c Config) *Door {
 	return d
 }
 
-// Mount adds the console to r. It comes before the doors that have the path "/", which it takes from browsers only.
+// Mount adds the console to r. It must be mounted before the doors that serve the path "/", which it claims only for
+// browser requests.
 func (d *Door) Mount(r *mux.Router) {
 	r.MatcherFunc(func(q *http.Request, _ *mux.RouteMatch) bool {
 		path := q.URL.Path
@@ -135,9 +137,9 @@ func (d *Door) serve(p page, w http.ResponseWriter, q *http.Request) {
 	v.render()
 }
 
-// run does what the request asks. With an error there is nothing else to show.
+// run handles the request. If it returns an error, only the error page is shown.
 func (v *visit) run(p page) error {
-	if err := v.read(p); err != nil {
+	if err := v.parseRequest(p); err != nil {
 		v.door.Door.Refused(kms.ConsoleDoor, kms.CodeOf(err))
 		return err
 	}
@@ -147,7 +149,7 @@ func (v *visit) run(p page) error {
 	}
 	defer place.Release()
 	if p.section != "" {
-		if err := v.admit(); err != nil || v.Who == nil {
+		if err := v.authenticate(); err != nil || v.Who == nil {
 			return err
 		}
 	}
@@ -162,9 +164,9 @@ func (v *visit) run(p page) error {
 	return p.show(v)
 }
 
-// read refuses what other sites cause, but for following a link, and reads the query and the form.
-func (v *visit) read(p page) error {
-	if v.door.origins.Check(v.q) != nil || v.fromElsewhere() && v.q.Header.Get("Sec-Fetch-Dest") != "document" {
+// parseRequest rejects cross-site requests other than following a link, and then parses the query and the form.
+func (v *visit) parseRequest(p page) error {
+	if v.door.origins.Check(v.q) != nil || v.isCrossOrigin() && v.q.Header.Get("Sec-Fetch-Dest") != "document" {
 		return kms.Errorf(kms.CodeAccessDenied, "This request comes from another site, so nothing was done. Open the console and do it there.")
 	}
 	allowed := []string{http.MethodGet, http.MethodHead}
@@ -181,12 +183,13 @@ func (v *visit) read(p page) error {
 		return err
 	}
 	fields := v.q.URL.RawQuery
-	if v.posted() { // anybody can write a link, so it may name the page but never say what a form does
+	// Anyone can craft a link, so the query may identify the page but must not control what a form does.
+	if v.posted() {
 		query := v.q.URL.Query()
-		maps.DeleteFunc(query, func(name string, _ []string) bool { return !slices.Contains(pageNames, name) })
+		maps.DeleteFunc(query, func(name string, _ []string) bool { return !slices.Contains(pageIDParams, name) })
 		fields = string(body.Bytes) + "&" + query.Encode()
 	}
-	plain, _ := url.QueryUnescape(fields) // ParseQuery has the same error
+	plain, _ := url.QueryUnescape(fields) // ParseQuery reports the same error.
 	form, err := url.ParseQuery(fields)
 	if err != nil || !utf8.ValidString(plain) {
 		return kms.Errorf(kms.CodeInvalidRequest, "The address or the form cannot be read. Go back and try again.")
@@ -195,11 +198,11 @@ func (v *visit) read(p page) error {
 	return nil
 }
 
-func (v *visit) fromElsewhere() bool {
+func (v *visit) isCrossOrigin() bool {
 	site := v.q.Header.Get("Sec-Fetch-Site")
 	return site == "cross-site" || site == "same-site"
 }
 
-func showNothing(*visit) error {
+func showNotFound(*visit) error {
 	return kms.Errorf(kms.CodeNotFound, "The console has no page at this address.")
 }

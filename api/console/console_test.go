@@ -26,7 +26,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// node is the system side of a node. The browser tests in integration/clients have real ones.
+// node fakes the system routes of a node. The browser tests in integration/clients use real nodes.
 type node struct {
 	sys.Node
 	fresh, sealed bool
@@ -44,7 +44,7 @@ func (n *node) Init(_ context.Context, who sys.Caller, _ *sys.InitRequest) (*sys
 	return &sys.InitAnswer{Shares: []kms.SensitiveString{"share-one", "share-two"}, SecretAccessKey: "root-secret"}, nil
 }
 
-// site is a console in front of a real gate, and one visitor's cookies.
+// site is a console in front of a real gate, with one visitor's cookies.
 type site struct {
 	*servicetest.Node
 	t       testing.TB
@@ -76,7 +76,7 @@ func (s *site) must(op *kms.Operation, request any) any {
 	return answer
 }
 
-// send gets an address, or posts a form to it. Headers are names and values in turn.
+// send requests an address, or posts a form to it. headers alternates names and values.
 func (s *site) send(address, form string, headers ...string) *httptest.ResponseRecorder {
 	q := httptest.NewRequest("GET", address, strings.NewReader(form))
 	if q.RemoteAddr = "127.0.0.1:1"; form != "" {
@@ -106,7 +106,7 @@ func has(w *httptest.ResponseRecorder, text string) bool {
 	return strings.Contains(w.Body.String(), text)
 }
 
-// addresses has one for each page.
+// addresses returns one address for each page.
 func (s *site) addresses() (all []string) {
 	s.must(kms.OpCreateUser, &kms.CreateUserRequest{Name: "u"})
 	arn := s.must(kms.OpCreatePolicy, &kms.CreatePolicyRequest{Name: "p", PolicyDocument: identityExample}).(*kms.PolicyAnswer).Policy.ARN
@@ -165,7 +165,7 @@ func TestOtherSitesAreRefused(t *testing.T) {
 		t.Error("a link fills in a policy")
 	}
 	for _, address := range []string{"https://other.example/ui/", "//other.example", "/ui/..//other.example", `/ui/..\..\other.example`, "/ui/%2e%2e/v1/keys"} {
-		if got := ownPage(address); got != homePath {
+		if got := safeRedirectTarget(address); got != homePath {
 			t.Errorf("%s leads to %s", address, got)
 		}
 	}
@@ -181,7 +181,8 @@ func TestOwnSessionsActOnIdentitiesOnlyIfMadeAndUsedHere(t *testing.T) {
 	if _, err := s.Service.Do(t.Context(), c); kms.CodeOf(err) != kms.CodeAccessDenied {
 		t.Errorf("used elsewhere: %v", err)
 	}
-	s.cookies[sessionCookie.name] = string(s.must(kms.OpGetSessionToken, ownSession()).(*kms.SessionTokenAnswer).SessionToken)
+	s.cookies[sessionCookie.name] = string(s.must(kms.OpGetSessionToken,
+		sessionTokenRequest()).(*kms.SessionTokenAnswer).SessionToken)
 	if w := s.send("/ui/access", "name=b"); w.Code != 403 {
 		t.Errorf("made elsewhere: %d", w.Code)
 	}
@@ -201,7 +202,7 @@ func TestFormsChangeWhatTheySay(t *testing.T) {
 	s.must(kms.OpPutUserPolicy, &kms.PutInlinePolicyRequest{Name: "u", PolicyName: "own", PolicyDocument: identityExample})
 	user, group, policy := identityPage("user", "u"), identityPage("group", "g"), policyPage(iam+":policy/p")
 	s.send("/ui/access?kind=group", "name=g")
-	for _, step := range [][3]string{ // a page, a form, and a text that comes or goes
+	for _, step := range [][3]string{ // Each step has a page, a form, and a text that must appear or disappear.
 		{key, "do=alias&alias=a", "Remove alias/a"}, {key, "do=unalias&name=alias/a", "Remove alias/a"},
 		{key, "do=tag&tag=t&value=v", ">t=v<"}, {key, "do=untag&name=t", ">t=v<"},
 		{key, "do=schedule&days=100", "every 100 days"}, {key, "do=unschedule", "every 100 days"},
@@ -265,7 +266,7 @@ func TestAShareIsShownOnce(t *testing.T) {
 	if !has(s.send(startPath, form), "share-one") || has(s.send(startPath, form), "share-") {
 		t.Error("not once")
 	}
-	var c ceremony
+	var c startProgress
 	unpack(s.cookies[startCookie.name], &c)
 	c.Next = 0
 	if s.cookies[startCookie.name] = pack(c); has(s.send(startPath, form), "share-one") {
@@ -282,7 +283,7 @@ func TestTheWayBackBelongsToItsSignIn(t *testing.T) {
 	issuer.Intercept(func(w http.ResponseWriter, q *http.Request) bool {
 		if q.URL.Path == "/keys" {
 			fmt.Fprint(w, issuer.Keys())
-		} else { // the discovery document, and the answer to a code
+		} else { // This body serves as both the discovery document and the token response.
 			fmt.Fprintf(w, `{"issuer":"%s","jwks_uri":"%[1]s/keys","authorization_endpoint":"%[1]s/a","token_endpoint":"%[1]s/t","id_token":"%v"}`, issuer.URL(), token.Load())
 		}
 		return true
@@ -315,11 +316,11 @@ func TestCommandsKeepTextAsText(t *testing.T) {
 	}
 }
 
-// Whatever a form and the cookies beside the session hold, the answer is a page in which it is text.
+// Whatever a form and the non-session cookies contain, the response is a page that shows it only as escaped text.
 func FuzzPages(f *testing.F) {
 	s := newSite(f).signIn()
 	addresses, session := s.addresses(), s.cookies[sessionCookie.name]
-	s.send("/ui/trail", "") // the trail makes its directory, which f may not do later
+	s.send("/ui/trail", "") // Make the trail create its directory now, because f may not be used for that later.
 	for i := range addresses {
 		f.Add(uint8(i), "do=save&q=<x-typed>&who=<x-typed>&document=</textarea><x-typed>&handouts=W10", `{"Text":"<x-typed>","Next":-1}`)
 		f.Add(uint8(i), "region=%ff", "")
@@ -339,7 +340,8 @@ func FuzzPages(f *testing.F) {
 	})
 }
 
-// BenchmarkPages has 100,000 keys, each with an alias, a description and a tag, on one node without network.
+// BenchmarkPages renders pages with 100,000 keys, each with an alias, a description and a tag, on one node without a
+// network.
 func BenchmarkPages(b *testing.B) {
 	s := newSite(b).signIn()
 	for i := range 99_999 {
@@ -361,7 +363,7 @@ func BenchmarkPages(b *testing.B) {
 	}
 	measure("search through all", "/ui/keys?q=nowhere")
 	for i, address := range s.addresses() {
-		if section := pages[i].section; section != "" && section != "Trail" { // bench/lookup measures real trails
+		if section := pages[i].section; section != "" && section != "Trail" { // bench/lookup measures real trails.
 			measure(pages[i].template, address)
 		}
 	}

@@ -10,27 +10,29 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// cookie is something that the browser keeps for the console, out of the reach of scripts and of other hosts.
+// cookie describes one of the console's cookies. Scripts and other hosts cannot read these cookies.
 type cookie struct {
-	name  string
-	lasts time.Duration
-	site  http.SameSite
+	name   string
+	maxAge time.Duration
+	site   http.SameSite
 }
 
 var (
 	sessionCookie = cookie{"__Host-lockstep-session", time.Hour, http.SameSiteStrictMode}
-	loginCookie   = cookie{"__Host-lockstep-login", 10 * time.Minute, http.SameSiteLaxMode} // has to come back from the identity provider
-	startCookie   = cookie{"__Host-lockstep-start", 4 * time.Hour, http.SameSiteStrictMode}
-	ticketCookie  = cookie{"__Host-lockstep-ticket", 4 * time.Hour, http.SameSiteStrictMode} // good for making shares once
-	noteCookie    = cookie{"__Host-lockstep-note", time.Minute, http.SameSiteStrictMode}
+	// Lax, so that it is sent on the return from the identity provider
+	loginCookie = cookie{"__Host-lockstep-login", 10 * time.Minute, http.SameSiteLaxMode}
+	startCookie = cookie{"__Host-lockstep-start", 4 * time.Hour, http.SameSiteStrictMode}
+	// allows creating the key shares once
+	ticketCookie = cookie{"__Host-lockstep-ticket", 4 * time.Hour, http.SameSiteStrictMode}
+	noteCookie   = cookie{"__Host-lockstep-note", time.Minute, http.SameSiteStrictMode}
 )
 
-// maxCookie is the longest value that browsers keep beside such a name.
+// maxCookie is the longest value that browsers will store with these cookie names.
 const maxCookie = 4000
 
-// set with "" removes the cookie.
+// set sets the cookie, or removes it if value is "".
 func (c cookie) set(v *visit, value string) {
-	age := int(c.lasts.Seconds())
+	age := int(c.maxAge.Seconds())
 	if value == "" {
 		age = -1
 	}
@@ -44,9 +46,9 @@ func (c cookie) get(v *visit) string {
 	return ""
 }
 
-// pack makes a structure fit for a cookie or a hidden field, and unpack reads it.
+// pack encodes a value for a cookie or a hidden form field. The function unpack decodes it.
 func pack(value any) string {
-	raw, _ := json.Marshal(value) // texts, bytes and numbers
+	raw, _ := json.Marshal(value) // Marshalling strings, bytes and numbers cannot fail.
 	return base64.RawURLEncoding.EncodeToString(raw)
 }
 
@@ -55,25 +57,26 @@ func unpack(text string, into any) bool {
 	return err == nil && json.Unmarshal(raw, into) == nil
 }
 
-// note is a sentence for the next page. It is not in the address, where anybody could write one.
+// note is a message to show on the next page. It travels in a cookie, because anyone could forge a message in the URL.
 type note struct {
 	Text string
 	Bad  bool
-	Same []same // of the change that was made
+	Same []equivalent // commands equivalent to the change that was made
 }
 
-func (v *visit) lead(next string, n note) {
+func (v *visit) redirect(next string, n note) {
 	n.Text = fmt.Sprintf("%.450s", n.Text)
-	if len(pack(n)) > maxCookie { // a long policy, which the editor offers anyway
+	if len(pack(n)) > maxCookie { // Drop the commands for a long policy; the editor shows them anyway.
 		n.Same = nil
 	}
 	noteCookie.set(v, pack(n))
 	v.next = next
 }
 
-// leadBack answers a form that had a secret and failed. A page that answered it directly would keep the form in the browser's history.
-func (v *visit) leadBack(next string, err error) error {
+// redirectWithError responds to a failed form that contained a secret. It redirects, because a direct response would
+// keep the form in the browser's history.
+func (v *visit) redirectWithError(next string, err error) error {
 	v.door.Door.Failed(v.w, v.q, err)
-	v.lead(next, note{Text: kms.AsError(err).Message, Bad: true})
+	v.redirect(next, note{Text: kms.AsError(err).Message, Bad: true})
 	return nil
 }

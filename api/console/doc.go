@@ -1,9 +1,12 @@
-// Package console is the door for people: pages at /ui/, rendered here from the answers of operations.
+// Package console is the web console. It serves HTML pages at /ui/, rendered on the server from the responses of
+// operations.
 //
-// A page is a row of the table in console.go, a function that asks operations (ask) and a template in pages/. Its forms are posted to
-// its own address, where a second function changes something (change). What a page asks is shown below it as commands and REST calls
-// (same.go). static/console.js only fetches the same page again and swaps parts of it, so everything works without it.
+// Each page consists of a row in the table in console.go, a function that calls operations to load the page's data, and
+// a template in pages/. A page posts its forms to its own URL, where a second function makes the change. The operations
+// that a page calls are shown below it as equivalent CLI commands and REST calls (same.go). The script
+// static/console.js only refetches the current page and swaps parts of it, so everything works without JavaScript.
 //
-// The invariant that matters most: the console has no way of its own to anything. It sees what the gate answers to the visitor's
-// session, and what the system door tells everybody. A node keeps nothing of a visitor, so any node serves the next page.
+// The most important invariant is that the console has no privileged access. It sees only the gate's responses to the
+// visitor's session and the public information from the system door. Nodes keep no state about a visitor, so any node
+// can serve the next page.
 package console

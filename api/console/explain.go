@@ -11,7 +11,8 @@ import (
 
 var actions = sync.OnceValue(vocabulary.Actions)
 
-// action is the one that the form asks about. People type "decrypt" for kms:Decrypt.
+// action returns the action named in the form, or the action of usual by default. It expands shorthand such as
+// "decrypt" to kms:Decrypt.
 func (v *visit) action(usual *kms.Operation) string {
 	typed := cmp.Or(v.Field("may"), usual.Action)
 	for _, action := range actions() {
@@ -22,7 +23,8 @@ func (v *visit) action(usual *kms.Operation) string {
 	return typed
 }
 
-// principal finds the ARN of who was typed: root, user/NAME, role/NAME, or a name that a user has, or else a role.
+// principal returns the ARN of the principal that the visitor typed: root, user/NAME, role/NAME, or a bare name, which
+// is looked up first as a user and then as a role.
 func (v *visit) principal(typed string) string {
 	if typed == "root" || strings.ContainsAny(typed, ":/") {
 		return v.arn(v.Who.Account, "", typed)
@@ -36,26 +38,27 @@ func (v *visit) principal(typed string) string {
 	return v.arn(v.Who.Account, "user/", typed)
 }
 
-// explain answers the form that asks whether somebody may do something.
+// explain runs the policy simulation for the form that asks whether a principal may perform an action.
 func explain(v *visit) {
 	if v.Field("who") == "" {
 		return
 	}
-	given, err := pairs(v.Text("context"))
+	given, err := parsePairs(v.Text("context"))
 	if err != nil {
-		v.Data["Verdict"] = part{Problem: kms.AsError(err)}
+		v.Data["Verdict"] = pagePart{Problem: kms.AsError(err)}
 		return
 	}
 	r := &kms.SimulateRequest{PrincipalARN: v.principal(v.Field("who")), Action: v.action(kms.OpDecrypt), Resource: v.Field("with"), Context: map[string][]string{}}
 	for name, value := range given {
 		r.Context[name] = []string{value}
 	}
-	v.ask("Verdict", kms.OpSimulatePrincipalPolicy, r)
+	v.loadPart("Verdict", kms.OpSimulatePrincipalPolicy, r)
 }
 
 func whoCan(v *visit, key string, usual *kms.Operation) {
 	v.Data["Action"] = v.action(usual)
-	v.ask("WhoCan", kms.OpWhoCan, &kms.WhoCanRequest{KeyID: key, Action: v.action(usual), Marker: v.Field("marker")})
+	v.loadPart("WhoCan", kms.OpWhoCan, &kms.WhoCanRequest{KeyID: key, Action: v.action(usual),
+		Marker: v.Field("marker")})
 }
 
 func showCheck(v *visit) error {
@@ -65,7 +68,8 @@ func showCheck(v *visit) error {
 		whoCan(v, v.Field("with"), kms.OpDecrypt)
 	}
 	if len(v.Same) == 0 {
-		v.offer(kms.OpSimulatePrincipalPolicy, &kms.SimulateRequest{PrincipalARN: v.principal("root"), Action: kms.OpCreateKey.Action})
+		v.showEquivalent(kms.OpSimulatePrincipalPolicy, &kms.SimulateRequest{PrincipalARN: v.principal("root"),
+			Action: kms.OpCreateKey.Action})
 	}
 	return nil
 }

@@ -19,17 +19,21 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// functions are those of the templates. None returns markup, so html/template escapes all that they return.
-var functions = template.FuncMap{
-	"actions": func() []string { return actions() }, "count": count, "identityPage": identityPage, "indent": indent, "keyPage": keyPage,
-	"link": link, "now": time.Now, "once": rand.Text, "plain": plain, "policyPage": policyPage, "prose": prose, "quote": quote,
-	"relative": relative, "seconds": seconds, "short": short, "words": words,
+// templateFuncs holds the functions that templates can call. None of them returns markup, so html/template escapes all
+// of their results.
+var templateFuncs = template.FuncMap{
+	"actions": func() []string { return actions() }, "count": formatCount, "identityPage": identityPage,
+	"indent": indentJSON, "keyPage": keyPage,
+	"link": link, "now": time.Now, "once": rand.Text, "plain": displayJSON, "policyPage": policyPage,
+	"prose": splitCommands, "quote": shellQuote,
+	"relative": formatRelative, "seconds": formatSeconds, "short": arnResource, "words": humanize,
 	"list":      func(items ...any) []any { return items },
 	"next":      func(n int) int { return n + 1 },
 	"megabytes": func(n int64) string { return fmt.Sprintf("%.1f MB", float64(n)/1e6) },
 }
 
-// link returns an address with the parameters, names and values in turn, that are not empty.
+// link returns address with a query string. parameters alternates names and values, and pairs with an empty value are
+// left out.
 func link(address string, parameters ...string) string {
 	query := url.Values{}
 	for pair := range slices.Chunk(parameters, 2) {
@@ -42,7 +46,7 @@ func link(address string, parameters ...string) string {
 
 type arnParts struct{ region, account, resource string }
 
-// splitARN takes what is no ARN for a resource.
+// splitARN splits an ARN into its parts. A string that is not an ARN is returned as the resource.
 func splitARN(arn string) arnParts {
 	if p := strings.SplitN(arn, ":", 6); len(p) == 6 && p[0] == "arn" {
 		return arnParts{p[3], p[4], p[5]}
@@ -50,17 +54,17 @@ func splitARN(arn string) arnParts {
 	return arnParts{resource: arn}
 }
 
-func short(arn string) string { return splitARN(arn).resource }
+func arnResource(arn string) string { return splitARN(arn).resource }
 
-// Name shortens an ARN. Another account than the visitor's stays in it.
+// Name shortens an ARN for display. It keeps the account if that is not the visitor's account.
 func (v *visit) Name(arn string) string {
 	if p := splitARN(arn); p.account != "" && p.account != v.Who.Account {
 		return p.resource + " of " + p.account
 	}
-	return short(arn)
+	return arnResource(arn)
 }
 
-// keyPage returns the address of a key's page, "" for the ARN of anything else.
+// keyPage returns the URL of a key's page, or "" if arn is not a key ARN.
 func keyPage(arn string) string {
 	p := splitARN(arn)
 	if id, ok := strings.CutPrefix(p.resource, "key/"); ok {
@@ -73,8 +77,8 @@ func keyPageIn(region, id string) string {
 	return "/ui/keys/" + url.PathEscape(region) + "/" + url.PathEscape(id)
 }
 
-// count writes a whole number with its thousands apart.
-func count(n any) string {
+// formatCount formats an integer with thousands separators.
+func formatCount(n any) string {
 	digits := fmt.Sprint(n)
 	for i := len(digits) - 3; i > 0; i -= 3 {
 		digits = digits[:i] + "," + digits[i:]
@@ -82,7 +86,7 @@ func count(n any) string {
 	return digits
 }
 
-func seconds(s float64) string {
+func formatSeconds(s float64) string {
 	switch {
 	case s < 0:
 		return "–"
@@ -94,8 +98,8 @@ func seconds(s float64) string {
 	return fmt.Sprintf("%.1f s", s)
 }
 
-// relative says how far a time is from now.
-func relative(t time.Time) string {
+// formatRelative formats a time relative to now, such as "5 min ago".
+func formatRelative(t time.Time) string {
 	var span string
 	switch d := time.Until(t).Abs(); {
 	case d < time.Minute:
@@ -105,7 +109,7 @@ func relative(t time.Time) string {
 	case d < 48*time.Hour:
 		span = fmt.Sprintf("%.0f hours", d.Hours())
 	default:
-		span = count(int(math.Round(d.Hours()/24))) + " days"
+		span = formatCount(int(math.Round(d.Hours()/24))) + " days"
 	}
 	if time.Until(t) > 0 {
 		return "in " + span
@@ -114,20 +118,23 @@ func relative(t time.Time) string {
 }
 
 var (
-	hump  = regexp.MustCompile(`([a-z])([A-Z])`)
-	terms = map[string]string{"ENCRYPT_DECRYPT": "Encrypt and decrypt", "SIGN_VERIFY": "Sign and verify", "GENERATE_VERIFY_MAC": "Make and verify MACs",
-		"KEY_AGREEMENT": "Agree on secrets", "ENCAPSULATE_DECAPSULATE": "Encapsulate secrets",
+	camelCaseBoundary = regexp.MustCompile(`([a-z])([A-Z])`)
+	displayNames      = map[string]string{"ENCRYPT_DECRYPT": "Encrypt and decrypt", "SIGN_VERIFY": "Sign and verify",
+		"GENERATE_VERIFY_MAC": "Make and verify MACs",
+		"KEY_AGREEMENT":       "Agree on secrets", "ENCAPSULATE_DECAPSULATE": "Encapsulate secrets",
 		"AWS_KMS": "Made in the cluster", "EXTERNAL": "Imported", "GenerateMac": "Make the MAC", "VerifyMac": "Verify",
 		kms.EventRotateKey: "Rotation", kms.EventDeleteKey: "Deletion", kms.EventDeleteExpiredKeyMaterial: "Expiry"}
 )
 
-// words writes a name of the API as people do: PendingDeletion and PENDING_DELETION as "Pending deletion".
-func words(name any) string {
+// humanize turns an API name into plain words. For example, PendingDeletion and PENDING_DELETION both become "Pending
+// deletion".
+func humanize(name any) string {
 	text := fmt.Sprint(name)
-	return cmp.Or(terms[text], capital(strings.ToLower(strings.ReplaceAll(hump.ReplaceAllString(text, "$1 $2"), "_", " "))))
+	return cmp.Or(displayNames[text],
+		capitalize(strings.ToLower(strings.ReplaceAll(camelCaseBoundary.ReplaceAllString(text, "$1 $2"), "_", " "))))
 }
 
-func capital(text string) string {
+func capitalize(text string) string {
 	first, size := utf8.DecodeRuneInString(text)
 	if size == 0 {
 		return ""
@@ -135,12 +142,12 @@ func capital(text string) string {
 	return string(unicode.ToUpper(first)) + text[size:]
 }
 
-// phrase is a piece of a message, and the command that follows it.
+// phrase is a piece of a message's text and the command that follows it.
 type phrase struct{ Text, Command string }
 
-// prose finds the commands that a message quotes.
-func prose(message string) (all []phrase) {
-	for message = capital(message); message != ""; {
+// splitCommands splits a message into phrases at the lockstep commands that it quotes.
+func splitCommands(message string) (all []phrase) {
+	for message = capitalize(message); message != ""; {
 		text, rest, found := strings.Cut(message, "'lockstep ")
 		command, rest, closed := strings.Cut(rest, "'")
 		if !found || !closed {
@@ -151,8 +158,8 @@ func prose(message string) (all []phrase) {
 	return all
 }
 
-// indent lays out JSON that is one line. What its author has laid out stays so.
-func indent(text string) string {
+// indentJSON indents single-line JSON. Text that already spans several lines is returned unchanged.
+func indentJSON(text string) string {
 	var out bytes.Buffer
 	if strings.Contains(strings.TrimSpace(text), "\n") || json.Indent(&out, []byte(text), "", "  ") != nil {
 		return text
@@ -160,11 +167,11 @@ func indent(text string) string {
 	return out.String()
 }
 
-// plain writes a JSON value for people: a string without its quotes.
-func plain(value json.RawMessage) string {
+// displayJSON formats a JSON value for display. A string is shown without its quotes.
+func displayJSON(value json.RawMessage) string {
 	var text string
 	if json.Unmarshal(value, &text) != nil {
 		text = string(value)
 	}
-	return indent(text)
+	return indentJSON(text)
 }

@@ -11,9 +11,11 @@ import (
 )
 
 func showKeys(v *visit) error {
-	v.ask("Found", kms.OpSearchKeys, &kms.SearchKeysRequest{Query: v.Field("q"), KeyState: v.Field("state"), KeySpec: v.Field("spec"), Marker: v.Field("marker")})
-	// One of several pages stays in the order of ids: sorted by name, it would seem to lack the names between.
-	if a := answered[kms.SearchKeysAnswer](v, "Found"); a != nil && a.NextMarker == "" && v.Field("marker") == "" {
+	v.loadPart("Found", kms.OpSearchKeys, &kms.SearchKeysRequest{Query: v.Field("q"), KeyState: v.Field("state"),
+		KeySpec: v.Field("spec"), Marker: v.Field("marker")})
+	// Sort by name only if all results fit on one page. One of several pages stays in id order, because sorted by name
+	// it would appear to have gaps.
+	if a := partResponse[kms.SearchKeysAnswer](v, "Found"); a != nil && a.NextMarker == "" && v.Field("marker") == "" {
 		name := func(k kms.FoundKey) string { return cmp.Or(strings.Join(k.Aliases, " "), "~") }
 		slices.SortStableFunc(a.Keys, func(a, b kms.FoundKey) int { return cmp.Compare(name(a), name(b)) })
 	}
@@ -35,16 +37,16 @@ func showNewKey(v *visit) error {
 		}
 	}
 	v.Data["Kinds"], v.Data["Usages"] = kinds, kms.KeyUsages
-	r, _ := newKey(v) // a tag that is half typed is left out
-	v.offer(kms.OpCreateKey, r)
+	r, _ := createKeyRequest(v) // An incomplete tag is left out.
+	v.showEquivalent(kms.OpCreateKey, r)
 	return nil
 }
 
-func newKey(v *visit) (r *kms.CreateKeyRequest, err error) {
+func createKeyRequest(v *visit) (r *kms.CreateKeyRequest, err error) {
 	usage, spec, _ := strings.Cut(v.Field("kind"), " ")
 	r = &kms.CreateKeyRequest{AliasName: aliasName(v.Field("alias")), Description: v.Field("description"), KeyUsage: kms.KeyUsage(usage), KeySpec: kms.KeySpec(spec),
 		MultiRegion: v.Field("multi") != ""}
-	r.Tags, err = pairs(v.Text("tags"))
+	r.Tags, err = parsePairs(v.Text("tags"))
 	return r, err
 }
 
@@ -59,26 +61,27 @@ func createKey(v *visit) error {
 	if v.Field("do") != "create" {
 		return nil
 	}
-	r, err := newKey(v)
+	r, err := createKeyRequest(v)
 	if err != nil {
 		return err
 	}
 	a, err := call[kms.KeyAnswer](v, kms.OpCreateKey, r)
 	if err == nil {
-		v.lead(keyPage(a.Key.ARN), note{Text: "The key is created."})
+		v.redirect(keyPage(a.Key.ARN), note{Text: "The key is created."})
 	}
 	return err
 }
 
-// describeKey asks for what heads every page of a key.
+// describeKey loads the data for the header of every key page.
 func describeKey(v *visit) (*kms.KeyMetadata, error) {
-	if _, err := v.ask("Described", kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: v.q.PathValue("key")}); err != nil {
+	if _, err := v.loadPart("Described", kms.OpDescribeKey,
+		&kms.DescribeKeyRequest{KeyID: v.q.PathValue("key")}); err != nil {
 		return nil, err
 	}
-	k := &answered[kms.KeyAnswer](v, "Described").Key
+	k := &partResponse[kms.KeyAnswer](v, "Described").Key
 	v.Data["Key"], v.Data["Name"] = k, k.KeyID
-	v.ask("Aliases", kms.OpListAliases, &kms.ListAliasesRequest{KeyID: k.KeyID, Limit: 100})
-	if a := answered[kms.ListAliasesAnswer](v, "Aliases"); a != nil && len(a.Aliases) > 0 {
+	v.loadPart("Aliases", kms.OpListAliases, &kms.ListAliasesRequest{KeyID: k.KeyID, Limit: 100})
+	if a := partResponse[kms.ListAliasesAnswer](v, "Aliases"); a != nil && len(a.Aliases) > 0 {
 		v.Data["Name"] = a.Aliases[0].AliasName
 	}
 	return k, nil
@@ -90,20 +93,20 @@ func showKey(v *visit) error {
 		return err
 	}
 	key := &kms.KeyRequest{KeyID: k.KeyID}
-	v.ask("Usage", kms.OpGetKeyLastUsage, key)
-	v.ask("Tags", kms.OpListResourceTags, &kms.KeyListRequest{KeyID: k.KeyID})
+	v.loadPart("Usage", kms.OpGetKeyLastUsage, key)
+	v.loadPart("Tags", kms.OpListResourceTags, &kms.KeyListRequest{KeyID: k.KeyID})
 	rotation := &kms.KeyRotationStatusAnswer{}
 	if k.KeySpec == kms.SymmetricDefault {
-		v.ask("Rotation", kms.OpGetKeyRotationStatus, key)
-		v.ask("Rotations", kms.OpListKeyRotations, &kms.ListKeyRotationsRequest{KeyID: k.KeyID, Limit: 1000})
-		v.offer(kms.OpRotateKeyOnDemand, key)
-		rotation = answered[kms.KeyRotationStatusAnswer](v, "Rotation")
+		v.loadPart("Rotation", kms.OpGetKeyRotationStatus, key)
+		v.loadPart("Rotations", kms.OpListKeyRotations, &kms.ListKeyRotationsRequest{KeyID: k.KeyID, Limit: 1000})
+		v.showEquivalent(kms.OpRotateKeyOnDemand, key)
+		rotation = partResponse[kms.KeyRotationStatusAnswer](v, "Rotation")
 	}
-	usage := answered[kms.KeyLastUsageAnswer](v, "Usage")
+	usage := partResponse[kms.KeyLastUsageAnswer](v, "Usage")
 	if usage != nil {
 		v.Data["Uses"] = usesChart(usage.UsesByDay, time.Now())
 	}
-	v.Data["Life"] = life(k, answered[kms.ListKeyRotationsAnswer](v, "Rotations"), rotation, usage)
+	v.Data["Life"] = keyTimeline(k, partResponse[kms.ListKeyRotationsAnswer](v, "Rotations"), rotation, usage)
 	return nil
 }
 
@@ -115,8 +118,8 @@ func showKeyAccess(v *visit) error {
 	usual := map[kms.KeyUsage]*kms.Operation{kms.OpSign.Usage: kms.OpSign, kms.OpGenerateMac.Usage: kms.OpGenerateMac,
 		kms.OpDeriveSharedSecret.Usage: kms.OpDeriveSharedSecret, kms.OpDecapsulate.Usage: kms.OpDecapsulate}
 	whoCan(v, k.KeyID, cmp.Or(usual[k.KeyUsage], kms.OpDecrypt))
-	v.ask("Grants", kms.OpListGrants, &kms.ListGrantsRequest{KeyID: k.KeyID, Marker: v.Field("grants")})
-	v.ask("Policy", kms.OpGetKeyPolicy, &kms.KeyRequest{KeyID: k.KeyID})
+	v.loadPart("Grants", kms.OpListGrants, &kms.ListGrantsRequest{KeyID: k.KeyID, Marker: v.Field("grants")})
+	v.loadPart("Policy", kms.OpGetKeyPolicy, &kms.KeyRequest{KeyID: k.KeyID})
 	return nil
 }
 
@@ -125,16 +128,17 @@ func showRetire(v *visit) error {
 	if err != nil {
 		return err
 	}
-	v.ask("Usage", kms.OpGetKeyLastUsage, &kms.KeyRequest{KeyID: k.KeyID})
-	v.offer(kms.OpDisableKey, &kms.KeyRequest{KeyID: k.KeyID})
-	v.offer(kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: k.KeyID, PendingWindowInDays: new(30)})
+	v.loadPart("Usage", kms.OpGetKeyLastUsage, &kms.KeyRequest{KeyID: k.KeyID})
+	v.showEquivalent(kms.OpDisableKey, &kms.KeyRequest{KeyID: k.KeyID})
+	v.showEquivalent(kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: k.KeyID,
+		PendingWindowInDays: new(30)})
 	return nil
 }
 
 func changeKey(v *visit) error {
 	id, name := v.q.PathValue("key"), v.Field("name")
 	key, page := &kms.KeyRequest{KeyID: id}, keyPageIn(v.Region(), id)
-	days, _ := strconv.Atoi(v.Field("days")) // the operations refuse 0
+	days, _ := strconv.Atoi(v.Field("days")) // A parse error gives 0, which the operations reject.
 	switch v.Field("do") {
 	case "enable":
 		return v.change(kms.OpEnableKey, key, page, "The key is enabled.")
@@ -166,5 +170,5 @@ func changeKey(v *visit) error {
 	case "revoke":
 		return v.change(kms.OpRevokeGrant, &kms.RevokeGrantRequest{KeyID: id, GrantID: name}, page+"/access", "The grant is revoked.")
 	}
-	return errForm()
+	return errUnknownForm()
 }

@@ -19,10 +19,11 @@ import (
 //go:embed pages static
 var files embed.FS
 
-// templates has each page inside the layout. They are read at the first visit: most runs of the program are commands.
+// templates returns the template of each page, combined with the layout. The templates are parsed on the first visit,
+// because most runs of the program are CLI commands.
 var templates = sync.OnceValue(func() map[string]*template.Template {
-	shared := template.Must(template.New("layout.html").Funcs(functions).ParseFS(files, "pages/shared/*.html"))
-	names, _ := fs.Glob(files, "pages/*.html") // the pattern is well formed
+	shared := template.Must(template.New("layout.html").Funcs(templateFuncs).ParseFS(files, "pages/shared/*.html"))
+	names, _ := fs.Glob(files, "pages/*.html") // The pattern is valid.
 	all := map[string]*template.Template{}
 	for _, name := range names {
 		all[strings.TrimSuffix(path.Base(name), ".html")] = template.Must(template.Must(shared.Clone()).ParseFS(files, name))
@@ -31,7 +32,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 })
 
 func (v *visit) render() {
-	// A note is for the page that a person sees, not for one that a script fetches meanwhile.
+	// Show the note only on a page that a person navigates to, not on a page that a script fetches in the meantime.
 	if v.q.Header.Get("Sec-Fetch-Dest") != "empty" && unpack(noteCookie.get(v), &v.Note) {
 		noteCookie.set(v, "")
 		v.Same = append(v.Note.Same, v.Same...)
@@ -52,7 +53,7 @@ func (v *visit) render() {
 	v.door.Door.Send(v.w, v.q, page.Bytes())
 }
 
-// Remedy says what to do about an error whose message does not.
+// Remedy returns advice for an error whose message does not say what to do.
 func (v *visit) Remedy(e *kms.Error) string {
 	switch class := e.Code.Class(); {
 	case class == kms.ClassDenied && v.Who != nil:
@@ -75,7 +76,8 @@ func (v *visit) Remedy(e *kms.Error) string {
 
 var staticTypes = map[string]string{".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
 
-// serveStatic has browsers ask each time whether a file has changed: during an upgrade, nodes of two releases share a name.
+// serveStatic serves an embedded file. Browsers must revalidate it on every use, because during an upgrade nodes of two
+// releases share one host name.
 func serveStatic(w http.ResponseWriter, q *http.Request) {
 	content, err := files.ReadFile("static/" + q.PathValue("file"))
 	if err != nil {

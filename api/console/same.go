@@ -17,11 +17,11 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// same is how a terminal does what a page does.
-type same struct{ Name, Command, Call string }
+// equivalent is the CLI command and the curl call that do the same as an action on a page.
+type equivalent struct{ Name, Command, Call string }
 
-// commands spells the operations that pages offer. A word in braces is a field of the request. It is left out when it is empty, with
-// the flag before it; after < it goes to standard input.
+// commands holds the CLI command template of each operation that pages offer. A word in braces is a field of the
+// request. An empty field is left out, together with the flag before it. A field after < is sent to standard input.
 var commands = func() map[*kms.Operation]string {
 	all := map[*kms.Operation]string{
 		kms.OpGetSessionToken:  "get-session-token --duration 1h",
@@ -93,7 +93,7 @@ var commands = func() map[*kms.Operation]string {
 	return all
 }()
 
-// routes has the first route of each operation, and of Decrypt the one with a key.
+// routes returns the first REST route of each operation. For Decrypt it returns the route that includes a key.
 var routes = sync.OnceValue(func() map[*kms.Operation]wire.Route {
 	all := map[*kms.Operation]wire.Route{}
 	for _, r := range wire.Routes() {
@@ -104,18 +104,20 @@ var routes = sync.OnceValue(func() map[*kms.Operation]wire.Route {
 	return all
 })
 
-// offer shows below the page how a terminal calls an operation.
-func (v *visit) offer(op *kms.Operation, request any) {
+// showEquivalent adds the CLI command and the curl call for an operation to the bottom of the page.
+func (v *visit) showEquivalent(op *kms.Operation, request any) {
 	program, curl := "lockstep", `curl -u "$LOCKSTEP_ACCESS_KEY_ID:$LOCKSTEP_SECRET_ACCESS_KEY"`
 	if region := v.Region(); region != v.door.Regions[0] {
-		program, curl = "LOCKSTEP_REGION="+quote(region)+" "+program, curl+" -H "+quote(wire.HeaderRegion+": "+region)
+		program, curl = "LOCKSTEP_REGION="+shellQuote(region)+" "+program,
+			curl+" -H "+shellQuote(wire.HeaderRegion+": "+region)
 	}
-	v.Same = append(v.Same, same{op.Name, commandLine(program, commands[op], request), curl + v.restCall(routes()[op], request)})
+	v.Same = append(v.Same, equivalent{op.Name, commandLine(program, commands[op], request),
+		curl + v.curlArgs(routes()[op], request)})
 }
 
-// offerSystem is offer for a route that needs no identity.
-func (v *visit) offerSystem(name, command string, body any) {
-	v.Same = append(v.Same, same{name, "lockstep " + command, "curl" + v.restCall(wire.SystemRoute(name), body)})
+// showSystemEquivalent is like showEquivalent for a system route, which needs no identity.
+func (v *visit) showSystemEquivalent(name, command string, body any) {
+	v.Same = append(v.Same, equivalent{name, "lockstep " + command, "curl" + v.curlArgs(wire.SystemRoute(name), body)})
 }
 
 var placeholder = regexp.MustCompile(` (--[a-z-]+[ =]|<|)\{(\w+)\}`)
@@ -124,26 +126,27 @@ func commandLine(program, spelling string, request any) string {
 	input, arguments, dashed := "", "", false
 	rest := placeholder.ReplaceAllStringFunc(" "+spelling, func(found string) (flags string) {
 		m := placeholder.FindStringSubmatch(found)
-		for _, value := range texts(reflect.ValueOf(request).Elem().FieldByName(m[2])) {
+		for _, value := range fieldArgs(reflect.ValueOf(request).Elem().FieldByName(m[2])) {
 			switch m[1] {
 			case "<":
-				input = "printf %s " + quote(value) + " | "
+				input = "printf %s " + shellQuote(value) + " | "
 			case "":
-				arguments, dashed = arguments+" "+quote(value), dashed || strings.HasPrefix(value, "-")
+				arguments, dashed = arguments+" "+shellQuote(value), dashed || strings.HasPrefix(value, "-")
 			default:
-				flags += " " + m[1] + quote(value)
+				flags += " " + m[1] + shellQuote(value)
 			}
 		}
 		return flags
 	})
-	if dashed { // a name must not become a flag
+	if dashed { // Keep an argument that starts with a dash from being parsed as a flag.
 		arguments = " --" + arguments
 	}
 	return input + program + rest + arguments
 }
 
-// texts returns a field as arguments: none when it is empty, and of a map one for each entry.
-func texts(field reflect.Value) (all []string) {
+// fieldArgs returns a request field as command arguments. An empty field gives no arguments, and a map gives one
+// argument per entry.
+func fieldArgs(field reflect.Value) (all []string) {
 	if field.IsZero() {
 		return nil
 	}
@@ -171,31 +174,32 @@ func texts(field reflect.Value) (all []string) {
 	return all
 }
 
-// restCall returns curl's arguments for a request.
-func (v *visit) restCall(route wire.Route, request any) string {
+// curlArgs returns curl's arguments for a request.
+func (v *visit) curlArgs(route wire.Route, request any) string {
 	address, query := route.Path, []string{}
 	if fields := reflect.Indirect(reflect.ValueOf(request)); fields.Kind() == reflect.Struct {
 		for field, value := range fields.Fields() {
 			if name := field.Tag.Get("path"); name != "" {
 				address = strings.Replace(address, "{"+name+"}", url.PathEscape(strings.TrimPrefix(value.String(), route.NamePrefix)), 1)
 			} else if name := field.Tag.Get("query"); name != "" {
-				query = append(query, name, strings.Join(texts(value), ","))
+				query = append(query, name, strings.Join(fieldArgs(value), ","))
 			}
 		}
 	}
-	address = " " + quote(v.origin()+link(address, query...))
+	address = " " + shellQuote(v.origin()+link(address, query...))
 	if route.Method == http.MethodGet {
 		return address
 	}
-	body, _ := json.Marshal(request) // every request can be
-	return " -X " + route.Method + address + " -d " + quote(string(body))
+	body, _ := json.Marshal(request) // Every request type can be marshaled.
+	return " -X " + route.Method + address + " -d " + shellQuote(string(body))
 }
 
-var bare = regexp.MustCompile(`^[\w@%+:,./-][\w@%+=:,./-]*$`)
+var shellSafeWord = regexp.MustCompile(`^[\w@%+:,./-][\w@%+=:,./-]*$`)
 
-// quote makes a text one word of a POSIX shell. Control characters are replaced: pasted, they would be keys pressed in the terminal.
-func quote(text string) string {
-	if bare.MatchString(text) {
+// shellQuote quotes text as one word of a POSIX shell. It replaces control characters, because when pasted into a
+// terminal they would act as key presses.
+func shellQuote(text string) string {
+	if shellSafeWord.MatchString(text) {
 		return text
 	}
 	text = strings.Map(func(r rune) rune {

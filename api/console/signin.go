@@ -14,8 +14,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// ready leads to what has to happen before anybody can sign in, and reports whether that is nothing.
-func (v *visit) ready() bool {
+// requireUnsealed reports whether the node is initialized and unsealed. If it is not, the visit is redirected to the
+// page for the missing step.
+func (v *visit) requireUnsealed() bool {
 	switch {
 	case !v.Health.Initialized:
 		v.next = startPath
@@ -25,17 +26,18 @@ func (v *visit) ready() bool {
 	return v.next == ""
 }
 
-// admit finds out who visits. Where that is nobody, the visit becomes one of the sign-in page.
-func (v *visit) admit() (err error) {
+// authenticate identifies the visitor. If nobody is signed in, it shows the sign-in page instead.
+func (v *visit) authenticate() (err error) {
 	if v.posted() && v.Health.Sealed {
 		return kms.Errorf(kms.CodeSealed, "This node is sealed, so nothing was changed.")
 	}
-	if !v.ready() {
+	if !v.requireUnsealed() {
 		return nil
 	}
 	here, token := v.q.URL.RequestURI(), sessionCookie.get(v)
-	if token == "" && v.q.Header.Get("Sec-Fetch-Site") == "cross-site" { // a link in a ticket: the browser holds the cookie back
-		v.onward(ownPage(here))
+	// The browser withholds the cookie when a link comes from another site, such as a ticket system.
+	if token == "" && v.q.Header.Get("Sec-Fetch-Site") == "cross-site" {
+		v.redirectViaPage(safeRedirectTarget(here))
 		return nil
 	}
 	if token != "" {
@@ -59,11 +61,12 @@ func (v *visit) admit() (err error) {
 	return showSignIn(v)
 }
 
-// onward shows a page that goes on by itself. The request after it comes from our own site, which after a redirect it would not.
-func (v *visit) onward(to string) { v.template, v.Data["To"] = "onward", to }
+// redirectViaPage shows a page that navigates to the target by itself. The browser then treats the next request as
+// same-site, which it would not do after an HTTP redirect.
+func (v *visit) redirectViaPage(to string) { v.template, v.Data["To"] = "onward", to }
 
-// ownPage returns an address if it is one of the console, and otherwise the first page.
-func ownPage(address string) string {
+// safeRedirectTarget returns address if it is a page of the console, and the home page otherwise.
+func safeRedirectTarget(address string) string {
 	u, err := url.Parse(address)
 	if err != nil || len(address) > 1024 || !strings.HasPrefix(address, homePath) || u.Path != path.Clean(u.Path) || strings.Contains(u.Path, `\`) {
 		return homePath
@@ -72,7 +75,7 @@ func ownPage(address string) string {
 }
 
 func showHome(v *visit) error {
-	if err := v.admit(); err != nil || v.Who == nil {
+	if err := v.authenticate(); err != nil || v.Who == nil {
 		return err
 	}
 	v.next = "/ui/keys"
@@ -85,49 +88,50 @@ func showHome(v *visit) error {
 }
 
 func showSignIn(v *visit) error {
-	if v.ready() {
-		v.offer(kms.OpGetSessionToken, ownSession())
+	if v.requireUnsealed() {
+		v.showEquivalent(kms.OpGetSessionToken, sessionTokenRequest())
 	}
 	return nil
 }
 
-func ownSession() *kms.GetSessionTokenRequest {
-	return &kms.GetSessionTokenRequest{DurationSeconds: new(int(sessionCookie.lasts.Seconds()))}
+func sessionTokenRequest() *kms.GetSessionTokenRequest {
+	return &kms.GetSessionTokenRequest{DurationSeconds: new(int(sessionCookie.maxAge.Seconds()))}
 }
 
 func signIn(v *visit) (err error) {
 	switch v.Field("do") {
 	case "out":
 		sessionCookie.set(v, "")
-		v.lead(signInPath, note{Text: "You are signed out."})
+		v.redirect(signInPath, note{Text: "You are signed out."})
 	case "provider":
-		err = toProvider(v)
+		err = beginProviderSignIn(v)
 	default:
-		err = withAccessKey(v)
+		err = signInWithAccessKey(v)
 	}
 	if err != nil {
-		return v.leadBack(link(signInPath, "next", ownPage(v.Field("next")), "do", v.Field("do")), err)
+		return v.redirectWithError(link(signInPath, "next", safeRedirectTarget(v.Field("next")), "do", v.Field("do")),
+			err)
 	}
 	return nil
 }
 
-func withAccessKey(v *visit) error {
+func signInWithAccessKey(v *visit) error {
 	v.authorization = "Basic " + base64.StdEncoding.EncodeToString([]byte(v.Field("id")+":"+v.Field("secret")))
-	token, err := sessionOf(v, v.Field("role"))
+	token, err := createSession(v, v.Field("role"))
 	if kms.CodeOf(err) == kms.CodeUnauthenticated {
 		return kms.Errorf(kms.CodeUnauthenticated, "This access key and secret are not accepted. Check both, and that the key is active.")
 	}
 	if err != nil {
 		return err
 	}
-	v.next = ownPage(v.Field("next"))
-	return v.keep(token)
+	v.next = safeRedirectTarget(v.Field("next"))
+	return v.setSessionCookie(token)
 }
 
-// sessionOf returns a session of the caller, or of a role that it assumes.
-func sessionOf(v *visit, role string) (kms.SensitiveString, error) {
+// createSession returns a session token for the caller, or for the given role if role is not empty.
+func createSession(v *visit, role string) (kms.SensitiveString, error) {
 	if role == "" {
-		s, err := call[kms.SessionTokenAnswer](v, kms.OpGetSessionToken, ownSession())
+		s, err := call[kms.SessionTokenAnswer](v, kms.OpGetSessionToken, sessionTokenRequest())
 		if err != nil {
 			return "", err
 		}
@@ -137,8 +141,8 @@ func sessionOf(v *visit, role string) (kms.SensitiveString, error) {
 	if err != nil {
 		return "", err
 	}
-	name := path.Base(short(who.ARN))
-	if len(name) < 2 { // too short for a session
+	name := path.Base(arnResource(who.ARN))
+	if len(name) < 2 { // too short for a session name
 		name = who.UserID
 	}
 	s, err := call[kms.SessionAnswer](v, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: v.arn(who.Account, "role/", role), RoleSessionName: name})
@@ -148,8 +152,8 @@ func sessionOf(v *visit, role string) (kms.SensitiveString, error) {
 	return s.SessionToken, nil
 }
 
-// keep gives the browser a session's token, which is sealed, and all that a session needs.
-func (v *visit) keep(token kms.SensitiveString) error {
+// setSessionCookie stores a session token in the browser. The token is encrypted and holds the whole session.
+func (v *visit) setSessionCookie(token kms.SensitiveString) error {
 	if len(token) > maxCookie {
 		return kms.Errorf(kms.CodeLimitExceeded, "This session is too large for a browser's cookie. Have the identity provider send fewer session tags.")
 	}
@@ -157,7 +161,7 @@ func (v *visit) keep(token kms.SensitiveString) error {
 	return nil
 }
 
-// arn completes the name of an identity or policy, unless it is an ARN.
+// arn expands the name of an identity or policy to an ARN. An ARN is returned unchanged.
 func (v *visit) arn(account, kind, name string) string {
 	if strings.HasPrefix(name, "arn:") {
 		return name
@@ -165,13 +169,13 @@ func (v *visit) arn(account, kind, name string) string {
 	return "arn:" + v.door.Partition + ":iam::" + account + ":" + kind + strings.TrimPrefix(name, kind)
 }
 
-// login is a sign-in at an identity provider that is under way.
+// login is the state of a sign-in that is in progress at an identity provider.
 type login struct {
 	Role, State, Nonce, RedirectURI, Next string
 	Verifier                              kms.SensitiveString
 }
 
-func toProvider(v *visit) error {
+func beginProviderSignIn(v *visit) error {
 	role := v.arn(cmp.Or(v.Field("account"), v.door.Operator), "role/", v.Field("role"))
 	at, err := call[kms.BeginSignInAnswer](v, kms.OpBeginSignIn, &kms.BeginSignInRequest{RoleARN: role})
 	if err != nil {
@@ -181,20 +185,21 @@ func toProvider(v *visit) error {
 	if err != nil {
 		return err
 	}
-	// Each account has its own way back, so that one tenant's provider is never handed the code of another's (RFC 9700, 4.4.2.2).
+	// Each account has its own redirect URI, so that one tenant's provider never receives a code from another tenant's
+	// provider (RFC 9700, 4.4.2.2).
 	l := login{Role: role, State: rand.Text(), Nonce: rand.Text(), Verifier: kms.SensitiveString(rand.Text() + rand.Text()),
-		RedirectURI: v.origin() + signInPath + "/" + splitARN(role).account, Next: ownPage(v.Field("next"))}
+		RedirectURI: v.origin() + signInPath + "/" + splitARN(role).account, Next: safeRedirectTarget(v.Field("next"))}
 	challenge := sha256.Sum256([]byte(l.Verifier))
 	query := to.Query()
 	maps.Copy(query, url.Values{"response_type": {"code"}, "client_id": {at.ClientID}, "scope": {at.Scope}, "redirect_uri": {l.RedirectURI},
 		"state": {l.State}, "nonce": {l.Nonce}, "code_challenge_method": {"S256"}, "code_challenge": {base64.RawURLEncoding.EncodeToString(challenge[:])}})
 	to.RawQuery = query.Encode()
 	loginCookie.set(v, pack(l))
-	v.onward(to.String()) // the Content-Security-Policy lets no form lead to another site
+	v.redirectViaPage(to.String()) // The Content-Security-Policy forbids a form to redirect to another site.
 	return nil
 }
 
-func backFromProvider(v *visit) error {
+func finishProviderSignIn(v *visit) error {
 	var l login
 	if !unpack(loginCookie.get(v), &l) || subtle.ConstantTimeCompare([]byte(l.State), []byte(v.Field("state"))) != 1 || splitARN(l.Role).account != v.q.PathValue("account") {
 		return kms.Errorf(kms.CodeInvalidRequest, "This sign-in was not begun in this browser, or more than ten minutes ago. Sign in again.")
@@ -206,11 +211,12 @@ func backFromProvider(v *visit) error {
 	s, err := call[kms.SessionAnswer](v, kms.OpAssumeRoleWithWebIdentity,
 		&kms.FinishSignInRequest{RoleARN: l.Role, Code: kms.SensitiveString(v.Field("code")), Verifier: l.Verifier, Nonce: l.Nonce, RedirectURI: l.RedirectURI})
 	if kms.CodeOf(err) == kms.CodeAccessDenied {
-		return kms.Errorf(kms.CodeAccessDenied, "Your identity provider knows you, but %s does not exist or does not trust you. Check the name, or ask an administrator of the account.", short(l.Role))
+		return kms.Errorf(kms.CodeAccessDenied, "Your identity provider knows you, but %s does not exist or does not "+
+			"trust you. Check the name, or ask an administrator of the account.", arnResource(l.Role))
 	}
 	if err != nil {
 		return err
 	}
-	v.onward(ownPage(l.Next))
-	return v.keep(s.SessionToken)
+	v.redirectViaPage(safeRedirectTarget(l.Next))
+	return v.setSessionCookie(s.SessionToken)
 }

@@ -15,26 +15,26 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// The first start shows each secret once, on a page of its own, although no node keeps them. They travel from page to page in a hidden
-// field, each encrypted under its own key. A cookie has the key of the next one, and each key is the hash of the one before. So once
-// a secret was shown, nothing that the browser still has opens it.
+// The first start shows each secret once, on its own page, although no node stores the secrets. They are passed from
+// page to page in a hidden field, each encrypted with its own key. A cookie holds the key of the next secret, and each
+// key is the hash of the previous key. Once a secret has been shown, nothing left in the browser can decrypt it.
 
 const (
 	maxShares    = 32
 	handoutLabel = "lockstep console handout"
 )
 
-// ceremony is how far a first start is.
-type ceremony struct {
-	Next        int           // the secret to show: the shares, then the secret access key
-	Key         kms.Sensitive // that opens it
-	Shares      []holder
+// startProgress is the progress of a first start.
+type startProgress struct {
+	Next        int           // index of the next secret to show: the shares, then the secret access key
+	Key         kms.Sensitive // key that decrypts the next secret
+	Shares      []shareStatus
 	Threshold   int
 	AccessKeyID string
 }
 
-type holder struct {
-	Digest string // of the share
+type shareStatus struct {
+	Digest string // digest of the share
 	Proven bool
 }
 
@@ -52,7 +52,8 @@ func showStart(v *visit) error {
 	ticketCookie.set(v, ticket)
 	v.Data["Ticket"] = ticket
 	v.Data["Local"], v.Data["Most"] = v.caller().Loopback, maxShares
-	v.offerSystem(wire.Init, "operator init --shares 5 --threshold 3", map[string]int{"shares": 5, "threshold": 3})
+	v.showSystemEquivalent(wire.Init, "operator init --shares 5 --threshold 3",
+		map[string]int{"shares": 5, "threshold": 3})
 	return nil
 }
 
@@ -61,30 +62,30 @@ func start(v *visit) error {
 		return handOut(v)
 	}
 	if err := makeShares(v); err != nil {
-		return v.leadBack(v.q.URL.RequestURI(), err)
+		return v.redirectWithError(v.q.URL.RequestURI(), err)
 	}
 	return nil
 }
 
 func makeShares(v *visit) error {
 	r := &sys.InitRequest{InitToken: kms.SensitiveString(v.Field("token")), Again: v.Field("again") != ""}
-	r.Shares, _ = strconv.Atoi(v.Field("shares")) // the node refuses 0
+	r.Shares, _ = strconv.Atoi(v.Field("shares")) // A parse error gives 0, which the node rejects.
 	r.Threshold, _ = strconv.Atoi(v.Field("threshold"))
 	if ticket := ticketCookie.get(v); ticket == "" || ticket != v.Field("ticket") {
 		v.Problem = kms.Errorf(kms.CodeInvalidRequest, "Nothing was made: this form was sent before, or this browser does not keep cookies, without which it cannot show the shares.")
-		return nil // a note would need a cookie
+		return nil // Show the error directly, because a note would need a cookie.
 	}
-	a, err := system(v, func(ctx context.Context, who sys.Caller) (*sys.InitAnswer, error) {
+	a, err := callSystem(v, func(ctx context.Context, who sys.Caller) (*sys.InitAnswer, error) {
 		return v.door.Node.Init(ctx, who, r)
 	})
 	if err != nil {
 		return err
 	}
 	ticketCookie.set(v, "")
-	c := ceremony{Key: make([]byte, aead.KeySize), Threshold: r.Threshold, AccessKeyID: a.AccessKeyID}
+	c := startProgress{Key: make([]byte, aead.KeySize), Threshold: r.Threshold, AccessKeyID: a.AccessKeyID}
 	rand.Read(c.Key)
 	for _, share := range a.Shares {
-		c.Shares = append(c.Shares, holder{Digest: digest(string(share))})
+		c.Shares = append(c.Shares, shareStatus{Digest: digest(string(share))})
 	}
 	key, handouts := c.Key, make([][]byte, len(a.Shares)+1)
 	for i, secret := range append(a.Shares, a.SecretAccessKey) {
@@ -98,13 +99,14 @@ func makeShares(v *visit) error {
 	return nil
 }
 
-// handOut shows the secret that the form asks for, if it is the next one; otherwise the page that calls for the next holder.
+// handOut shows the secret that the form asks for, if it is the next secret. Otherwise it shows the page that calls for
+// the next holder.
 func handOut(v *visit) error {
-	var c ceremony
+	var c startProgress
 	var handouts [][]byte
 	lost := kms.Errorf(kms.CodeInvalidRequest, "This browser can no longer open the shares that were made.")
 	if !unpack(startCookie.get(v), &c) || !unpack(v.Field("handouts"), &handouts) || c.Next < 0 {
-		return v.leadBack(startPath+"?again=1", lost)
+		return v.redirectWithError(startPath+"?again=1", lost)
 	}
 	if c.Next >= len(handouts) {
 		v.next = provePath
@@ -113,7 +115,7 @@ func handOut(v *visit) error {
 	if v.Field("show") == strconv.Itoa(c.Next) {
 		secret, err := aead.Open(nil, c.Key, handoutLabel, nil, nil, handouts[c.Next])
 		if err != nil {
-			return v.leadBack(startPath+"?again=1", lost)
+			return v.redirectWithError(startPath+"?again=1", lost)
 		}
 		defer clear(secret)
 		v.Data["Secret"], v.Data["Origin"] = string(secret), v.origin()
@@ -125,23 +127,24 @@ func handOut(v *visit) error {
 }
 
 func showProof(v *visit) error {
-	var c ceremony
+	var c startProgress
 	if !unpack(startCookie.get(v), &c) || !v.Health.Sealed {
-		if startCookie.get(v) != "" { // a link from elsewhere comes without it, and must not remove it
+		if startCookie.get(v) != "" { // A link from another site arrives without the cookie and must not delete it.
 			startCookie.set(v, "")
 		}
 		v.next = homePath
 	}
 	v.Data["Ceremony"] = c
-	v.offerUnseal()
+	v.showUnsealEquivalent()
 	return nil
 }
 
-// prove takes a share back from its holder. Only the last ones go to the cluster, so it is unsealed when all are proven, and until
-// then it can be started again if one was lost.
+// prove checks a share that its holder enters again. Only the last shares, as many as the threshold, are sent to the
+// cluster. The cluster is therefore unsealed only when all shares are proven, and until then it can be initialized
+// again if a share was lost.
 func prove(v *visit) error {
-	var c ceremony
-	unpack(startCookie.get(v), &c) // without it no share is known
+	var c startProgress
+	unpack(startCookie.get(v), &c) // Without the cookie, no share matches.
 	given, missing, i := digest(strings.ToLower(v.Field("share"))), 0, -1
 	for n, h := range c.Shares {
 		if subtle.ConstantTimeCompare([]byte(h.Digest), []byte(given)) == 1 {
@@ -153,26 +156,30 @@ func prove(v *visit) error {
 	}
 	switch {
 	case i < 0:
-		return v.leadBack(provePath, kms.Errorf(kms.CodeInvalidShare, "This is none of the shares that were just made. Look for a missing or mistyped character."))
+		return v.redirectWithError(provePath, kms.Errorf(kms.CodeInvalidShare,
+			"This is none of the shares that were just made. Look for a missing or mistyped character."))
 	case c.Shares[i].Proven:
-		return v.leadBack(provePath, kms.Errorf(kms.CodeShareDuplicate, "Share %d is proven already. Ask the next holder.", i+1))
+		return v.redirectWithError(provePath,
+			kms.Errorf(kms.CodeShareDuplicate, "Share %d is proven already. Ask the next holder.", i+1))
 	case missing <= c.Threshold:
-		a, err := v.giveShare()
+		a, err := v.submitShare()
 		if err != nil && kms.CodeOf(err) != kms.CodeShareDuplicate {
-			return v.leadBack(provePath, err)
+			return v.redirectWithError(provePath, err)
 		}
 		if missing == 1 && (a == nil || a.Sealed && !a.Opening) {
 			startCookie.set(v, "")
-			return v.leadBack(unsealPath, kms.Errorf(kms.CodeSealed, "Every share is proven, but the cluster is still sealed: it forgets shares after 15 minutes, and at a restart. Keep the holders here, and give them again."))
+			return v.redirectWithError(unsealPath, kms.Errorf(kms.CodeSealed, "Every share is proven, but the "+
+				"cluster is still sealed: it forgets shares after 15 minutes, and at a restart. Keep the holders "+
+				"here, and give them again."))
 		}
 	}
 	if missing == 1 {
 		startCookie.set(v, "")
-		v.lead(homePath, note{Text: "Every holder has their share."})
+		v.redirect(homePath, note{Text: "Every holder has their share."})
 		return nil
 	}
 	c.Shares[i].Proven = true
 	startCookie.set(v, pack(c))
-	v.lead(provePath, note{Text: fmt.Sprintf("Share %d is proven.", i+1)})
+	v.redirect(provePath, note{Text: fmt.Sprintf("Share %d is proven.", i+1)})
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// record is what the pages show of a record of the audit trail.
+// record holds the fields of an audit record that the pages show.
 type record struct {
 	EventID, EventName, RequestID, AWSRegion string
 	SourceIPAddress, UserAgent               string
@@ -24,34 +24,35 @@ type record struct {
 	RequestParameters, ResponseElements, ServiceEventDetails map[string]json.RawMessage
 }
 
-// Principal is who called, as the filter takes it; "" for a stranger.
+// Principal returns the caller in the form that the filter accepts, or "" for an unauthenticated caller.
 func (r *record) Principal() string { return cmp.Or(r.UserIdentity.ARN, r.UserIdentity.PrincipalID) }
 
-// Alias is the one by which the caller named the key, if any.
+// Alias returns the alias by which the caller named the key, if any.
 func (r *record) Alias() string {
-	if name := plain(r.RequestParameters["keyId"]); strings.HasPrefix(name, "alias/") && len(r.Resources) <= 1 {
+	if name := displayJSON(r.RequestParameters["keyId"]); strings.HasPrefix(name, "alias/") && len(r.Resources) <= 1 {
 		return name
 	}
 	return ""
 }
 
-// looking reports whether the record is only that of a page of the console being shown. Sign-ins, uses of keys and refusals are not.
-func (r *record) looking() bool {
+// isPageView reports whether the record only results from viewing a console page. Sign-ins, uses of keys and refusals
+// are not page views.
+func (r *record) isPageView() bool {
 	if r.AdditionalEventData.Door != kms.ConsoleDoor || !r.ReadOnly || r.ErrorCode != "" || r.EventName == kms.OpGetSessionToken.Name {
 		return false
 	}
 	return slices.ContainsFunc([]string{"Get", "List", "Describe", "Search", "Lookup", "Simulate", "WhoCan"}, func(verb string) bool { return strings.HasPrefix(r.EventName, verb) })
 }
 
-// filter is a field of the trail's form.
+// filter is a field of the audit trail's search form.
 type filter struct {
 	Name, Label, Example string
 	into                 *string
 }
 
 const (
-	trailRows  = 50
-	trailPages = 4 // that are read to fill them
+	trailRows     = 50
+	maxTrailPages = 4 // maximum number of result pages read to fill the rows
 )
 
 func showTrail(v *visit) error {
@@ -72,26 +73,27 @@ func showTrail(v *visit) error {
 		r.ReadOnly = "false"
 	}
 	v.Data["Filters"] = filters
-	v.offer(kms.OpLookupEvents, r)
-	found, err := lookUp(v, r, v.Field("show") == "all" || r.EventName != "" || r.RequestID != "")
-	v.Data["Found"] = part{Answer: found}
+	v.showEquivalent(kms.OpLookupEvents, r)
+	found, err := lookUpTrail(v, r, v.Field("show") == "all" || r.EventName != "" || r.RequestID != "")
+	v.Data["Found"] = pagePart{Answer: found}
 	if err != nil {
-		v.Data["Found"] = part{Problem: kms.AsError(err)}
+		v.Data["Found"] = pagePart{Problem: kms.AsError(err)}
 	}
 	return nil
 }
 
-// records is a page of the trail.
-type records struct {
+// trailPage is one page of the audit trail.
+type trailPage struct {
 	Records             []*record
 	Folded, SilentNodes int
 	NextMarker          string
-	Newest, Oldest      time.Time // of all that were read: the live tail sees by them whether it missed any
+	// Newest and Oldest span all records that were read. The live tail uses them to detect missed records.
+	Newest, Oldest time.Time
 }
 
-func lookUp(v *visit, r *kms.LookupEventsRequest, all bool) (*records, error) {
-	found := &records{}
-	for range trailPages {
+func lookUpTrail(v *visit, r *kms.LookupEventsRequest, all bool) (*trailPage, error) {
+	found := &trailPage{}
+	for range maxTrailPages {
 		a, err := call[kms.LookupEventsAnswer](v, kms.OpLookupEvents, r)
 		if err != nil {
 			return nil, err
@@ -99,37 +101,40 @@ func lookUp(v *visit, r *kms.LookupEventsRequest, all bool) (*records, error) {
 		for _, line := range a.Events {
 			e := new(record)
 			if json.Unmarshal(line, e) != nil {
-				return nil, errRecord()
+				return nil, errUnknownRecordFormat()
 			}
 			found.Newest, found.Oldest = cmp.Or(found.Newest, e.EventTime), e.EventTime
-			if e.looking() && !all {
+			if e.isPageView() && !all {
 				found.Folded++
 			} else {
 				found.Records = append(found.Records, e)
 			}
 		}
 		found.SilentNodes, found.NextMarker, r.Marker = max(found.SilentNodes, a.SilentNodes), a.NextMarker, a.NextMarker
-		if r.Marker == "" || a.SilentNodes > 0 || len(found.Records) >= trailRows/2 || v.q.Header.Get("Sec-Fetch-Dest") == "empty" { // the live tail has the older ones
+		// The live tail already has the older records.
+		if r.Marker == "" || a.SilentNodes > 0 || len(found.Records) >= trailRows/2 ||
+			v.q.Header.Get("Sec-Fetch-Dest") == "empty" {
 			break
 		}
 	}
 	return found, nil
 }
 
-func errRecord() error {
+func errUnknownRecordFormat() error {
 	return kms.Errorf(kms.CodeInvalidState, "A record has a form that the console does not know. 'lockstep audit search -o json' shows it as it is.")
 }
 
 func showRecord(v *visit) error {
-	if _, err := v.ask("Found", kms.OpLookupEvents, &kms.LookupEventsRequest{EventID: v.q.PathValue("event")}); err != nil {
+	if _, err := v.loadPart("Found", kms.OpLookupEvents,
+		&kms.LookupEventsRequest{EventID: v.q.PathValue("event")}); err != nil {
 		return err
 	}
-	a, e := answered[kms.LookupEventsAnswer](v, "Found"), new(record)
+	a, e := partResponse[kms.LookupEventsAnswer](v, "Found"), new(record)
 	if len(a.Events) == 0 {
 		return kms.Errorf(kms.CodeNotFound, "No node that answers has this record for you. The node that wrote it may be down, or have removed it by age.")
 	}
 	if json.Unmarshal(a.Events[0], e) != nil {
-		return errRecord()
+		return errUnknownRecordFormat()
 	}
 	v.Data["Record"], v.Data["Line"] = e, string(a.Events[0])
 	return nil

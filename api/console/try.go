@@ -11,10 +11,10 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// trial is what can be tried with a key: an operation and its counterpart.
+// trial is a pair of operations that can be tried with a key, such as Encrypt and Decrypt.
 type trial struct {
 	Make, Check *kms.Operation
-	Made        string // what the first one makes
+	Made        string // name of the output of Make
 	Algorithms  any
 }
 
@@ -36,23 +36,24 @@ func showTry(v *visit) error {
 		return nil
 	}
 	v.Data["Trial"] = t
-	if requests, err := trials(v, cmp.Or(v.Field("algorithm"), first), cmp.Or(v.Text("text"), "hello")); err == nil {
-		v.offer(t.Make, requests[t.Make])
+	if requests, err := trialRequests(v, cmp.Or(v.Field("algorithm"), first),
+		cmp.Or(v.Text("text"), "hello")); err == nil {
+		v.showEquivalent(t.Make, requests[t.Make])
 		if v.Field("made") != "" {
-			v.offer(t.Check, requests[t.Check])
+			v.showEquivalent(t.Check, requests[t.Check])
 		}
 	}
 	return nil
 }
 
-// trials returns what the form asks of each operation.
-func trials(v *visit, algorithm, typed string) (map[*kms.Operation]any, error) {
+// trialRequests builds the request of each operation from the form.
+func trialRequests(v *visit, algorithm, typed string) (map[*kms.Operation]any, error) {
 	key, text := v.q.PathValue("key"), kms.Sensitive(typed)
 	made, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(v.Field("made")), ""))
 	if err != nil {
 		return nil, kms.Errorf(kms.CodeValidation, "The second box does not hold base64. Paste all of it again, or empty the box.")
 	}
-	context, err := pairs(v.Text("context"))
+	context, err := parsePairs(v.Text("context"))
 	return map[*kms.Operation]any{
 		kms.OpEncrypt:     &kms.EncryptRequest{KeyID: key, Plaintext: text, EncryptionAlgorithm: kms.EncryptionAlgorithm(algorithm), EncryptionContext: context},
 		kms.OpDecrypt:     &kms.DecryptRequest{KeyID: key, CiphertextBlob: made, EncryptionAlgorithm: kms.EncryptionAlgorithm(algorithm), EncryptionContext: context},
@@ -64,21 +65,21 @@ func trials(v *visit, algorithm, typed string) (map[*kms.Operation]any, error) {
 }
 
 func tryKey(v *visit) error {
-	requests, err := trials(v, v.Field("algorithm"), v.Text("text"))
+	requests, err := trialRequests(v, v.Field("algorithm"), v.Text("text"))
 	if err != nil {
 		return err
 	}
 	for op, request := range requests {
 		if op.Name == v.Field("do") {
 			answer, err := v.do(op, request)
-			showTried(v, answer)
+			showTrialResult(v, answer)
 			return err
 		}
 	}
-	return errForm()
+	return errUnknownForm()
 }
 
-func showTried(v *visit, answer any) {
+func showTrialResult(v *visit, answer any) {
 	defer gate.WipeAnswer(answer)
 	encode := base64.StdEncoding.EncodeToString
 	switch a := answer.(type) {
@@ -88,7 +89,7 @@ func showTried(v *visit, answer any) {
 		v.form.Set("made", encode(a.Signature))
 	case *kms.GenerateMacAnswer:
 		v.form.Set("made", encode(a.Mac))
-	case *kms.VerifyAnswer, *kms.VerifyMacAnswer: // a wrong one is an error
+	case *kms.VerifyAnswer, *kms.VerifyMacAnswer: // An invalid signature or MAC is reported as an error.
 		v.Data["Outcome"] = "Valid: it was made with this key, for this text."
 	case *kms.DecryptAnswer:
 		v.Data["Outcome"], v.Data["Plaintext"] = "It decrypts to:", string(a.Plaintext)

@@ -10,15 +10,17 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 )
 
-// system calls the node as the system door does. That door takes no request of a browser for a local one. Here it is known to come
-// from our own page, so it is local if that page is at a loopback address: a name that merely resolves to one may be anybody's.
-func system[A any](v *visit, f func(context.Context, sys.Caller) (*A, error)) (*A, error) {
-	place := v.door.Door.Acquire(v.door.System.Gate(), v.q)
+// callSystem calls the node in the same way as the system door. That door never treats a browser's request as local.
+// Here the request is known to come from the console's own page, so it counts as local if the page has a loopback
+// address. A name that merely resolves to a loopback address is not enough, because anybody could own it.
+func callSystem[A any](v *visit, f func(context.Context, sys.Caller) (*A, error)) (*A, error) {
+	place := v.door.Door.Acquire(v.door.System.Limiter(), v.q)
 	if place == nil {
 		return nil, door.Busy()
 	}
 	defer place.Release()
-	door.Extend(v.w, door.Longest) // the last share is answered once every record is decrypted
+	// The response to the last share is sent only after every record is decrypted.
+	door.Extend(v.w, door.MaxResponseTime)
 	defer door.Extend(v.w, 0)
 	return f(door.Context(v.w, v.q), v.caller())
 }
@@ -36,40 +38,41 @@ func showUnseal(v *visit) error {
 	if !v.Health.Initialized {
 		v.next = startPath
 	}
-	if v.starting() {
+	if v.inFirstStart() {
 		v.next = provePath
 	}
 	v.Data["Seal"] = v.door.Node.SealStatus()
-	v.offerUnseal()
+	v.showUnsealEquivalent()
 	return nil
 }
 
-func (v *visit) offerUnseal() {
-	v.offerSystem(wire.Unseal, "operator unseal --cluster", &wire.UnsealRequest{Share: "SHARE", Cluster: true})
+func (v *visit) showUnsealEquivalent() {
+	v.showSystemEquivalent(wire.Unseal, "operator unseal --cluster", &wire.UnsealRequest{Share: "SHARE", Cluster: true})
 }
 
-func (v *visit) giveShare() (*sys.UnsealAnswer, error) {
-	return system(v, func(ctx context.Context, who sys.Caller) (*sys.UnsealAnswer, error) {
+func (v *visit) submitShare() (*sys.UnsealAnswer, error) {
+	return callSystem(v, func(ctx context.Context, who sys.Caller) (*sys.UnsealAnswer, error) {
 		return v.door.Node.Unseal(ctx, who, v.Field("share"), true, "")
 	})
 }
 
-// starting reports whether this browser is in the middle of a first start, which unsealing would end before all shares are proven.
-func (v *visit) starting() bool {
+// inFirstStart reports whether this browser is in the middle of a first start. A normal unseal would end the first
+// start before all shares are proven.
+func (v *visit) inFirstStart() bool {
 	return v.Health.Initialized && v.Health.Sealed && startCookie.get(v) != ""
 }
 
 func unseal(v *visit) error {
-	if v.starting() {
+	if v.inFirstStart() {
 		return prove(v)
 	}
-	switch a, err := v.giveShare(); {
+	switch a, err := v.submitShare(); {
 	case err != nil:
-		return v.leadBack(unsealPath, err)
+		return v.redirectWithError(unsealPath, err)
 	case v.Health.Sealed && !a.Sealed:
-		v.lead(homePath, note{Text: "That was the last share: the cluster is unsealed."})
+		v.redirect(homePath, note{Text: "That was the last share: the cluster is unsealed."})
 	default:
-		v.lead(unsealPath, note{Text: "The share is right, and goes to every sealed node."})
+		v.redirect(unsealPath, note{Text: "The share is right, and goes to every sealed node."})
 	}
 	return nil
 }

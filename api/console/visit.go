@@ -16,50 +16,51 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// visit is one request for a page. Templates see what is exported.
+// visit is one request for a page. Templates can use its exported fields and methods.
 type visit struct {
 	Section string
-	Health  sys.Health                // of this node
-	Who     *kms.CallerIdentityAnswer // nil: nobody is signed in
-	Data    map[string]any            // what the page shows
+	Health  sys.Health                // health of this node
+	Who     *kms.CallerIdentityAnswer // nil if nobody is signed in
+	Data    map[string]any            // the data that the page shows
 	Problem *kms.Error
-	Note    note   // of the form that led here
-	Same    []same // commands and calls that do what the page does
-	Behind  bool   // the node could not confirm that its state is the latest
+	Note    note         // message from the form that redirected here
+	Same    []equivalent // CLI commands and curl calls equivalent to the page's actions
+	Behind  bool         // The node could not confirm that its state is up to date.
 
 	door          *Door
 	w             http.ResponseWriter
 	q             *http.Request
 	form          url.Values
-	authorization string // for the gate
+	authorization string // Authorization header to pass to the gate
 	template      string
-	next          string // where the browser is sent instead
+	next          string // URL to redirect to instead of rendering the page
 }
 
-// Field returns a field of the form or the query, without the space around it.
+// Field returns a form field or query parameter without surrounding whitespace.
 func (v *visit) Field(name string) string { return strings.TrimSpace(v.form.Get(name)) }
 
-// Text returns a text area as it was typed: browsers send its lines with CRLF.
+// Text returns the content of a text area, with the browser's CRLF line endings converted to LF.
 func (v *visit) Text(name string) string { return strings.ReplaceAll(v.form.Get(name), "\r\n", "\n") }
 
-// Region is the one that the page is about.
+// Region returns the region that the page is about.
 func (v *visit) Region() string {
 	return cmp.Or(v.q.PathValue("region"), v.Field("region"), v.door.Regions[0])
 }
 
-// Regions are those that are served.
+// Regions returns the regions that the node serves.
 func (v *visit) Regions() []string { return v.door.Regions }
 
-// Operator reports whether the visitor is of the account that runs the cluster.
+// Operator reports whether the visitor belongs to the operator account.
 func (v *visit) Operator() bool { return v.Who != nil && v.Who.Account == v.door.Operator }
 
-// Page names the template.
+// Page returns the name of the page's template.
 func (v *visit) Page() string { return v.template }
 
-// RequestID finds the visit in the log and the audit trail.
+// RequestID returns the id that identifies the visit in the log and the audit trail.
 func (v *visit) RequestID() string { return door.RequestID(v.w) }
 
-// With returns the address of this page with one parameter changed, from the start of its listing.
+// With returns the URL of this page with one parameter changed. It drops the marker, so that a listing starts at its
+// first page.
 func (v *visit) With(name, value string) string {
 	query := v.q.URL.Query()
 	query.Del("marker")
@@ -70,9 +71,10 @@ func (v *visit) With(name, value string) string {
 
 func (v *visit) posted() bool { return v.q.Method == http.MethodPost }
 
-// origin is the console's as the browser knows it, which a proxy may hide.
+// origin returns the console's origin as the browser sees it, which may differ behind a proxy.
 func (v *visit) origin() string {
-	if origin := v.q.Header.Get("Origin"); v.posted() && strings.HasPrefix(origin, "http") { // read has refused those of others
+	// Posts from other origins have already been rejected.
+	if origin := v.q.Header.Get("Origin"); v.posted() && strings.HasPrefix(origin, "http") {
 		return origin
 	}
 	if v.q.TLS == nil {
@@ -81,7 +83,8 @@ func (v *visit) origin() string {
 	return "https://" + v.q.Host
 }
 
-// do hands an operation to the gate. The first call of a visit confirms the node's state, so the reads after it need not.
+// do passes an operation to the gate. The first call of a visit confirms the node's state, so later reads may skip the
+// confirmation.
 func (v *visit) do(op *kms.Operation, request any) (any, error) {
 	source := v.door.Door.Source(v.q)
 	c := &gate.Call{Operation: op, Request: request, RequestID: v.RequestID(), Source: source, UserAgent: v.q.UserAgent(),
@@ -89,13 +92,15 @@ func (v *visit) do(op *kms.Operation, request any) (any, error) {
 		Auth: auth.Request{Method: v.q.Method, Host: v.q.Host, Source: source, Header: http.Header{"Authorization": {v.authorization}}}}
 	if v.q.TLS != nil {
 		state := *v.q.TLS
-		state.PeerCertificates, state.VerifiedChains = nil, nil // a browser shows its certificate for whoever makes it ask
+		// Ignore client certificates, because a browser presents its certificate no matter which site triggered the
+		// request.
+		state.PeerCertificates, state.VerifiedChains = nil, nil
 		c.Auth.TLS = &state
 	}
 	if v.Who != nil {
 		c.Region = v.Region()
 	}
-	if op.Mutates && v.Field("once") != "" { // a form that is sent twice changes once
+	if op.Mutates && v.Field("once") != "" { // A form that is submitted twice takes effect only once.
 		c.IdempotencyKey = digest(v.form.Encode())
 	}
 	result, err := v.door.Service.Do(v.q.Context(), c)
@@ -105,7 +110,7 @@ func (v *visit) do(op *kms.Operation, request any) (any, error) {
 	return result.Answer, nil
 }
 
-// call is do with the type of the answer.
+// call is like do, but returns a typed response.
 func call[A any](v *visit, op *kms.Operation, request any) (*A, error) {
 	answer, err := v.do(op, request)
 	if err != nil {
@@ -114,17 +119,18 @@ func call[A any](v *visit, op *kms.Operation, request any) (*A, error) {
 	return answer.(*A), nil
 }
 
-// part is an answer, or why there is none: who may see only some of a page gets that much.
-type part struct {
+// pagePart holds the response or the error for one part of a page. A visitor who may see only some parts still gets
+// those parts.
+type pagePart struct {
 	Answer  any
 	Problem *kms.Error
 }
 
-// ask calls an operation for the part of the page that the template knows by name.
-func (v *visit) ask(name string, op *kms.Operation, request any) (any, error) {
-	v.offer(op, request)
+// loadPart calls an operation and stores the result as the page part that the template refers to by name.
+func (v *visit) loadPart(name string, op *kms.Operation, request any) (any, error) {
+	v.showEquivalent(op, request)
 	answer, err := v.do(op, request)
-	p := part{Answer: answer}
+	p := pagePart{Answer: answer}
 	if err != nil {
 		p.Problem = kms.AsError(err)
 	}
@@ -132,37 +138,37 @@ func (v *visit) ask(name string, op *kms.Operation, request any) (any, error) {
 	return answer, err
 }
 
-// answered returns the answer of a part, nil if it has none.
-func answered[A any](v *visit, name string) *A {
-	p, _ := v.Data[name].(part)
+// partResponse returns the response stored for a page part, or nil if there is none.
+func partResponse[A any](v *visit, name string) *A {
+	p, _ := v.Data[name].(pagePart)
 	answer, _ := p.Answer.(*A)
 	return answer
 }
 
-// change calls an operation, and leads to a page that says what was done.
+// change calls an operation and redirects to next, which shows the message done.
 func (v *visit) change(op *kms.Operation, request any, next, done string) error {
 	if _, err := v.do(op, request); err != nil {
 		return err
 	}
-	v.offer(op, request)
-	v.lead(next, note{Text: done, Same: v.Same})
+	v.showEquivalent(op, request)
+	v.redirect(next, note{Text: done, Same: v.Same})
 	return nil
 }
 
-func errForm() error {
+func errUnknownForm() error {
 	return kms.Errorf(kms.CodeInvalidRequest, "The page does not know this form. Load it again.")
 }
 
-// digest tells texts apart without keeping them.
+// digest returns a short hash, so that texts can be compared without storing them.
 func digest(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:16])
 }
 
-// pairs reads lines of NAME=VALUE.
-func pairs(text string) (map[string]string, error) {
+// parsePairs parses lines of the form NAME=VALUE.
+func parsePairs(text string) (map[string]string, error) {
 	if strings.TrimSpace(text) == "" {
-		return nil, nil // operations tell none from an empty list
+		return nil, nil // Return nil, because operations treat an empty map differently.
 	}
 	all := map[string]string{}
 	for line := range strings.Lines(text) {

@@ -48,28 +48,29 @@ func Status(c kms.Code) int {
 	}
 }
 
-// Error answers err. What is not a *kms.Error is answered as an internal error that tells nothing; see Failed.
+// Error writes the error response for err. An error that is not a *kms.Error becomes an internal error without details;
+// see Failed.
 func (d *Door) Error(w http.ResponseWriter, q *http.Request, err error) {
 	epoch, index := d.index()
 	d.ErrorAt(w, q, epoch, index, err)
 }
 
-// Names are those of the doors for operations, as audit records and metrics have them.
+// Names lists the doors that serve operations, as they are named in audit records and metrics.
 var Names = []string{"rest", "awskms", "sts", "iam", "xks", "vault", kms.ConsoleDoor}
 
-// OfNone is the name of no door, for requests that reached none.
-const OfNone = "none"
+// NoDoor is the door name used for requests that reached no door.
+const NoDoor = "none"
 
-// Refuse is Error for a request that the service never sees.
+// Refuse is like Error, but also counts the request as refused before it reached the service.
 func (d *Door) Refuse(w http.ResponseWriter, q *http.Request, door string, err error) {
 	d.Refused(door, kms.CodeOf(err))
 	d.Error(w, q, err)
 }
 
-// Refused counts a request that the service never sees; see Config.
+// Refused counts a request that was refused before it reached the service; see Config.
 func (d *Door) Refused(door string, code kms.Code) { d.refused(door, code) }
 
-// ErrorAt is Error with the state that the verdict was taken on.
+// ErrorAt is like Error, but reports the epoch and index of the state on which the decision was based.
 func (d *Door) ErrorAt(w http.ResponseWriter, q *http.Request, epoch, index uint64, err error) {
 	e := kms.AsError(err)
 	id := RequestID(w)
@@ -90,15 +91,18 @@ func (d *Door) ErrorAt(w http.ResponseWriter, q *http.Request, epoch, index uint
 	}
 	d.Failed(w, q, e)
 	body, err := json.Marshal(wire.ErrorBody{Error: detail})
-	if err != nil { // only a message that is no UTF-8 can do that
+	if err != nil { // Marshal fails only if the message is not valid UTF-8.
 		body = []byte(`{"error":{"code":"` + string(kms.CodeInternal) + `","message":"","request_id":"` + id + `"}}`)
 	}
 	d.Write(w, q, Status(e.Code), epoch, index, body)
 }
 
-// Failed writes to the log, under the request's id, why the node did not do what was asked; every door calls it once for such an
-// answer. Only what is wrong inside is an error there: that the node is sealed, blocked or without a leader was logged when it began,
-// and would otherwise fill the log at the pace of everybody who asks, strangers too. What is the caller's is not logged.
+// Failed logs why the node could not serve a request, with the request's id. Every door calls it once per error
+// response.
+//
+// Only internal errors are logged at error level. Conditions such as being sealed, blocked or without a leader were
+// logged when they began, so they use debug level; otherwise any client, even an unauthenticated client, could flood
+// the log. Errors caused by the caller are not logged.
 func (d *Door) Failed(w http.ResponseWriter, q *http.Request, err error) {
 	e := kms.AsError(err)
 	level := slog.LevelDebug
@@ -116,12 +120,12 @@ func (d *Door) Failed(w http.ResponseWriter, q *http.Request, err error) {
 	d.log.Log(Context(w, q), level, "request failed", "code", string(e.Code), "cause", cause.Error())
 }
 
-// retryAfter returns whole seconds, at least 1.
+// retryAfter returns the Retry-After value in whole seconds, at least 1.
 func retryAfter(e *kms.Error) string {
 	return strconv.FormatInt(max(1, int64((e.RetryAfter+time.Second-1)/time.Second)), 10)
 }
 
-// Answer writes v as JSON with the state it was read from.
+// Answer writes v as a JSON response, with the epoch and index of the state that v was read from.
 func (d *Door) Answer(w http.ResponseWriter, q *http.Request, status int, epoch, index uint64, v any) {
 	body, err := json.Marshal(v)
 	if err != nil {
@@ -131,13 +135,13 @@ func (d *Door) Answer(w http.ResponseWriter, q *http.Request, status int, epoch,
 	d.Write(w, q, status, epoch, index, body)
 }
 
-// Write writes a JSON body that is already encoded, and a newline for those who read it in a terminal.
+// Write writes an already encoded JSON body, followed by a newline for readers in a terminal.
 func (d *Door) Write(w http.ResponseWriter, q *http.Request, status int, epoch, index uint64, body []byte) {
 	h := w.Header()
-	h["Content-Type"] = d.json
+	h["Content-Type"] = d.jsonContentType
 	h["Cache-Control"] = d.noStore
 	h[wire.HeaderIndex] = []string{FormatIndex(epoch, index)}
-	if len(body) >= 2048 { // up to here net/http counts by itself
+	if len(body) >= 2048 { // For shorter bodies, net/http sets Content-Length itself.
 		h["Content-Length"] = []string{strconv.Itoa(len(body) + 1)}
 	}
 	w.WriteHeader(status)
@@ -145,13 +149,14 @@ func (d *Door) Write(w http.ResponseWriter, q *http.Request, status int, epoch, 
 	d.Send(w, q, d.newline)
 }
 
-// Send writes the body of an answer. When too many bytes wait for their readers, the source with most of them loses connections.
+// Send writes the body of a response. If too many unsent bytes are buffered, the source with the most unsent bytes
+// loses connections.
 func (d *Door) Send(w http.ResponseWriter, q *http.Request, body []byte) {
-	if len(body) > smallBody {
+	if len(body) > maxSmallBody {
 		cut := func() { _ = http.NewResponseController(w).SetWriteDeadline(time.Unix(1, 0)) }
 		defer d.unsent.Admit(connlimit.Source(d.Source(q)), len(body), cut)()
 	}
-	_, _ = w.Write(body) // if it fails the client is gone and nobody is left to tell
+	_, _ = w.Write(body) // A write error means that the client is gone, so it cannot be reported.
 }
 
 // FormatIndex returns "EPOCH.INDEX".
@@ -173,12 +178,15 @@ func newRequestID() string {
 	return kms.UUID(raw)
 }
 
-// Longest is the longest that an answer may take: as the longest revocation bound, so the longest wait that makes sense.
-const Longest = time.Hour
+// MaxResponseTime is the longest time that a response may take. It equals the maximum revocation bound, which is the
+// longest useful wait.
+const MaxResponseTime = time.Hour
 
-// Extend lets an answer leave although the server's write timeout has passed.
+// Extend moves the write deadline to a minute after by has elapsed, so that a response can be sent after the server's
+// write timeout.
 func Extend(w http.ResponseWriter, by time.Duration) {
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(by + time.Minute)) // a recorder has none
+	// A test recorder has no deadlines.
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(by + time.Minute))
 }
 
 // Stream streams the output of content. If content fails midway, it aborts the connection so that the client notices the truncation.
@@ -198,7 +206,7 @@ func (d *Door) Stream(w http.ResponseWriter, q *http.Request, epoch, index uint6
 	}
 }
 
-// stream is an answer whose receiver has a minute for each piece.
+// stream is a response writer that gives the client a minute to receive each write.
 type stream struct {
 	w     http.ResponseWriter
 	begun bool

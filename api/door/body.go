@@ -14,21 +14,21 @@ import (
 )
 
 const (
-	firstBuffer = 4 << 10
-	smallBody   = 64 << 10 // a larger body needs one of the few places
+	initialBufferSize = 4 << 10
+	maxSmallBody      = 64 << 10 // A larger body needs one of the LargeBodies slots.
 )
 
-// buffers keeps small body buffers. They are wiped before they come back.
+// buffers is a pool of small body buffers. A buffer is wiped before it is returned to the pool.
 type buffers struct{ pool sync.Pool }
 
-// Body is a request body. Release wipes it; nothing may point into Bytes after that.
+// Body is a request body. Release wipes it, so no reference to Bytes may be used afterwards.
 type Body struct {
 	Bytes []byte
 	door  *Door
 	large Slot // nil for a small body
 }
 
-// Release wipes the body and gives its room back.
+// Release wipes the body and releases its buffer and slot.
 func (b *Body) Release() {
 	if b.Bytes == nil {
 		return
@@ -40,19 +40,19 @@ func (b *Body) Release() {
 		b.large.Release()
 		b.large = nil
 	}
-	if len(full) == firstBuffer {
-		b.door.buffers.pool.Put((*[firstBuffer]byte)(full))
+	if len(full) == initialBufferSize {
+		b.door.buffers.pool.Put((*[initialBufferSize]byte)(full))
 	}
 }
 
-// codings are those that a body may be compressed with: https://www.iana.org/assignments/http-parameters. Other values of
-// Content-Encoding say nothing of its bytes (clients of AWS send "amz-1.0").
-var codings = []string{"gzip", "x-gzip", "deflate", "br", "zstd", "compress", "x-compress", "dcb", "dcz"}
+// compressionCodings lists the content codings that compress a body: https://www.iana.org/assignments/http-parameters.
+// Other values of Content-Encoding do not affect the bytes; for example, AWS clients send "amz-1.0".
+var compressionCodings = []string{"gzip", "x-gzip", "deflate", "br", "zstd", "compress", "x-compress", "dcb", "dcz"}
 
 // checkEncoding refuses a compressed body, because a decompressor would keep plaintext in buffers that cannot be wiped.
 func checkEncoding(w http.ResponseWriter, value string) error {
 	for coding := range strings.SplitSeq(value, ",") {
-		if coding = strings.ToLower(strings.TrimSpace(coding)); slices.Contains(codings, coding) {
+		if coding = strings.ToLower(strings.TrimSpace(coding)); slices.Contains(compressionCodings, coding) {
 			w.Header().Set("Accept-Encoding", "identity") // RFC 9110, 15.5.16
 			return kms.Errorf(kms.CodeUnsupportedEncoding, "The body is compressed (Content-Encoding: %s). Send it as it is, without that header.", coding)
 		}
@@ -60,8 +60,8 @@ func checkEncoding(w http.ResponseWriter, value string) error {
 	return nil
 }
 
-// ReadBody reads the whole body, which must not be compressed, must arrive within the body timeout and hold at most the body
-// limit. It never holds more than 64 KiB for a request unless one of the LargeBodies places is free.
+// ReadBody reads the whole body. The body must not be compressed, must arrive within the body timeout and must not
+// exceed the body limit. A request can buffer more than 64 KiB only if one of the LargeBodies slots is free.
 func (d *Door) ReadBody(w http.ResponseWriter, q *http.Request) (b Body, err error) {
 	if q.ContentLength == 0 {
 		return b, nil
@@ -74,14 +74,14 @@ func (d *Door) ReadBody(w http.ResponseWriter, q *http.Request) (b Body, err err
 	if q.ContentLength > d.bodyLimit {
 		return b, d.tooLarge(w)
 	}
-	// Without a deadline a slow sender holds its buffer as long as it likes. net/http lifts it at the
-	// body's end. A writer that has no deadlines (a recorder in a test) has no slow senders either.
+	// Without a deadline, a slow sender could hold its buffer indefinitely. net/http clears the deadline at the end of
+	// the body. The error is ignored because a writer without deadlines, such as a test recorder, has no slow senders.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(d.bodyTimeout))
 	b.door = d
-	if first, ok := d.buffers.pool.Get().(*[firstBuffer]byte); ok {
+	if first, ok := d.buffers.pool.Get().(*[initialBufferSize]byte); ok {
 		b.Bytes = first[:0]
 	} else {
-		b.Bytes = make([]byte, 0, firstBuffer)
+		b.Bytes = make([]byte, 0, initialBufferSize)
 	}
 	if err := b.fill(q); err != nil {
 		b.Release()
@@ -117,11 +117,11 @@ func (b *Body) fill(q *http.Request) error {
 	}
 }
 
-// grow quadruples the buffer and leaves nothing in the old one.
+// grow quadruples the buffer and wipes the old buffer.
 func (b *Body) grow(q *http.Request) error {
 	size := min(4*cap(b.Bytes), int(b.door.bodyLimit)+1)
-	if size > smallBody && b.large == nil {
-		if b.large = b.door.Acquire(b.door.large, q); b.large == nil {
+	if size > maxSmallBody && b.large == nil {
+		if b.large = b.door.Acquire(b.door.largeBodies, q); b.large == nil {
 			return errLargeBusy
 		}
 	}

@@ -13,20 +13,20 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// maxDepth is how deep objects and arrays may nest. A policy document needs 6.
+// maxDepth is the maximum nesting depth of objects and arrays. A policy document needs 6.
 const maxDepth = 32
 
-// maxValues is how many values a body may have. Decoded, each takes many times the three bytes that it takes to send it, and
-// bodies are decoded before anybody is authenticated. The largest secret can have 16,000.
+// maxValues is the maximum number of values in a body. A value can be sent in three bytes but takes many times that
+// once decoded, and bodies are decoded before authentication. The largest secret can have 16,000 values.
 const maxValues = 50_000
 
-// Decode decodes a body into v, a pointer to a struct; an empty body is an empty object. Everything
-// that two readers could take for different things is refused with CodeInvalidRequest: duplicate
-// names, names in another case, invalid UTF-8, unknown members, loose base64, trailing data. The
-// message names the member and never its value.
+// Decode decodes a body into v, which must point to a struct. An empty body counts as an empty object. Input that two
+// parsers could interpret differently is rejected with CodeInvalidRequest: duplicate names, names in the wrong case,
+// invalid UTF-8, unknown fields, non-canonical base64 and trailing data. The error message names the field but never
+// includes its value.
 func Decode(body []byte, v any) error { return decode(body, v, json.RejectUnknownMembers(true)) }
 
-// DecodeExtensible is Decode for messages to which senders may add members: unknown ones are skipped.
+// DecodeExtensible is like Decode, but skips unknown fields. Use it for messages to which senders may add fields.
 func DecodeExtensible(body []byte, v any) error { return decode(body, v) }
 
 func decode(body []byte, v any, options ...json.Options) error {
@@ -51,7 +51,7 @@ func decode(body []byte, v any, options ...json.Options) error {
 	return nil
 }
 
-// checkShape refuses a body that nests too deeply or has too many values, on any bytes.
+// checkShape rejects a body that nests too deeply or has too many values. The body need not be valid JSON.
 func checkShape(body []byte) error {
 	depth, values, quoted := 0, 1, false
 	for i := 0; i < len(body); i++ {
@@ -67,7 +67,8 @@ func checkShape(body []byte) error {
 			}
 		case c == ',':
 			if values++; values > maxValues {
-				return kms.Errorf(kms.CodeValidation, "The body has more than %d values.", maxValues) // as for any list that is too long
+				// the same code as for any list that is too long
+				return kms.Errorf(kms.CodeValidation, "The body has more than %d values.", maxValues)
 			}
 		case c == '}' || c == ']':
 			depth--
@@ -82,7 +83,7 @@ func decodeError(err error) error {
 	}
 	var corrupt base64.CorruptInputError
 	if semantic, ok := errors.AsType[*json.SemanticError](err); ok {
-		name := member(semantic.JSONPointer)
+		name := quoteField(semantic.JSONPointer)
 		switch {
 		case errors.Is(err, json.ErrUnknownName):
 			return refuse("The body holds the unknown member %s.", name)
@@ -95,7 +96,7 @@ func decodeError(err error) error {
 	if syntactic, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
 		switch {
 		case errors.Is(err, jsontext.ErrDuplicateName):
-			return refuse("The body holds the member %s twice.", member(syntactic.JSONPointer))
+			return refuse("The body holds the member %s twice.", quoteField(syntactic.JSONPointer))
 		case strings.Contains(syntactic.Err.Error(), "UTF-8"):
 			return refuse("The body is not valid UTF-8 at byte %d.", syntactic.ByteOffset)
 		default:
@@ -109,7 +110,7 @@ func isBytes(e *json.SemanticError) bool {
 	return e.JSONKind == '"' && e.GoType != nil && e.GoType.Kind() == reflect.Slice
 }
 
-// member renders a JSON pointer for a message.
-func member(p jsontext.Pointer) string {
+// quoteField formats a JSON pointer as a field name for an error message.
+func quoteField(p jsontext.Pointer) string {
 	return "\"" + kms.Printable(strings.TrimPrefix(string(p), "/")) + "\""
 }

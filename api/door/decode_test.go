@@ -59,7 +59,7 @@ func TestDecodeRefuses(t *testing.T) {
 	}
 }
 
-// Where senders may add members, unknown ones are skipped; nothing else is looser, inside of them neither.
+// DecodeExtensible skips unknown fields. It is as strict as Decode in every other way, even inside the skipped fields.
 func TestDecodeExtensible(t *testing.T) {
 	var r kms.EncryptRequest
 	if err := DecodeExtensible([]byte(`{"new":{"a":[1,null]},"plaintext":"aGk=","Plaintext":"eA=="}`), &r); err != nil || string(r.Plaintext) != "hi" {
@@ -92,7 +92,7 @@ func TestDecodeAccepts(t *testing.T) {
 	}
 }
 
-// A file that Windows saved looks like a JSON object to its sender, so the refusal names what cannot be seen.
+// A byte-order mark, as Windows writes it, is invisible to the sender, so the error must name it.
 func TestDecodeNamesByteOrderMarks(t *testing.T) {
 	for _, body := range []string{"\uFEFF{}", "\xff\xfe{\x00}\x00", "\xfe\xff\x00{\x00}"} {
 		if err := Decode([]byte(body), &kms.Empty{}); kms.CodeOf(err) != kms.CodeInvalidRequest || !strings.Contains(err.Error(), "byte-order mark") {
@@ -101,7 +101,7 @@ func TestDecodeNamesByteOrderMarks(t *testing.T) {
 	}
 }
 
-// A decoded request must not change when the body's room is wiped and used again.
+// A decoded request must not change when the body's buffer is wiped and reused.
 func TestDecodeKeepsNothingOfTheBody(t *testing.T) {
 	body := []byte(`{"plaintext":"aGk=","encryption_context":{"name":"value"},"encryption_algorithm":"SYMMETRIC_DEFAULT"}`)
 	var r kms.EncryptRequest
@@ -114,8 +114,8 @@ func TestDecodeKeepsNothingOfTheBody(t *testing.T) {
 	}
 }
 
-// FuzzDecode checks over every request type that refusals are the client's error, and that what is
-// accepted means the same to a decoder that is not strict.
+// FuzzDecode checks, for every request type, that decoding errors are client errors and that accepted input means the
+// same to a lenient decoder.
 func FuzzDecode(f *testing.F) {
 	for _, seed := range []string{
 		`{"plaintext":"aGk=","encryption_context":{"a":"b"},"encryption_algorithm":"SYMMETRIC_DEFAULT"}`,

@@ -8,3 +8,9 @@ type Place = Slot
 
 // Deprecated: use NewLimiter.
 var NewGate = NewLimiter
+
+// Deprecated: use NoDoor.
+const OfNone = NoDoor
+
+// Deprecated: use MaxResponseTime.
+const Longest = MaxResponseTime

@@ -1,17 +1,17 @@
-// Package door is the edge that every HTTP door of a node shares: the checks before any route, body
-// limits, strict JSON, the error body, request ids and the server's time limits.
+// Package door holds the code that all HTTP doors of a node share: the checks before routing, body limits, strict JSON
+// decoding, the error body, request ids and the server's timeouts.
 //
-// It promises bounded memory whatever a client sends, one answer in JSON for every request it refuses,
-// and no redirect. It knows no operation and no identity.
+// It guarantees bounded memory whatever a client sends, a JSON response for every request that it rejects, and no
+// redirects. It knows nothing about operations or identities.
 //
-// What net/http cannot read as a request never reaches it and is answered by net/http: 400 (431 for too
-// long a header, 505 for another version) in plain text without a request id, and the connection ends.
-// So are a request line whose percent-encoding is broken, control characters in a header, two
-// different lengths and a missing Host. A connection over the limits is closed without an answer.
+// Requests that net/http cannot parse never reach this package. Examples are broken percent-encoding in the request
+// line, control characters in a header, two different lengths and a missing Host. net/http responds in plain text
+// without a request id and closes the connection. The status is 400, or 431 for an oversized header, or 505 for an
+// unsupported HTTP version. A connection over the limits is closed without a response.
 //
-// Memory that senders can hold without a right to anything: for each open connection its headers and
-// up to 64 KiB of a body, for as long as the time limits allow, and a few larger bodies in all.
+// Unauthenticated clients can hold only this much memory: the headers and up to 64 KiB of body per open connection,
+// until the timeouts expire, and a few larger bodies in total.
 //
-// The invariant that matters most: what the strict decoder accepts has one meaning; duplicate names, invalid UTF-8, unknown members (but
-// for DecodeExtensible) and trailing data are refused, never resolved.
+// The most important invariant is that any input accepted by the strict decoder is unambiguous. Duplicate names,
+// invalid UTF-8, unknown fields (except in DecodeExtensible) and trailing data are rejected, never interpreted.
 package door

@@ -22,60 +22,61 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Limits of a whole server. A handler that legitimately takes longer (a write that waits for every
-// member) moves its own write deadline.
+// These limits apply to a whole server. A handler that legitimately takes longer, such as a write that waits for every
+// member, extends its own write deadline.
 const (
-	headerTimeout = 10 * time.Second // for the request line, the headers, and a body that no handler reads
-	idleTimeout   = 3 * time.Minute  // between requests of a connection
-	writeTimeout  = time.Minute      // from the end of the headers to the end of the answer
+	headerTimeout = 10 * time.Second // for reading the request line, the headers, and a body that no handler reads
+	idleTimeout   = 3 * time.Minute  // between two requests on a connection
+	writeTimeout  = time.Minute      // from the end of the headers to the end of the response
 	headerLimit   = 32 << 10         // bytes of the request line and headers
 	connLimit     = 8192             // open connections
 	sourceLimit   = 1024             // open connections from one address or IPv6 /64
-	unsentLimit   = 64 << 20         // bytes of large answers that wait for their readers
+	unsentLimit   = 64 << 20         // total bytes of large responses that clients have not read yet
 )
 
-// Config bounds a door. The zero value is usable.
+// Config holds the limits and callbacks of a Door. The zero value is usable.
 type Config struct {
-	// Index returns the epoch and index of the node's state, for answers that saw none themselves.
+	// Index returns the epoch and index of the node's state. It is used for responses that did not read the state
+	// themselves.
 	Index func() (epoch, index uint64)
-	// Source returns where a request comes from, by the peer's address and the values of X-Forwarded-For; by
-	// default the peer's address is all that counts.
+	// Source returns the client address of a request, given the peer's address and the values of X-Forwarded-For. By
+	// default only the peer's address is used.
 	Source func(peer string, forwarded []string) string
-	// Refused is told of every request that a door answers with an error by itself, so that it is in no metric of the service's calls.
-	// The door is one of Names, "sys", or OfNone.
+	// Refused is called for every request that a door rejects on its own, because such a request appears in none of the
+	// service's call metrics. door is one of Names, "sys", or NoDoor.
 	Refused     func(door string, code kms.Code)
 	Logger      *slog.Logger
 	BodyLimit   int64         // bytes of a request body, default 1 MiB
-	BodyTimeout time.Duration // for a whole request body, default 10 s
-	LargeBodies int           // requests at a time with a body over 64 KiB, default 32
-	// Concurrency is how many requests all doors together serve at a time, from the end of their bodies on; more are
-	// answered that there are too many. Default 4096.
+	BodyTimeout time.Duration // time allowed for reading a request body, default 10 s
+	LargeBodies int           // concurrent requests with a body over 64 KiB, default 32
+	// Concurrency is the number of requests that all doors together serve at a time. A request counts once its body is
+	// read. Further requests are throttled. The default is 4096.
 	Concurrency int
 }
 
-// Door is the edge that all HTTP doors of one node share. It is safe for concurrent use.
+// Door holds the state and limits that all HTTP doors of a node share. It is safe for concurrent use.
 type Door struct {
-	// Serving lets in as many requests as all doors together serve at a time.
+	// Serving limits the number of requests that all doors together serve at a time.
 	Serving *Limiter
 
-	index       func() (epoch, index uint64)
-	source      func(peer string, forwarded []string) string
-	refused     func(door string, code kms.Code)
-	log         *slog.Logger
-	bodyLimit   int64
-	bodyTimeout time.Duration
-	large       *Limiter          // of requests with a large body
-	unsent      *connlimit.Budget // large answers that are being written
-	buffers     buffers
-	json        []string // header value, shared and never changed
-	noStore     []string // header value, shared and never changed
-	newline     []byte
+	index           func() (epoch, index uint64)
+	source          func(peer string, forwarded []string) string
+	refused         func(door string, code kms.Code)
+	log             *slog.Logger
+	bodyLimit       int64
+	bodyTimeout     time.Duration
+	largeBodies     *Limiter          // limits requests with a large body
+	unsent          *connlimit.Budget // limits large responses that are being written
+	buffers         buffers
+	jsonContentType []string // Content-Type header value; shared and never modified
+	noStore         []string // Cache-Control header value; shared and never modified
+	newline         []byte
 }
 
 // New returns a Door.
 func New(c Config) *Door {
 	d := &Door{index: c.Index, source: c.Source, refused: c.Refused, log: c.Logger, bodyLimit: c.BodyLimit, bodyTimeout: c.BodyTimeout,
-		json: []string{"application/json"}, noStore: []string{"no-store"}, newline: []byte("\n")}
+		jsonContentType: []string{"application/json"}, noStore: []string{"no-store"}, newline: []byte("\n")}
 	if d.index == nil {
 		d.index = func() (uint64, uint64) { return 0, 0 }
 	}
@@ -94,7 +95,7 @@ func New(c Config) *Door {
 	if c.LargeBodies <= 0 {
 		c.LargeBodies = 32
 	}
-	d.large, d.unsent = NewLimiter(c.LargeBodies), connlimit.New(unsentLimit)
+	d.largeBodies, d.unsent = NewLimiter(c.LargeBodies), connlimit.New(unsentLimit)
 	if c.Concurrency <= 0 {
 		c.Concurrency = 4096
 	}
@@ -102,7 +103,7 @@ func New(c Config) *Door {
 	return d
 }
 
-// Index returns the epoch and index of the node's state now.
+// Index returns the current epoch and index of the node's state.
 func (d *Door) Index() (epoch, index uint64) { return d.index() }
 
 // Router returns an empty router on which doors mount their routes. It matches the path as it was
@@ -110,12 +111,13 @@ func (d *Door) Index() (epoch, index uint64) { return d.index() }
 func (d *Door) Router() *mux.Router {
 	r := mux.NewRouter().UseEncodedPath().SkipClean(true).StrictSlash(false)
 	r.NotFoundHandler = http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		d.Refuse(w, q, OfNone, nothingAt(r, q))
+		d.Refuse(w, q, NoDoor, notFoundError(r, q))
 	})
 	return r
 }
 
-// Routed serves by a Router, without the two copies of each request in which mux would pass on its variables. Doors use Variable.
+// Routed returns a handler that dispatches with r, but avoids the two copies of each request that mux makes to pass on
+// path variables. Doors read the variables with Variable instead.
 func Routed(r *mux.Router) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		var found mux.RouteMatch
@@ -126,8 +128,8 @@ func Routed(r *mux.Router) http.Handler {
 	})
 }
 
-// Methods returns the handler of one path: the handler of the request's method, or 405. A GET
-// handler also takes HEAD.
+// Methods returns the handler for one path. It dispatches on the request's method, and responds with 405 if the method
+// has no handler. A GET handler also serves HEAD.
 func (d *Door) Methods(byMethod map[string]http.HandlerFunc) http.Handler {
 	names := make([]string, 0, len(byMethod)+1)
 	for _, m := range []string{"GET", "HEAD", "POST", "PUT", "DELETE"} {
@@ -143,18 +145,18 @@ func (d *Door) Methods(byMethod map[string]http.HandlerFunc) http.Handler {
 		}
 		if serve == nil {
 			w.Header().Set("Allow", allow)
-			d.Refuse(w, q, OfNone, kms.Errorf(kms.CodeMethodNotAllowed, "This path takes %s.", allow))
+			d.Refuse(w, q, NoDoor, kms.Errorf(kms.CodeMethodNotAllowed, "This path takes %s.", allow))
 			return
 		}
 		serve(w, q)
 	})
 }
 
-// Handler puts in front of next what comes before any route: the request id, the trace that the request is part of, the
-// checks of the path, and an answer where next panics.
+// Handler wraps next with the steps that precede routing. It assigns a request id, joins the request's trace and
+// validates the path. It also responds with an error if next panics.
 func (d *Door) Handler(next http.Handler) http.Handler { return d.HandlerWith(next, d.Error) }
 
-// HandlerWith is Handler for a listener whose errors have another form, which fail writes.
+// HandlerWith is like Handler, for a listener with its own error format. fail writes the error responses.
 func (d *Door) HandlerWith(next http.Handler, fail func(http.ResponseWriter, *http.Request, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		w.Header()[wire.HeaderRequestID] = []string{newRequestID()}
@@ -163,9 +165,9 @@ func (d *Door) HandlerWith(next http.Handler, fail func(http.ResponseWriter, *ht
 				q = q.WithContext(trace.With(q.Context(), trace.Request{ID: RequestID(w), Trace: id}))
 			}
 		}
-		defer d.recovered(w, q, fail)
+		defer d.recoverPanic(w, q, fail)
 		if err := checkPath(q); err != nil {
-			d.Refused(OfNone, kms.CodeOf(err))
+			d.Refused(NoDoor, kms.CodeOf(err))
 			fail(w, q, err)
 			return
 		}
@@ -181,7 +183,7 @@ func RequestID(w http.ResponseWriter) string {
 	return ""
 }
 
-// Context returns the context of a request in which log lines name it.
+// Context returns the request's context with the request id attached, so that log lines include the id.
 func Context(w http.ResponseWriter, q *http.Request) context.Context {
 	return trace.With(q.Context(), trace.Request{ID: RequestID(w), Trace: trace.From(q.Context()).Trace})
 }
@@ -195,7 +197,7 @@ func (d *Door) Source(q *http.Request) string {
 	return d.source(peer, q.Header["X-Forwarded-For"])
 }
 
-// Host returns the address of the peer without its port. What a proxy says of others is not looked at.
+// Host returns the address of the peer without its port. It ignores proxy headers.
 func Host(q *http.Request) string {
 	addr := q.RemoteAddr
 	if i := strings.LastIndexByte(addr, ':'); i >= 0 {
@@ -204,7 +206,8 @@ func Host(q *http.Request) string {
 	return strings.Trim(addr, "[]")
 }
 
-func (d *Door) recovered(w http.ResponseWriter, q *http.Request, fail func(http.ResponseWriter, *http.Request, error)) {
+func (d *Door) recoverPanic(w http.ResponseWriter, q *http.Request, fail func(http.ResponseWriter, *http.Request,
+	error)) {
 	p := recover()
 	if p == nil {
 		return
@@ -212,7 +215,7 @@ func (d *Door) recovered(w http.ResponseWriter, q *http.Request, fail func(http.
 	if p == http.ErrAbortHandler {
 		panic(p)
 	}
-	// The panic value may hold anything of the request: only the stack goes to the log.
+	// The panic value may contain request data, so only the stack is logged.
 	d.log.ErrorContext(Context(w, q), "panic in a handler", "method", q.Method, "stack", string(debug.Stack()))
 	fail(w, q, kms.AsError(errPanic{}))
 }
@@ -221,13 +224,13 @@ type errPanic struct{}
 
 func (errPanic) Error() string { return "a handler panicked" }
 
-// checkPath refuses a path that different readers could take for different things.
+// checkPath rejects a path that different parsers could interpret differently.
 func checkPath(q *http.Request) error {
 	sent := q.URL.RawPath
 	if sent == "" {
-		sent = q.URL.Path // it has nothing escaped that matters
+		sent = q.URL.Path // The path has no escapes that affect routing.
 	} else if q.URL.EscapedPath() != sent {
-		// The router would match a re-encoded path, in which an escaped slash is a slash.
+		// The router would match a re-encoded path, in which an escaped slash has become a real slash.
 		return kms.Errorf(kms.CodeInvalidRequest, "The path holds characters that must be percent-encoded.")
 	}
 	if !utf8.ValidString(q.URL.Path) || strings.ContainsFunc(q.URL.Path, func(r rune) bool { return r < 0x20 || r == 0x7f || r == '\\' }) {
@@ -244,14 +247,14 @@ func checkPath(q *http.Request) error {
 	return nil
 }
 
-// Server returns an http.Server for h with the time, size and connection limits of a door; the caller
-// sets TLS and listens.
+// Server returns an http.Server for h with a door's timeouts, size limits and connection limits. The caller configures
+// TLS and starts listening.
 func Server(h http.Handler, logger *slog.Logger) *http.Server {
-	return serverOf(h, logger, connLimit, sourceLimit)
+	return newServer(h, logger, connLimit, sourceLimit)
 }
 
-func serverOf(h http.Handler, logger *slog.Logger, conns, each int) *http.Server {
-	c := &connections{limit: conns, each: each, source: map[netip.Prefix]int{}}
+func newServer(h http.Handler, logger *slog.Logger, conns, each int) *http.Server {
+	c := &connCounter{limit: conns, perSourceLimit: each, bySource: map[netip.Prefix]int{}}
 	s := &http.Server{Handler: h, ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, IdleTimeout: idleTimeout,
 		WriteTimeout: writeTimeout, MaxHeaderBytes: headerLimit, ConnState: c.track, DisableGeneralOptionsHandler: true}
 	if logger != nil {
@@ -260,8 +263,9 @@ func serverOf(h http.Handler, logger *slog.Logger, conns, each int) *http.Server
 	return s
 }
 
-// Lean returns the listener for a Server of the API. The operations of REST and of AWS's clients take the lean path, not only the frequent
-// ones: clients use one connection for all, and a connection that leaves that path does not return.
+// Lean returns the lean listener for an API server. All REST and AWS operations except streams take the lean path, not
+// only the frequent ones. Clients use one connection for all operations, and a connection that leaves the lean path
+// never returns to it.
 func Lean(l net.Listener, s *http.Server) *lean.Listener {
 	var streams []string
 	for _, rt := range wire.Routes() {

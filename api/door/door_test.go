@@ -25,7 +25,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// start serves a door with one route, POST and GET /v1/echo/{name}, that answers the name and the body.
+// start serves a door with one route, POST and GET /v1/echo/{name}, which echoes the name and the body.
 func start(t *testing.T, c Config) (*Door, *httptest.Server) {
 	d := New(c)
 	r := d.Router()
@@ -50,8 +50,8 @@ func start(t *testing.T, c Config) (*Door, *httptest.Server) {
 	return d, s
 }
 
-// raw sends bytes as they are and returns the answer.
-func raw(t *testing.T, s *httptest.Server, request string) (*http.Response, wire.ErrorDetail) {
+// sendRaw sends a request byte for byte and returns the response.
+func sendRaw(t *testing.T, s *httptest.Server, request string) (*http.Response, wire.ErrorDetail) {
 	t.Helper()
 	conn, err := net.Dial("tcp", s.Listener.Addr().String())
 	if err != nil {
@@ -109,7 +109,7 @@ func TestPaths(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			got, e := raw(t, s, get(tt.path))
+			got, e := sendRaw(t, s, get(tt.path))
 			if got.StatusCode != tt.status {
 				t.Fatalf("%s: got %d %+v", tt.path, got.StatusCode, e)
 			}
@@ -126,7 +126,7 @@ func TestPaths(t *testing.T) {
 	}
 }
 
-// A path that there is not is answered with the one that is meant, where there is one.
+// The response for an unknown path suggests the intended path, if there is one.
 func TestPathHints(t *testing.T) {
 	_, s := start(t, Config{})
 	for path, hint := range map[string]string{
@@ -140,33 +140,34 @@ func TestPathHints(t *testing.T) {
 		"/" + strings.Repeat("a/", 15000):     "lists what there is",
 		"/v1/echo" + strings.Repeat("/a", 30): "lists what there is",
 	} {
-		if got, e := raw(t, s, get(path)); got.StatusCode != 404 || !strings.HasSuffix(strings.TrimSuffix(e.Message, "."), hint) {
+		if got, e := sendRaw(t, s, get(path)); got.StatusCode != 404 ||
+			!strings.HasSuffix(strings.TrimSuffix(e.Message, "."), hint) {
 			t.Errorf("%.40s: %d %s", path, got.StatusCode, e.Message)
 		}
 	}
 }
 
-// A compressed body is refused as that; other words in the header say nothing of the body.
+// A compressed body is rejected with its own error. Other Content-Encoding values are ignored.
 func TestCompressedBodies(t *testing.T) {
 	_, s := start(t, Config{})
 	for coding, status := range map[string]int{"gzip": 415, "identity, GZIP": 415, "br": 415, "identity": 200, "amz-1.0": 200, "": 200} {
-		got, e := raw(t, s, post("Content-Length: 2\r\nContent-Encoding: "+coding, "{}"))
+		got, e := sendRaw(t, s, post("Content-Length: 2\r\nContent-Encoding: "+coding, "{}"))
 		if got.StatusCode != status || (status == 415) != (e.Code == kms.CodeUnsupportedEncoding && got.Header.Get("Accept-Encoding") == "identity") {
 			t.Errorf("%q: %d %+v %v", coding, got.StatusCode, e, got.Header)
 		}
 	}
 }
 
-// OPTIONS * is answered as any other request is, and not by net/http.
+// The door responds to OPTIONS * like to any other request, instead of leaving it to net/http.
 func TestGeneralOptions(t *testing.T) {
 	_, s := start(t, Config{})
-	got, e := raw(t, s, strings.Replace(get("*"), "GET", "OPTIONS", 1))
+	got, e := sendRaw(t, s, strings.Replace(get("*"), "GET", "OPTIONS", 1))
 	if got.StatusCode != 404 || e.RequestID == "" || e.RequestID != got.Header.Get(wire.HeaderRequestID) {
 		t.Errorf("got %d %+v", got.StatusCode, e)
 	}
 }
 
-// What net/http cannot read is answered by net/http and never reaches the door.
+// A request that net/http cannot parse gets its response from net/http and never reaches the door.
 func TestUnreadable(t *testing.T) {
 	_, s := start(t, Config{})
 	for _, request := range []string{get("/v1/echo/%zz"), post("Content-Length: 1\r\nContent-Length: 2", "{}"), post("X-A: a\x01b", "")} {
@@ -185,7 +186,7 @@ func TestUnreadable(t *testing.T) {
 
 func TestMethods(t *testing.T) {
 	_, s := start(t, Config{})
-	got, e := raw(t, s, strings.Replace(get("/v1/echo/a"), "GET", "PATCH", 1))
+	got, e := sendRaw(t, s, strings.Replace(get("/v1/echo/a"), "GET", "PATCH", 1))
 	if got.StatusCode != 405 || e.Code != kms.CodeMethodNotAllowed || got.Header.Get("Allow") != "GET, HEAD, POST" {
 		t.Errorf("got %d %+v, Allow %q", got.StatusCode, e, got.Header.Get("Allow"))
 	}
@@ -248,16 +249,16 @@ func TestForeignErrorTellsNothing(t *testing.T) {
 	}
 }
 
-// naming is a log handler that writes which request a line is for.
-type naming struct{ slog.Handler }
+// requestIDHandler is a log handler that adds the request id and the trace id to each line.
+type requestIDHandler struct{ slog.Handler }
 
-func (h naming) Handle(ctx context.Context, r slog.Record) error {
+func (h requestIDHandler) Handle(ctx context.Context, r slog.Record) error {
 	of := trace.From(ctx)
 	r.AddAttrs(slog.String("request", of.ID), slog.String("trace", of.Trace.String()))
 	return h.Handler.Handle(ctx, r)
 }
 
-// Of a request's traceparent lines are named, too; one that is malformed or comes twice is as good as none.
+// Log lines include the trace id from a request's traceparent header. A malformed or repeated header is ignored.
 func TestTraceIsTakenIn(t *testing.T) {
 	const traced = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 	for header, want := range map[string]bool{
@@ -265,8 +266,8 @@ func TestTraceIsTakenIn(t *testing.T) {
 		"Traceparent: " + traced + "-x\r\n": false, "Traceparent: " + traced + "\r\nTraceparent: " + traced + "\r\n": false,
 	} {
 		var log bytes.Buffer
-		_, s := start(t, Config{Logger: slog.New(naming{slog.NewTextHandler(&log, nil)})})
-		_, e := raw(t, s, strings.Replace(get("/v1/panic"), "\r\n", "\r\n"+header, 1))
+		_, s := start(t, Config{Logger: slog.New(requestIDHandler{slog.NewTextHandler(&log, nil)})})
+		_, e := sendRaw(t, s, strings.Replace(get("/v1/panic"), "\r\n", "\r\n"+header, 1))
 		if got := log.String(); strings.Contains(got, "trace=4bf92f3577b34da6a3ce929d0e0e4736") != want || !strings.Contains(got, "request="+e.RequestID) {
 			t.Errorf("%q: %.300s", header, got)
 		}
@@ -275,8 +276,8 @@ func TestTraceIsTakenIn(t *testing.T) {
 
 func TestPanicIsAnswered(t *testing.T) {
 	var log bytes.Buffer
-	_, s := start(t, Config{Logger: slog.New(naming{slog.NewTextHandler(&log, nil)})})
-	got, e := raw(t, s, get("/v1/panic"))
+	_, s := start(t, Config{Logger: slog.New(requestIDHandler{slog.NewTextHandler(&log, nil)})})
+	got, e := sendRaw(t, s, get("/v1/panic"))
 	if got.StatusCode != 500 || e.Code != kms.CodeInternal {
 		t.Errorf("%d %+v", got.StatusCode, e)
 	}
@@ -291,13 +292,13 @@ func post(length string, body string) string {
 
 func TestSlowSender(t *testing.T) {
 	_, s := start(t, Config{BodyTimeout: 30 * time.Millisecond})
-	got, e := raw(t, s, post("Content-Length: 1000", `{"plaintext":`))
+	got, e := sendRaw(t, s, post("Content-Length: 1000", `{"plaintext":`))
 	if got.StatusCode != 400 || e.Code != kms.CodeInvalidRequest || !strings.Contains(e.Message, "30ms") {
 		t.Errorf("%d %+v", got.StatusCode, e)
 	}
 }
 
-// A handler may take longer than the body timeout: the deadline ends with the body.
+// A handler may run longer than the body timeout, because the deadline is cleared once the body has been read.
 func TestBodyDeadlineEnds(t *testing.T) {
 	d := New(Config{BodyTimeout: 20 * time.Millisecond})
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
@@ -335,7 +336,7 @@ func TestBodyCutShort(t *testing.T) {
 	}
 }
 
-// endless is a body that counts what is read of it.
+// endless is an infinite body that counts the bytes read from it.
 type endless struct{ read int64 }
 
 func (e *endless) Read(p []byte) (int, error) {
@@ -346,7 +347,7 @@ func (e *endless) Read(p []byte) (int, error) {
 func TestBodyLimit(t *testing.T) {
 	d, s := start(t, Config{BodyLimit: 1 << 20})
 	t.Run("announced", func(t *testing.T) {
-		got, e := raw(t, s, post("Content-Length: 10485760", ""))
+		got, e := sendRaw(t, s, post("Content-Length: 10485760", ""))
 		if got.StatusCode != 413 || e.Code != kms.CodeTooLarge {
 			t.Errorf("%d %+v", got.StatusCode, e)
 		}
@@ -370,8 +371,8 @@ func TestBodyLimit(t *testing.T) {
 		}
 		body.Release()
 	})
-	if d.large.Inside() != 0 {
-		t.Errorf("%d tokens for large bodies are not back", d.large.Inside())
+	if d.largeBodies.InUse() != 0 {
+		t.Errorf("%d tokens for large bodies are not back", d.largeBodies.InUse())
 	}
 }
 
@@ -411,7 +412,7 @@ func TestReleaseWipes(t *testing.T) {
 	if !bytes.Equal(seen, make([]byte, len(seen))) {
 		t.Errorf("the body is still there: %q", seen)
 	}
-	body.Release() // a second time does nothing
+	body.Release() // A second Release does nothing.
 }
 
 func TestRequestIDs(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 func brokenHandler(http.ResponseWriter, *http.Request) { panic("secret\nplaintext") }
 
-// logLines hands each record of a logger to the test.
+// logLines passes each line of a logger to the test.
 type logLines chan string
 
 func (l logLines) Write(line []byte) (int, error) {

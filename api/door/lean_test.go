@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 )
 
-// The lean path would gather a whole backup in memory.
+// Streaming routes must avoid the lean path, which would buffer a whole backup in memory.
 func TestEveryRouteButStreamsIsLean(t *testing.T) {
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if _, streams := w.(http.Flusher); streams {
@@ -20,7 +20,7 @@ func TestEveryRouteButStreamsIsLean(t *testing.T) {
 	s.Start()
 	defer s.Close()
 	for _, rt := range append(wire.Routes(), wire.Route{Method: "POST", Path: "/"}) {
-		if rt.Text { // metrics
+		if rt.Text { // the metrics route
 			continue
 		}
 		q, _ := http.NewRequest(rt.Method, s.URL+strings.NewReplacer("{", "", "}", "").Replace(rt.Path), nil)

@@ -11,39 +11,42 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Gate lets a number of requests through at a time. A request belongs inside once its body is read and
-// not before: who sends slowly, or says nothing of itself yet, must not keep out who is ready.
+// Limiter limits the number of concurrent requests. Acquire a slot only after the body is read, so that slow clients
+// cannot starve others.
 type Limiter struct {
 	limit   int64
-	inside  atomic.Int64
+	inUse   atomic.Int64
 	refused atomic.Uint64
-	reserve connections // see Door.Enter
+	reserve connCounter // see Door.Acquire
 }
 
-// NewGate returns a gate for limit requests at a time.
+// NewLimiter returns a Limiter that allows limit concurrent requests.
 func NewLimiter(limit int) *Limiter {
-	return &Limiter{limit: int64(limit), reserve: connections{limit: limit / 2, each: limit / 16, source: map[netip.Prefix]int{}}}
+	return &Limiter{limit: int64(limit), reserve: connCounter{limit: limit / 2, perSourceLimit: limit / 16,
+		bySource: map[netip.Prefix]int{}}}
 }
 
-// Enter reports whether a place is free; if so, Leave must follow. Requests use Door.Enter.
+// Acquire takes a slot and reports whether one was free. If so, the caller must call Release. HTTP requests use
+// Door.Acquire instead.
 func (g *Limiter) Acquire() bool {
-	if g.inside.Add(1) <= g.limit {
+	if g.inUse.Add(1) <= g.limit {
 		return true
 	}
-	g.inside.Add(-1)
+	g.inUse.Add(-1)
 	return false
 }
 
-// Place is what a request has in a Gate.
+// Slot is the capacity that a request holds in a Limiter.
 type Slot interface{ Release() }
 
-// Enter is g.Enter with a reserve, so that a source that fills the gate does not keep out the others: there are half as many places
-// again, and one source gets an eighth of those. It returns nil if there is no place.
+// Acquire is like g.Acquire, but falls back to a reserve, so that one source that fills the limiter cannot lock out the
+// others. The reserve has half as many slots as the limit, and each source may use an eighth of the reserve. Acquire
+// returns nil if no slot is free.
 func (d *Door) Acquire(g *Limiter, q *http.Request) Slot {
 	if g.Acquire() {
 		return g
 	}
-	p := reserved{g, connlimit.Source(d.Source(q))}
+	p := reserveSlot{g, connlimit.Source(d.Source(q))}
 	if g.reserve.add(p.from) {
 		return p
 	}
@@ -52,70 +55,69 @@ func (d *Door) Acquire(g *Limiter, q *http.Request) Slot {
 	return nil
 }
 
-type reserved struct {
+type reserveSlot struct {
 	limiter *Limiter
 	from    netip.Prefix
 }
 
-// Leave implements Place.
-func (p reserved) Release() { p.limiter.reserve.remove(p.from) }
+// Release implements Slot.
+func (p reserveSlot) Release() { p.limiter.reserve.remove(p.from) }
 
-// Inside returns how many requests are inside.
-func (g *Limiter) Inside() int { return int(min(g.inside.Load(), g.limit)) }
+// InUse returns the number of slots in use, not counting the reserve.
+func (g *Limiter) InUse() int { return int(min(g.inUse.Load(), g.limit)) }
 
-// Refused returns how many requests were not let in.
+// Refused returns the number of requests that got no slot.
 func (g *Limiter) Refused() uint64 { return g.refused.Load() }
 
-// Busy is the refusal of a request that a gate did not let in.
+// Busy returns the error for a request that got no slot.
 func Busy() error {
 	return kms.Errorf(kms.CodeThrottled, "The node is busy: it serves as many requests as it may. Try again later, or another node.")
 }
 
-// Limit returns how many requests it lets through at a time.
+// Limit returns the maximum number of concurrent requests.
 func (g *Limiter) Limit() int { return int(g.limit) }
 
-// Leave ends what Enter began.
-func (g *Limiter) Release() { g.inside.Add(-1) }
+// Release frees a slot that Acquire took.
+func (g *Limiter) Release() { g.inUse.Add(-1) }
 
-// connections bounds a number of connections, in all and for each source, so that one source
-// cannot take them all.
-type connections struct {
-	limit, each int
+// connCounter limits the number of connections, in total and per source, so that one source cannot take them all.
+type connCounter struct {
+	limit, perSourceLimit int
 
-	mu     sync.Mutex
-	all    int                  // guarded by mu
-	source map[netip.Prefix]int // guarded by mu: no zero values
+	mu       sync.Mutex
+	total    int                  // guarded by mu
+	bySource map[netip.Prefix]int // guarded by mu; holds no zero counts
 }
 
-// track is an http.Server's ConnState: it closes a new connection that is one too many. The server
-// calls it once with StateNew and once with StateClosed for each.
-func (c *connections) track(conn net.Conn, state http.ConnState) {
+// track is a ConnState hook for http.Server that closes a new connection if it exceeds a limit. The server calls it
+// once with StateNew and once with StateClosed for each connection.
+func (c *connCounter) track(conn net.Conn, state http.ConnState) {
 	switch state {
 	case http.StateNew:
-		if !c.add(source(conn)) {
+		if !c.add(connSource(conn)) {
 			conn.Close()
 		}
 	case http.StateClosed:
-		c.remove(source(conn))
+		c.remove(connSource(conn))
 	}
 }
 
 // add counts a connection and reports whether it is within the limits.
-func (c *connections) add(from netip.Prefix) bool {
+func (c *connCounter) add(from netip.Prefix) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.all++
-	c.source[from]++
-	return c.all <= c.limit && c.source[from] <= c.each
+	c.total++
+	c.bySource[from]++
+	return c.total <= c.limit && c.bySource[from] <= c.perSourceLimit
 }
 
-func (c *connections) remove(from netip.Prefix) {
+func (c *connCounter) remove(from netip.Prefix) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.all--
-	if c.source[from]--; c.source[from] == 0 {
-		delete(c.source, from)
+	c.total--
+	if c.bySource[from]--; c.bySource[from] == 0 {
+		delete(c.bySource, from)
 	}
 }
 
-func source(conn net.Conn) netip.Prefix { return connlimit.Source(conn.RemoteAddr().String()) }
+func connSource(conn net.Conn) netip.Prefix { return connlimit.Source(conn.RemoteAddr().String()) }

@@ -32,42 +32,42 @@ func TestSource(t *testing.T) {
 		"[fe80::1%eth0]:80": "fe80::/64",
 	} {
 		addr := net.TCPAddrFromAddrPort(netip.MustParseAddrPort(at))
-		if got := source(addressed{addr: addr}).String(); got != want {
+		if got := connSource(fakeConn{addr: addr}).String(); got != want {
 			t.Errorf("%s is %s", at, got)
 		}
 	}
 	ours, theirs := net.Pipe()
 	defer ours.Close()
 	defer theirs.Close()
-	if source(ours) != (netip.Prefix{}) {
+	if connSource(ours) != (netip.Prefix{}) {
 		t.Error("a pipe has no address")
 	}
 }
 
-// addressed is a connection from addr that tells when it is closed.
-type addressed struct {
+// fakeConn is a connection from addr that records when it is closed.
+type fakeConn struct {
 	net.Conn
 	addr   net.Addr
 	closed *bool
 }
 
-func (c addressed) RemoteAddr() net.Addr { return c.addr }
-func (c addressed) Close() error         { *c.closed = true; return nil }
+func (c fakeConn) RemoteAddr() net.Addr { return c.addr }
+func (c fakeConn) Close() error         { *c.closed = true; return nil }
 
-// TestConnectionLimits opens connections of three sources at limits of 5 in all and 3 each.
+// TestConnectionLimits opens connections from three sources, with limits of 5 in total and 3 per source.
 func TestConnectionLimits(t *testing.T) {
-	c := &connections{limit: 5, each: 3, source: map[netip.Prefix]int{}}
-	open := func(from string) (addressed, bool) {
-		conn := addressed{addr: net.TCPAddrFromAddrPort(netip.MustParseAddrPort(from)), closed: new(bool)}
+	c := &connCounter{limit: 5, perSourceLimit: 3, bySource: map[netip.Prefix]int{}}
+	open := func(from string) (fakeConn, bool) {
+		conn := fakeConn{addr: net.TCPAddrFromAddrPort(netip.MustParseAddrPort(from)), closed: new(bool)}
 		c.track(conn, http.StateNew)
 		return conn, !*conn.closed
 	}
-	var all []addressed
+	var all []fakeConn
 	for i, step := range []struct {
 		from string
 		ok   bool
 	}{{"10.0.0.1:1", true}, {"10.0.0.1:2", true}, {"10.0.0.1:3", true}, {"10.0.0.1:4", false},
-		{"[2001:db8::1]:1", true}, {"10.0.0.2:1", false}} { // the one that was refused counts until it has ended
+		{"[2001:db8::1]:1", true}, {"10.0.0.2:1", false}} { // The refused connection counts until it has been closed.
 		conn, ok := open(step.from)
 		if ok != step.ok {
 			t.Errorf("connection %d from %s: open %v", i, step.from, ok)
@@ -79,17 +79,18 @@ func TestConnectionLimits(t *testing.T) {
 		c.track(conn, http.StateIdle)
 		c.track(conn, http.StateClosed)
 	}
-	if c.all != 0 || len(c.source) != 0 {
-		t.Errorf("%d connections are left, %v", c.all, c.source)
+	if c.total != 0 || len(c.bySource) != 0 {
+		t.Errorf("%d connections are left, %v", c.total, c.bySource)
 	}
 }
 
-// A source that holds as many connections as it may gets no more until one ends.
+// A source at its connection limit cannot open another connection until one is closed.
 func TestServerClosesConnectionsOverTheLimit(t *testing.T) {
 	const each = 3
 	ended := make(chan struct{}, each+2)
 	s := httptest.NewUnstartedServer(nil)
-	s.Config = serverOf(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), slog.New(slog.DiscardHandler), 100, each)
+	s.Config = newServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), slog.New(slog.DiscardHandler),
+		100, each)
 	track := s.Config.ConnState
 	s.Config.ConnState = func(conn net.Conn, state http.ConnState) {
 		track(conn, state)
@@ -123,7 +124,7 @@ func TestServerClosesConnectionsOverTheLimit(t *testing.T) {
 	if err := dial(each); err == nil {
 		t.Fatal("a connection over the limit is served")
 	}
-	<-ended // of that one
+	<-ended // Wait until that connection has ended.
 	first, _ := conns.Load(0)
 	first.(net.Conn).Close()
 	<-ended

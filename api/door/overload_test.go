@@ -15,7 +15,7 @@ import (
 
 func TestAFullGateHasPlacesForOthers(t *testing.T) {
 	d, g := New(Config{}), NewLimiter(32)
-	for range 2 { // the second time with the places that were given back
+	for range 2 { // The second pass reuses the released slots.
 		var places []Slot
 		for source, want := range []int{34, 2, 2, 2, 2, 2, 2, 2, 0} {
 			before := len(places)
@@ -37,13 +37,13 @@ func TestAFullGateHasPlacesForOthers(t *testing.T) {
 	}
 }
 
-// piped is an answer that is written only as fast as it is read.
-type piped struct {
+// pipeWriter is a ResponseWriter whose writes block until they are read.
+type pipeWriter struct {
 	http.ResponseWriter
 	net.Conn
 }
 
-func (p piped) Write(b []byte) (int, error) { return p.Conn.Write(b) }
+func (p pipeWriter) Write(b []byte) (int, error) { return p.Conn.Write(b) }
 
 func TestUnreadAnswersAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -53,7 +53,8 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 			ours, theirs := net.Pipe()
 			go func() {
 				defer ours.Close()
-				d.Send(piped{httptest.NewRecorder(), ours}, &http.Request{RemoteAddr: fmt.Sprintf("192.0.2.%d:1", source)}, body)
+				d.Send(pipeWriter{httptest.NewRecorder(), ours},
+					&http.Request{RemoteAddr: fmt.Sprintf("192.0.2.%d:1", source)}, body)
 			}()
 			synctest.Wait()
 			readers = append(readers, theirs)

@@ -7,15 +7,16 @@ import (
 	"github.com/gorilla/mux"
 )
 
-// Path returns a matcher for the escaped path of a request, which stands for mux's own on the way of
-// every request: it compares segments and needs no regular expression. A segment of template in braces
-// is a variable and takes any segment that is not empty; Variable reads it.
+// Path returns a matcher for the escaped path of a request. It replaces mux's own matcher on the hot path, and compares
+// segments instead of running a regular expression. A segment of template in braces is a variable and matches any
+// non-empty segment. Variable reads its value.
 func Path(template string) mux.MatcherFunc {
 	want := strings.Split(template, "/")
 	head, _, _ := strings.Cut(template, "{")
 	tail := template[strings.LastIndexByte(template, '}')+1:]
 	return func(q *http.Request, _ *mux.RouteMatch) bool {
-		if !strings.HasSuffix(q.URL.Path, tail) || !strings.HasPrefix(q.URL.Path, head) { // as for most routes, and cheaper than escaping
+		// This rejects most routes, and is cheaper than escaping the path.
+		if !strings.HasSuffix(q.URL.Path, tail) || !strings.HasPrefix(q.URL.Path, head) {
 			return false
 		}
 		path := q.URL.EscapedPath()

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 )
 
-// A path must match as mux would match it, with the same variables.
+// Paths must match exactly as they would with mux, and yield the same variables.
 func TestPathMatchesAsMux(t *testing.T) {
 	paths := []string{"", "/", "/v1", "/v1/keys", "/v1/keys/", "/v1/keys//", "/v1//keys", "/v1/keys/k", "/v1/keys/k/", "/v1/keys//encrypt",
 		"/v1/keys/k/encrypt", "/v1/keys/a%2Fb/encrypt", "/v1/keys/a/b/encrypt", "/v1/keys/{key}/encrypt", "/v1/keys/k/encrypt/x",

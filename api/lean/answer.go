@@ -9,121 +9,126 @@ import (
 )
 
 const (
-	maxGathered = 64 << 10        // a body that is declared to be longer is not copied, or each client that does not read would hold a copy
-	maxKept     = 2 * maxGathered // the largest buffer that is kept for another answer
+	// A body with a longer declared length is not buffered. Otherwise every client that does not read would pin a copy.
+	maxBufferedBody = 64 << 10
+	maxPooledBuffer = 2 * maxBufferedBody // largest buffer that is reused for another response
 )
 
-// output is an answer before it is sent. Those in outputs are wiped.
+// output holds a response before it is sent. An output is wiped before it returns to outputPool.
 type output struct{ head, body buffer }
 
-var outputs = sync.Pool{New: func() any { return new(output) }}
+var outputPool = sync.Pool{New: func() any { return new(output) }}
 
-// answer is the http.ResponseWriter of a connection. It gathers an answer, which then leaves with one write.
-type answer struct {
-	*output // nil between requests
-	conn    net.Conn
-	header  http.Header
-	status  int  // 0: not written yet
-	last    bool // the connection ends after it
-	sniff   bool // the handler did not say what the content is
-	long    bool // the body is written as it comes
-	owed    int  // bytes of a long body
+// responseWriter is the http.ResponseWriter of a connection. It buffers a response and sends it in a single write.
+type responseWriter struct {
+	*output    // nil between requests
+	conn       net.Conn
+	header     http.Header
+	status     int  // 0 until the header is written
+	closeAfter bool // the connection closes after this response
+	sniff      bool // the handler set no content type
+	streaming  bool // the body is written through instead of buffered
+	remaining  int  // bytes of a streamed body that are still to be written
 
-	second int64
-	date   []byte // of that second
+	dateSecond int64
+	date       []byte // cached Date header for dateSecond
 }
 
-func (a *answer) begin() { a.output, a.status, a.long = outputs.Get().(*output), 0, false }
+func (a *responseWriter) begin() {
+	a.output, a.status, a.streaming = outputPool.Get().(*output), 0, false
+}
 
-func (a *answer) end() {
+func (a *responseWriter) end() {
 	a.head.wipe()
 	a.body.wipe()
-	if cap(a.head) <= maxKept && cap(a.body) <= maxKept {
-		outputs.Put(a.output)
+	if cap(a.head) <= maxPooledBuffer && cap(a.body) <= maxPooledBuffer {
+		outputPool.Put(a.output)
 	}
 	a.output = nil
 	clear(a.header)
 }
 
 // Header implements http.ResponseWriter.
-func (a *answer) Header() http.Header { return a.header }
+func (a *responseWriter) Header() http.Header { return a.header }
 
-// WriteHeader implements http.ResponseWriter. Interim answers are left out.
-func (a *answer) WriteHeader(status int) {
+// WriteHeader implements http.ResponseWriter. It ignores informational (1xx) statuses.
+func (a *responseWriter) WriteHeader(status int) {
 	if a.status != 0 || status < http.StatusOK {
 		return
 	}
 	_, typed := a.header["Content-Type"]
 	connection := a.header["Connection"]
-	a.status, a.last, a.sniff = status, len(connection) > 0 && connection[0] == "close", !typed && a.header["Content-Encoding"] == nil
+	a.status, a.closeAfter, a.sniff = status, len(connection) > 0 && connection[0] == "close", !typed &&
+		a.header["Content-Encoding"] == nil
 	a.head = strconv.AppendInt(append(a.head, "HTTP/1.1 "...), int64(status), 10)
 	a.head.add(" ", http.StatusText(status), "\r\n")
 	for name, values := range a.header {
-		a.field(name, values)
+		a.addHeader(name, values)
 	}
 	if length := a.header["Content-Length"]; len(length) == 1 && !a.sniff && a.hasBody() {
-		a.owed, _ = strconv.Atoi(length[0])
-		a.long = a.owed > maxGathered
+		a.remaining, _ = strconv.Atoi(length[0])
+		a.streaming = a.remaining > maxBufferedBody
 	}
 }
 
-// field adds a field to the head, unless it is one that flush writes itself or not at all.
-func (a *answer) field(name string, values []string) {
+// addHeader adds a header field to the head. It skips the fields that flush writes itself, and those that must not be
+// sent.
+func (a *responseWriter) addHeader(name string, values []string) {
 	switch {
 	case name == "Content-Length", name == "Transfer-Encoding", name == "Connection", name == "Date":
 	case name == "Content-Type" && a.status == http.StatusNotModified:
-	case len(values) == 1 && word(name, "-") && word(values[0], "-./"):
+	case len(values) == 1 && isWord(name, "-") && isWord(values[0], "-./"):
 		a.head.add(name, ": ", values[0], "\r\n")
-	default: // net/http knows what to make of line ends and the like
-		_ = http.Header{name: values}.Write(&a.head) // a buffer does not fail
+	default: // Let net/http sanitize line breaks and other special characters.
+		_ = http.Header{name: values}.Write(&a.head) // Writing to a buffer cannot fail.
 	}
 }
 
 // Write implements http.ResponseWriter.
-func (a *answer) Write(p []byte) (int, error) {
+func (a *responseWriter) Write(p []byte) (int, error) {
 	switch a.WriteHeader(http.StatusOK); {
 	case !a.hasBody():
 		return 0, http.ErrBodyNotAllowed
-	case !a.long:
+	case !a.streaming:
 		return a.body.Write(p)
-	case len(p) > a.owed:
+	case len(p) > a.remaining:
 		return 0, http.ErrContentLength
 	}
-	a.flush(a.owed) // not before: doors account for the time in Write
+	a.flush(a.remaining) // The head is flushed here and not earlier, because doors account for the time spent in Write.
 	n, err := a.conn.Write(p)
-	a.owed -= n
+	a.remaining -= n
 	return n, err
 }
 
-func (a *answer) hasBody() bool {
+func (a *responseWriter) hasBody() bool {
 	return a.status != http.StatusNoContent && a.status != http.StatusNotModified
 }
 
-// SetReadDeadline is for http.ResponseController. The request has been read, so it meets any deadline.
-func (a *answer) SetReadDeadline(time.Time) error { return nil }
+// SetReadDeadline supports http.ResponseController. It does nothing, because the request has already been read.
+func (a *responseWriter) SetReadDeadline(time.Time) error { return nil }
 
-// SetWriteDeadline is for http.ResponseController.
-func (a *answer) SetWriteDeadline(t time.Time) error { return a.conn.SetWriteDeadline(t) }
+// SetWriteDeadline supports http.ResponseController.
+func (a *responseWriter) SetWriteDeadline(t time.Time) error { return a.conn.SetWriteDeadline(t) }
 
-// send writes the answer, and reports whether the connection may take another request.
-func (a *answer) send(last bool) bool {
+// send writes the response, and reports whether the connection can serve another request.
+func (a *responseWriter) send(last bool) bool {
 	a.WriteHeader(http.StatusOK)
-	if a.last = a.last || last; a.long {
-		a.flush(a.owed)
-		return !a.last && a.owed == 0
+	if a.closeAfter = a.closeAfter || last; a.streaming {
+		a.flush(a.remaining)
+		return !a.closeAfter && a.remaining == 0
 	}
 	a.flush(len(a.body))
-	return !a.last
+	return !a.closeAfter
 }
 
-// flush ends the head and writes it, with what was gathered, unless that is done.
-func (a *answer) flush(length int) {
+// flush completes the head and writes it together with the buffered body. It does nothing if the head was already sent.
+func (a *responseWriter) flush(length int) {
 	if len(a.head) == 0 {
 		return
 	}
 	defer a.head.wipe()
-	if now := time.Now(); now.Unix() != a.second {
-		a.second, a.date = now.Unix(), now.UTC().AppendFormat(a.date[:0], "Date: "+http.TimeFormat+"\r\n")
+	if now := time.Now(); now.Unix() != a.dateSecond {
+		a.dateSecond, a.date = now.Unix(), now.UTC().AppendFormat(a.date[:0], "Date: "+http.TimeFormat+"\r\n")
 	}
 	a.head = append(a.head, a.date...)
 	if a.hasBody() {
@@ -133,19 +138,19 @@ func (a *answer) flush(length int) {
 	if a.sniff && len(a.body) > 0 {
 		a.head.add("Content-Type: ", http.DetectContentType(a.body), "\r\n")
 	}
-	if a.last {
+	if a.closeAfter {
 		a.head.add("Connection: close\r\n")
 	}
 	a.head.add("\r\n")
 	a.head.Write(a.body)
 	if _, err := a.conn.Write(a.head); err != nil {
-		a.last = true
+		a.closeAfter = true
 	}
 }
 
 type buffer []byte
 
-// Write implements io.Writer. It leaves nothing behind when the buffer grows.
+// Write implements io.Writer. When the buffer grows, Write wipes the old memory.
 func (b *buffer) Write(p []byte) (int, error) {
 	old := *b
 	if *b = append(old, p...); cap(*b) != cap(old) {

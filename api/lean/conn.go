@@ -13,120 +13,124 @@ import (
 	"time"
 )
 
-// longAgo is a deadline that ends a read at once.
+// longAgo is a deadline in the past, which interrupts a blocked read.
 var longAgo = time.Unix(1, 0)
 
-// conn is a connection until it ends or is handed over. Apart from idle and done, it belongs to the goroutine of serve.
+// conn is a connection that the lean path serves, until it closes or is handed to net/http. Only the goroutine that
+// runs serve uses its fields, except for idle and done.
 type conn struct {
 	net.Conn
 	l    *Listener
-	idle atomic.Bool // no request has begun; whoever resets it decides whether one may
+	idle atomic.Bool // No request has begun. The goroutine that resets the flag decides whether a request may begin.
 	done chan struct{}
 
-	remote string
-	tls    *tls.ConnectionState
-	in     input
-	answer answer
+	remote   string
+	tls      *tls.ConnectionState
+	in       input
+	response responseWriter
 }
 
 func newConn(l *Listener, accepted net.Conn) *conn {
 	c := &conn{Conn: accepted, l: l, done: make(chan struct{})}
 	c.in.conn, c.in.header = accepted, http.Header{}
-	c.answer = answer{conn: accepted, header: http.Header{}}
+	c.response = responseWriter{conn: accepted, header: http.Header{}}
 	return c
 }
 
-// serve answers plain requests. It returns what net/http is to go on with, or nil if the connection is to be closed.
+// serve serves plain requests. It returns the connection that net/http should continue with, or nil if the connection
+// should be closed.
 func (c *conn) serve() net.Conn {
 	s := c.l.server
 	defer func() {
 		c.in.drop(len(c.in.bytes))
 		if p := recover(); p != nil && p != http.ErrAbortHandler && s.ErrorLog != nil {
-			s.ErrorLog.Printf("panic serving %s\n%s", c.remote, debug.Stack()) // its value may hold anything of the request
+			// The panic value is left out, because it may contain request data.
+			s.ErrorLog.Printf("panic serving %s\n%s", c.remote, debug.Stack())
 		}
 	}()
 	c.remote = c.RemoteAddr().String()
 	if secured, ok := c.Conn.(*tls.Conn); ok {
-		if !c.await(s.ReadHeaderTimeout, secured.Handshake) {
-			return secured // which repeats its error to net/http
+		if !c.awaitIdle(s.ReadHeaderTimeout, secured.Handshake) {
+			return secured // The tls.Conn reports the same handshake error to net/http.
 		}
 		c.tls = new(secured.ConnectionState())
 		if p := c.tls.NegotiatedProtocol; p != "" && p != "http/1.1" {
 			return secured
 		}
 	}
-	for limit := s.ReadHeaderTimeout; c.await(limit, c.in.begin); limit = s.IdleTimeout {
-		if !c.in.read() || !c.l.takes(c.in.request.URL.Path) {
-			return c.rest()
+	for limit := s.ReadHeaderTimeout; c.awaitIdle(limit, c.in.begin); limit = s.IdleTimeout {
+		if !c.in.read() || !c.l.servesPath(c.in.request.URL.Path) {
+			return c.rewind()
 		}
-		if !c.exchange() {
+		if !c.serveRequest() {
 			break
 		}
 	}
 	return nil
 }
 
-// await runs a step in which the connection is idle, and reports whether to go on.
-func (c *conn) await(limit time.Duration, step func() error) bool {
-	c.SetDeadline(after(time.Now(), limit)) // TLS also writes while it reads
+// awaitIdle runs step with the connection marked idle, and reports whether to continue serving.
+func (c *conn) awaitIdle(limit time.Duration, step func() error) bool {
+	c.SetDeadline(deadlineAfter(time.Now(), limit)) // Set both deadlines, because a TLS read may also write.
 	c.idle.Store(true)
 	return !c.l.stopping.Load() && step() == nil && c.idle.Swap(false)
 }
 
-func after(now time.Time, limit time.Duration) time.Time {
+func deadlineAfter(now time.Time, limit time.Duration) time.Time {
 	if limit == 0 {
 		return time.Time{}
 	}
 	return now.Add(limit)
 }
 
-// exchange answers the request that was read, and reports whether another may follow.
-func (c *conn) exchange() bool {
-	c.SetWriteDeadline(after(time.Now(), c.l.server.WriteTimeout))
-	ctx := &watch{conn: c.Conn}
+// serveRequest responds to the request that was read, and reports whether another request may follow.
+func (c *conn) serveRequest() bool {
+	c.SetWriteDeadline(deadlineAfter(time.Now(), c.l.server.WriteTimeout))
+	ctx := &requestContext{conn: c.Conn}
 	ctx.Context, ctx.cancel = context.WithCancel(context.Background())
 	q := &c.in.request
 	*q = *q.WithContext(ctx)
 	q.RemoteAddr, q.TLS = c.remote, c.tls
-	c.answer.begin()
+	c.response.begin()
 	defer func() {
-		c.answer.end()
+		c.response.end()
 		c.in.end()
 		c.in.bytes = append(c.in.bytes, ctx.end()...)
 	}()
-	c.l.server.Handler.ServeHTTP(&c.answer, q)
-	return c.answer.send(c.l.stopping.Load())
+	c.l.server.Handler.ServeHTTP(&c.response, q)
+	return c.response.send(c.l.stopping.Load())
 }
 
-// watch is the context of a request, which ends when the client goes away. Finding that out takes a goroutine and a read, so it begins only
-// a while after somebody has asked. Most requests wait for nothing and never ask, and most changes are done by then.
-type watch struct {
+// requestContext is the context of a request, and is canceled when the client disconnects. Detecting a disconnect takes
+// a goroutine and a read, so it starts only watchDelay after the first call of Done or Err. Most requests never call
+// them, and most writes finish within the delay.
+type requestContext struct {
 	context.Context
 	cancel context.CancelFunc
 	conn   net.Conn
 	once   sync.Once
-	timer  *time.Timer // nil: nobody asked
+	timer  *time.Timer // nil until Done or Err is called
 	read   chan []byte
 }
 
-const unwatched = 100 * time.Millisecond
+const watchDelay = 100 * time.Millisecond
 
 // Done implements context.Context.
-func (w *watch) Done() <-chan struct{} {
+func (w *requestContext) Done() <-chan struct{} {
 	w.once.Do(w.begin)
 	return w.Context.Done()
 }
 
 // Err implements context.Context.
-func (w *watch) Err() error {
+func (w *requestContext) Err() error {
 	w.once.Do(w.begin)
 	return w.Context.Err()
 }
 
-func (w *watch) begin() {
+func (w *requestContext) begin() {
 	w.read = make(chan []byte, 1)
 	w.conn.SetReadDeadline(time.Time{})
-	w.timer = time.AfterFunc(unwatched, func() {
+	w.timer = time.AfterFunc(watchDelay, func() {
 		next := make([]byte, 1)
 		n, err := w.conn.Read(next)
 		if err != nil {
@@ -136,8 +140,8 @@ func (w *watch) begin() {
 	})
 }
 
-// end ends the context, and returns what was read of the next request.
-func (w *watch) end() []byte {
+// end cancels the context, and returns any bytes of the next request that were read while watching.
+func (w *requestContext) end() []byte {
 	w.once.Do(func() {})
 	w.cancel()
 	if w.timer == nil || w.timer.Stop() {
@@ -147,8 +151,8 @@ func (w *watch) end() []byte {
 	return <-w.read
 }
 
-// rest returns the connection as it was before the current request was read.
-func (c *conn) rest() net.Conn {
+// rewind returns the connection with the bytes of the current request put back.
+func (c *conn) rewind() net.Conn {
 	r := &rewound{Conn: c.Conn, unread: bytes.Clone(c.in.bytes)}
 	if c.tls != nil {
 		return rewoundTLS{r, c.tls}
@@ -156,7 +160,7 @@ func (c *conn) rest() net.Conn {
 	return r
 }
 
-// rewound is a connection with bytes that were put back.
+// rewound is a connection whose Read first returns bytes that were put back.
 type rewound struct {
 	net.Conn
 	mu     sync.Mutex
@@ -187,7 +191,8 @@ func (r *rewound) Close() error {
 	return r.Conn.Close()
 }
 
-// CloseWrite lets net/http get a refusal through to a client that is still sending.
+// CloseWrite half-closes the connection. net/http needs this to deliver an error response to a client that is still
+// sending.
 func (r *rewound) CloseWrite() error {
 	if half, ok := r.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
@@ -200,5 +205,5 @@ type rewoundTLS struct {
 	state *tls.ConnectionState
 }
 
-// ConnectionState is where net/http takes Request.TLS from.
+// ConnectionState returns the TLS state, from which net/http fills in Request.TLS.
 func (r rewoundTLS) ConnectionState() tls.ConnectionState { return *r.state }

@@ -21,18 +21,20 @@ import (
 	"time"
 )
 
-// port is a listener in memory. A nil connection stands for an error that passes.
-type port struct {
+// memListener is an in-memory listener. A nil connection simulates a temporary error.
+type memListener struct {
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
 }
 
-func newPort() *port { return &port{conns: make(chan net.Conn), closed: make(chan struct{})} }
+func newMemListener() *memListener {
+	return &memListener{conns: make(chan net.Conn), closed: make(chan struct{})}
+}
 
-func (p *port) Addr() net.Addr { return &net.TCPAddr{} }
-func (p *port) Close() error   { p.once.Do(func() { close(p.closed) }); return nil }
-func (p *port) Accept() (net.Conn, error) {
+func (p *memListener) Addr() net.Addr { return &net.TCPAddr{} }
+func (p *memListener) Close() error   { p.once.Do(func() { close(p.closed) }); return nil }
+func (p *memListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-p.conns:
 		if c == nil {
@@ -48,19 +50,20 @@ func notStream(path string) bool { return path != "/stream" }
 
 const headerTimeout, writeTimeout, idleTimeout = 10 * time.Second, time.Minute, 3 * time.Minute
 
-// bench is a server on a clock of the test's own. It echoes bodies, after what the path asks for.
-type bench struct {
+// testServer is a server that runs on the test's fake clock. It performs the action that the path names and then echoes
+// the body.
+type testServer struct {
 	*testing.T
 	server         *http.Server
 	listener       *Listener
-	port           *port
+	port           *memListener
 	log            bytes.Buffer
 	open, canceled atomic.Int64
 }
 
-func onBench(t *testing.T, test func(*bench)) {
+func withTestServer(t *testing.T, test func(*testServer)) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &bench{T: t, port: newPort()}
+		b := &testServer{T: t, port: newMemListener()}
 		b.server = &http.Server{Handler: b, ReadHeaderTimeout: headerTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout, ErrorLog: log.New(&b.log, "", 0),
 			ConnState: func(_ net.Conn, s http.ConnState) {
 				b.open.Add(map[http.ConnState]int64{http.StateNew: 1, http.StateClosed: -1}[s])
@@ -70,23 +73,23 @@ func onBench(t *testing.T, test func(*bench)) {
 		test(b)
 		b.server.Close()
 		synctest.Wait()
-		if n, kept := b.open.Load(), len(b.listener.open()); n != 0 || kept != 0 {
+		if n, kept := b.open.Load(), len(b.listener.openConns()); n != 0 || kept != 0 {
 			t.Errorf("%d connections are still counted, %d kept", n, kept)
 		}
 	})
 }
 
-func (b *bench) ServeHTTP(w http.ResponseWriter, q *http.Request) {
+func (b *testServer) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	io.Copy(w, q.Body)
 	switch q.URL.Path {
 	case "/panic":
 		panic("plaintext")
 	case "/long":
 		w.Header().Set("Content-Type", "a/b")
-		w.Header().Set("Content-Length", fmt.Sprint(maxGathered+1))
+		w.Header().Set("Content-Length", fmt.Sprint(maxBufferedBody+1))
 		w.WriteHeader(http.StatusOK)
 		time.AfterFunc(time.Second, func() { http.NewResponseController(w).SetWriteDeadline(longAgo) })
-		if _, err := w.Write(make([]byte, maxGathered+1)); err != nil {
+		if _, err := w.Write(make([]byte, maxBufferedBody+1)); err != nil {
 			b.canceled.Add(1)
 		}
 	case "/hour":
@@ -99,8 +102,8 @@ func (b *bench) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	}
 }
 
-// send opens a connection and returns when the server has done what it can with the text.
-func (b *bench) send(text string) net.Conn {
+// send opens a connection, writes text, and returns once the server has processed as much of it as it can.
+func (b *testServer) send(text string) net.Conn {
 	ours, theirs := net.Pipe()
 	b.port.conns <- theirs
 	io.WriteString(ours, text)
@@ -108,7 +111,7 @@ func (b *bench) send(text string) net.Conn {
 	return ours
 }
 
-func (b *bench) answered(c net.Conn, want string) *http.Response {
+func (b *testServer) answered(c net.Conn, want string) *http.Response {
 	b.Helper()
 	got, err := http.ReadResponse(bufio.NewReader(c), nil)
 	if err != nil {
@@ -120,7 +123,7 @@ func (b *bench) answered(c net.Conn, want string) *http.Response {
 	return got
 }
 
-func (b *bench) ends(c net.Conn, want time.Duration) {
+func (b *testServer) ends(c net.Conn, want time.Duration) {
 	b.Helper()
 	start := time.Now()
 	if rest, _ := io.ReadAll(c); time.Since(start) != want || len(rest) > 0 {
@@ -129,9 +132,9 @@ func (b *bench) ends(c net.Conn, want time.Duration) {
 }
 
 func TestTimeLimits(t *testing.T) {
-	onBench(t, func(b *bench) {
+	withTestServer(t, func(b *testServer) {
 		b.ends(b.send(""), headerTimeout)
-		b.ends(b.send("POST / HTTP/1.1\r\n"), patience+headerTimeout)
+		b.ends(b.send("POST / HTTP/1.1\r\n"), requestReadTimeout+headerTimeout)
 		idle := b.send(post("/", "", "a"))
 		b.answered(idle, "a")
 		b.ends(idle, idleTimeout)
@@ -144,10 +147,10 @@ func TestTimeLimits(t *testing.T) {
 
 		slow := b.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\n")
 		for range 4 {
-			time.Sleep(patience / 3)
+			time.Sleep(requestReadTimeout / 3)
 			io.WriteString(slow, "a")
 		}
-		if synctest.Wait(); len(b.listener.open()) != 1 {
+		if synctest.Wait(); len(b.listener.openConns()) != 1 {
 			b.Error("a trickle prolongs the patience")
 		}
 		io.WriteString(slow, "b")
@@ -156,26 +159,27 @@ func TestTimeLimits(t *testing.T) {
 }
 
 func TestRequestsThatWait(t *testing.T) {
-	onBench(t, func(b *bench) {
+	withTestServer(t, func(b *testServer) {
 		c := b.send(post("/hour", "", "a"))
 		b.answered(c, "a")
 		io.WriteString(c, post("/hour", "", "b"))
 		go io.WriteString(c, post("/hour", "", "c"))
 		b.answered(c, "b")
-		if synctest.Wait(); b.canceled.Load() != 0 || len(b.listener.open()) != 1 {
+		if synctest.Wait(); b.canceled.Load() != 0 || len(b.listener.openConns()) != 1 {
 			b.Error("a client that is there was given up")
 		}
 		c.Close()
-		time.Sleep(unwatched)
+		time.Sleep(watchDelay)
 		if synctest.Wait(); b.canceled.Load() != 1 {
 			b.Error("a client that went away is waited for")
 		}
 	})
 }
 
-// The doors bound the memory of unread answers by cutting off writes that wait.
+// A long response must block in Write, because the doors limit the memory of unread responses by aborting blocked
+// writes.
 func TestLongAnswerWaitsInWrite(t *testing.T) {
-	onBench(t, func(b *bench) {
+	withTestServer(t, func(b *testServer) {
 		deaf := b.send(post("/long", "", ""))
 		if time.Sleep(2 * time.Second); b.canceled.Load() != 1 {
 			b.Error("the handler's write was not cut off")
@@ -185,7 +189,7 @@ func TestLongAnswerWaitsInWrite(t *testing.T) {
 }
 
 func TestStopping(t *testing.T) {
-	onBench(t, func(b *bench) {
+	withTestServer(t, func(b *testServer) {
 		soon := b.send(post("/hour", "", "a"))
 		time.Sleep(time.Hour - time.Second)
 		silent, long := b.send(""), b.send(post("/hour", "", ""))
@@ -203,7 +207,7 @@ func TestStopping(t *testing.T) {
 }
 
 func TestTroubleEndsOneConnection(t *testing.T) {
-	onBench(t, func(b *bench) {
+	withTestServer(t, func(b *testServer) {
 		b.ends(b.send(post("/panic", "", "half an answer")), 0)
 		if got := b.log.String(); !strings.Contains(got, "panic serving") || strings.Contains(got, "plaintext") {
 			b.Errorf("log: %s", got)
@@ -214,23 +218,27 @@ func TestTroubleEndsOneConnection(t *testing.T) {
 	})
 }
 
-// tap keeps the memory that a connection was given to read into and to write.
-type tap struct {
-	*script
+// bufferSpy is a connection that remembers the buffers passed to Read and Write.
+type bufferSpy struct {
+	*scriptedConn
 	memory [][]byte
 }
 
-func (t *tap) Read(p []byte) (int, error)  { t.memory = append(t.memory, p); return t.script.Read(p) }
-func (t *tap) Write(p []byte) (int, error) { t.memory = append(t.memory, p); return len(p), nil }
+func (t *bufferSpy) Read(p []byte) (int, error) {
+	t.memory = append(t.memory, p)
+	return t.scriptedConn.Read(p)
+}
+func (t *bufferSpy) Write(p []byte) (int, error) { t.memory = append(t.memory, p); return len(p), nil }
 
 func TestBuffersAreWiped(t *testing.T) {
 	for _, path := range []string{"/", "/panic", "/stream"} {
 		for _, n := range []int{1, 2000} {
-			c := &tap{script: &script{text: post(path, "Authorization: secret\r\n", strings.Repeat("secret", n)), piece: 1 << 20, closed: make(chan struct{}, 1)}}
+			c := &bufferSpy{scriptedConn: &scriptedConn{text: post(path, "Authorization: secret\r\n",
+				strings.Repeat("secret", n)), piece: 1 << 20, closed: make(chan struct{}, 1)}}
 			s := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 				for range n {
 					io.CopyN(w, q.Body, 6)
-					c.memory = append(c.memory, w.(*answer).body)
+					c.memory = append(c.memory, w.(*responseWriter).body)
 				}
 				if path == "/panic" {
 					panic(http.ErrAbortHandler)
@@ -251,17 +259,17 @@ func TestBuffersAreWiped(t *testing.T) {
 }
 
 func TestTLS(t *testing.T) {
-	donor := httptest.NewTLSServer(nil) // of a certificate
+	donor := httptest.NewTLSServer(nil) // used only for its certificate
 	donor.Close()
 	inner, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: donor.TLS.Certificates, ClientAuth: tls.RequestClientCert, NextProtos: []string{"h2", "http/1.1"}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := &http.Server{ErrorLog: log.New(io.Discard, "", 0), Handler: http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		_, plain := w.(*answer)
+		_, plain := w.(*responseWriter)
 		fmt.Fprintln(w, q.Proto, plain, len(q.TLS.PeerCertificates))
 		if plain {
-			q.Context().Done() // the read that is interrupted must leave TLS usable
+			q.Context().Done() // Interrupting the read must leave the TLS connection usable.
 		}
 	})}
 	go s.Serve(Listen(inner, s, notStream))

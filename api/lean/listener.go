@@ -1,9 +1,10 @@
-// Package lean serves the plainest HTTP/1.1 requests in front of an http.Server, with that server's handler and at a lower cost. At the
-// first request that is not plain, it hands the connection to the server for good, with every byte of that request.
+// Package lean serves the simplest ("plain") HTTP/1.1 requests in front of an http.Server, using that server's handler
+// at a lower cost. At the first request that is not plain, it hands the connection to the server permanently, including
+// every byte of that request.
 //
-// It promises that the handler gets the request that net/http would give it, and that its own buffers are wiped after each answer. The
-// invariant that matters most: it refuses nothing and repairs nothing, so what a doubtful request means is always net/http's decision.
-// DESIGN.md has the subset and what differs.
+// The handler gets the same request that net/http would give it, and the package wipes its own buffers after each
+// response. It never rejects or repairs a request, so net/http always decides what a doubtful request means. DESIGN.md
+// defines the plain subset and lists the differences.
 package lean
 
 import (
@@ -17,30 +18,33 @@ import (
 	"time"
 )
 
-// Listener serves plain requests itself, and yields the connections that need an http.Server.
+// Listener serves plain requests itself. Its Accept method returns only the connections that need an http.Server.
 type Listener struct {
 	net.Listener
-	server *http.Server
-	takes  func(path string) bool
-	track  func(net.Conn, http.ConnState)
+	server     *http.Server
+	servesPath func(path string) bool
+	track      func(net.Conn, http.ConnState)
 
-	start    sync.Once
-	handed   chan net.Conn
-	failed   chan error
-	closed   chan struct{}
-	stopping atomic.Bool
+	start      sync.Once
+	handedOver chan net.Conn
+	failed     chan error
+	closed     chan struct{}
+	stopping   atomic.Bool
 
 	mu    sync.Mutex
 	conns map[*conn]struct{} // guarded by mu
 }
 
-// Listen returns the listener that s is to serve in place of inner. It uses the Handler, ReadHeaderTimeout, IdleTimeout, WriteTimeout and
-// ErrorLog of s, and wraps its ConnState, which hears StateNew and StateClosed once for each connection, whoever serves it.
+// Listen returns a listener for s to serve instead of inner. It uses the Handler, ReadHeaderTimeout, IdleTimeout,
+// WriteTimeout and ErrorLog of s. It wraps s.ConnState, which is called with StateNew and StateClosed once for each
+// connection, whether this package or s serves it.
 //
-// takes says which paths may be served here. An answer of unknown length is sent when the handler returns, so they cannot be streams.
+// takes reports whether a path may be served here. It must reject paths that stream, because a response of unknown
+// length is sent only when the handler returns.
 func Listen(inner net.Listener, s *http.Server, takes func(path string) bool) *Listener {
-	l := &Listener{Listener: inner, server: s, takes: takes, track: s.ConnState,
-		handed: make(chan net.Conn), failed: make(chan error), closed: make(chan struct{}), conns: map[*conn]struct{}{}}
+	l := &Listener{Listener: inner, server: s, servesPath: takes, track: s.ConnState,
+		handedOver: make(chan net.Conn), failed: make(chan error), closed: make(chan struct{}),
+		conns: map[*conn]struct{}{}}
 	if l.track == nil {
 		l.track = func(net.Conn, http.ConnState) {}
 	}
@@ -52,11 +56,11 @@ func Listen(inner net.Listener, s *http.Server, takes func(path string) bool) *L
 	return l
 }
 
-// Accept returns the next connection that is handed over. Nothing is served before its first call.
+// Accept returns the next connection that is handed to net/http. Serving starts with the first call of Accept.
 func (l *Listener) Accept() (net.Conn, error) {
 	l.start.Do(func() { go l.accept() })
 	select {
-	case c := <-l.handed:
+	case c := <-l.handedOver:
 		return c, nil
 	case err := <-l.failed:
 		return nil, err
@@ -70,7 +74,7 @@ func (l *Listener) accept() {
 		accepted, err := l.Listener.Accept()
 		if err != nil {
 			select {
-			case l.failed <- err: // the server pauses before it asks again, or closes l
+			case l.failed <- err: // The server either backs off before it calls Accept again, or closes l.
 				continue
 			case <-l.closed:
 				return
@@ -97,7 +101,7 @@ func (l *Listener) serve(c *conn) {
 	} else {
 		c.SetDeadline(time.Time{})
 		select {
-		case l.handed <- rest:
+		case l.handedOver <- rest:
 			return
 		case <-l.closed:
 			rest.Close()
@@ -106,22 +110,23 @@ func (l *Listener) serve(c *conn) {
 	l.track(c.Conn, http.StateClosed)
 }
 
-// Close stops accepting and ends idle connections. The others end after their answers.
+// Close stops accepting and ends idle connections. Busy connections end after their current response.
 func (l *Listener) Close() error {
 	if !l.stopping.Swap(true) {
 		close(l.closed)
 	}
-	for _, c := range l.open() {
+	for _, c := range l.openConns() {
 		if c.idle.Swap(false) {
-			c.SetReadDeadline(longAgo) // closing could wait for the peer
+			c.SetReadDeadline(longAgo) // Closing the connection here could block on the peer.
 		}
 	}
 	return l.Listener.Close()
 }
 
-// Drain waits, after Close, for the requests that are served here. When ctx ends it closes their connections.
+// Drain waits, after Close, for the requests that this listener is still serving. If ctx ends first, it closes their
+// connections.
 func (l *Listener) Drain(ctx context.Context) {
-	for _, c := range l.open() {
+	for _, c := range l.openConns() {
 		select {
 		case <-c.done:
 		case <-ctx.Done():
@@ -130,7 +135,7 @@ func (l *Listener) Drain(ctx context.Context) {
 	}
 }
 
-func (l *Listener) open() []*conn {
+func (l *Listener) openConns() []*conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Collect(maps.Keys(l.conns))

@@ -12,38 +12,39 @@ import (
 	"time"
 )
 
-// Limits of a plain request.
+// These are the limits of a plain request.
 const (
-	maxHead    = 16 << 10    // bytes up to the body
-	maxFields  = 64          // header lines
-	maxRequest = 64 << 10    // bytes with the body
-	patience   = time.Second // from its first byte to its last
+	maxHead            = 16 << 10    // bytes before the body
+	maxFields          = 64          // header lines
+	maxRequest         = 64 << 10    // bytes including the body
+	requestReadTimeout = time.Second // from the first byte of a request to its last
 )
 
-// large has wiped buffers for requests that do not fit into that of their connection.
-var large = sync.Pool{New: func() any { return new([maxRequest]byte) }}
+// largeBufferPool holds wiped buffers for requests that do not fit into their connection's own buffer.
+var largeBufferPool = sync.Pool{New: func() any { return new([maxRequest]byte) }}
 
-// input is what was read from a connection and not answered yet.
+// input holds the bytes that were read from a connection and not yet responded to.
 type input struct {
 	conn    net.Conn
-	bytes   []byte // from the first byte of the current request on; in small, or in one of large
-	at      int    // how far it is parsed
-	waiting bool   // patience is running
-	method  string // of the request before
+	bytes   []byte // starts at the current request; backed by small or by a buffer from largeBufferPool
+	pos     int    // parse position in bytes
+	waiting bool   // the requestReadTimeout deadline is set
+	method  string // method of the previous request
 	small   [4 << 10]byte
 
-	// The current request and its parts. Each request of the connection has the same memory.
+	// These fields hold the current request. All requests of the connection reuse them.
 	request http.Request
 	url     url.URL
 	header  http.Header
-	values  [16]string // of header, as long as they fit
+	values  [16]string // backing array for the values of header, as long as they fit
 	body    body
 }
 
-// begin waits for the start of a request. Like net/http, it lets a later request begin with its fourth byte, and skips line ends among those
-// after a POST. If net/http gets this request, it takes it for the first and does neither.
+// begin waits for the start of a request. Like net/http, it considers a later request started only once four bytes have
+// arrived, and after a POST it skips leading line breaks among those bytes. net/http would do neither for a request
+// that is handed over, because it sees that request as the first.
 func (in *input) begin() error {
-	in.at, in.waiting = 0, false
+	in.pos, in.waiting = 0, false
 	start := 4
 	if in.method == "" {
 		start, in.bytes = 1, in.small[:0]
@@ -58,43 +59,44 @@ func (in *input) begin() error {
 	return nil
 }
 
-// more reads on, and reports whether anything came.
-func (in *input) more() bool {
+// readMore reads more bytes from the connection, and reports whether any arrived.
+func (in *input) readMore() bool {
 	if !in.waiting {
 		in.waiting = true
-		in.conn.SetReadDeadline(time.Now().Add(patience))
+		in.conn.SetReadDeadline(time.Now().Add(requestReadTimeout))
 	}
 	if len(in.bytes) == cap(in.bytes) && cap(in.bytes) < maxRequest {
-		in.bytes = append(large.Get().(*[maxRequest]byte)[:0], in.bytes...)
+		in.bytes = append(largeBufferPool.Get().(*[maxRequest]byte)[:0], in.bytes...)
 		clear(in.small[:])
 	}
-	n, _ := in.conn.Read(in.bytes[len(in.bytes):cap(in.bytes)]) // net/http will meet an error that lasts
+	// If the error persists, net/http sees it after the handover.
+	n, _ := in.conn.Read(in.bytes[len(in.bytes):cap(in.bytes)])
 	in.bytes = in.bytes[:len(in.bytes)+n]
 	return n > 0
 }
 
-// end forgets the request that was answered.
+// end wipes the request that was just served.
 func (in *input) end() {
-	in.drop(in.at)
+	in.drop(in.pos)
 	clear(in.header)
 	clear(in.values[:])
 	in.request, in.url, in.body = http.Request{}, url.URL{}, body{}
 }
 
-// drop wipes the first n bytes and moves the others up.
+// drop wipes the first n bytes and moves the remaining bytes to the front.
 func (in *input) drop(n int) {
 	left := copy(in.bytes, in.bytes[n:])
 	clear(in.bytes[left:])
 	if in.bytes = in.bytes[:left]; left == 0 && cap(in.bytes) == maxRequest {
-		large.Put((*[maxRequest]byte)(in.bytes[:maxRequest]))
+		largeBufferPool.Put((*[maxRequest]byte)(in.bytes[:maxRequest]))
 		in.bytes = in.small[:0]
 	}
 }
 
-// line returns the next line of the head, if it is printable ASCII and ends with CRLF. Each line is a string of its own, so that whoever
-// keeps a name from the path does not keep the credentials in memory with it.
-func (in *input) line() (string, bool) {
-	for end := in.at; ; {
+// readLine returns the next line of the head, if it is printable ASCII and ends with CRLF. Each line is a separate
+// string, so that code that retains a name from the path does not also keep the credentials in memory.
+func (in *input) readLine() (string, bool) {
+	for end := in.pos; ; {
 		b := in.bytes
 		for end < len(b) && b[end] >= ' ' && b[end] <= '~' {
 			end++
@@ -103,32 +105,33 @@ func (in *input) line() (string, bool) {
 		case end+2 > maxHead, end < len(b) && b[end] != '\r':
 			return "", false
 		case end+2 <= len(b):
-			line := string(b[in.at:end])
-			in.at = end + 2
+			line := string(b[in.pos:end])
+			in.pos = end + 2
 			return line, b[end+1] == '\n'
-		case !in.more():
+		case !in.readMore():
 			return "", false
 		}
 	}
 }
 
-// read reads a whole request and reports whether it is plain. It drops nothing.
+// read reads a whole request and reports whether it is plain. It keeps all bytes in the buffer, so that the request can
+// still be handed over.
 func (in *input) read() bool {
 	q := &in.request
-	if !in.target(q) || !in.fields(q) {
+	if !in.readRequestLine(q) || !in.readHeaders(q) {
 		return false
 	}
-	end := in.at + int(q.ContentLength)
+	end := in.pos + int(q.ContentLength)
 	for end > len(in.bytes) {
-		if end > maxRequest || !in.more() {
+		if end > maxRequest || !in.readMore() {
 			return false
 		}
 	}
 	if q.Body = http.NoBody; q.ContentLength > 0 {
-		in.body.Reset(in.bytes[in.at:end])
+		in.body.Reset(in.bytes[in.pos:end])
 		q.Body = &in.body
 	}
-	in.at, in.method = end, q.Method
+	in.pos, in.method = end, q.Method
 	return true
 }
 
@@ -137,8 +140,8 @@ type body struct{ bytes.Reader }
 // Close implements io.Closer.
 func (*body) Close() error { return nil }
 
-func (in *input) target(q *http.Request) bool {
-	line, ok := in.line()
+func (in *input) readRequestLine(q *http.Request) bool {
+	line, ok := in.readLine()
 	q.Method, line, _ = strings.Cut(line, " ")
 	q.RequestURI, q.Proto, _ = strings.Cut(line, " ")
 	q.ProtoMajor, q.ProtoMinor = 1, 1
@@ -151,7 +154,7 @@ func (in *input) target(q *http.Request) bool {
 		return false
 	}
 	var err error
-	if word(q.RequestURI, "/-") { // nothing is escaped, and there is no query
+	if isWord(q.RequestURI, "/-") { // The URI has no escapes and no query.
 		in.url.Path, q.URL = q.RequestURI, &in.url
 	} else {
 		q.URL, err = url.ParseRequestURI(q.RequestURI)
@@ -159,22 +162,22 @@ func (in *input) target(q *http.Request) bool {
 	return err == nil
 }
 
-func (in *input) fields(q *http.Request) bool {
+func (in *input) readHeaders(q *http.Request) bool {
 	q.Header = in.header
 	values := in.values[:0]
 	for range maxFields {
-		line, ok := in.line()
+		line, ok := in.readLine()
 		if !ok || line == "" {
 			return ok && q.Host != ""
 		}
 		name, value, ok := strings.Cut(line, ":")
-		if !ok || !word(name, "-_") {
+		if !ok || !isWord(name, "-_") {
 			return false
 		}
 		name, value = http.CanonicalHeaderKey(name), strings.Trim(value, " ")
 		switch name {
 		case "Host":
-			if q.Host != "" || !word(value, "-_.:[]") {
+			if q.Host != "" || !isWord(value, "-_.:[]") {
 				return false
 			}
 			q.Host = value
@@ -197,8 +200,8 @@ func (in *input) fields(q *http.Request) bool {
 	return false
 }
 
-// word reports whether s is not empty and has only letters, digits and the given marks.
-func word(s, marks string) bool {
+// isWord reports whether s is non-empty and contains only letters, digits and the characters in marks.
+func isWord(s, marks string) bool {
 	for _, c := range []byte(s) {
 		if !alphanumeric[c] && strings.IndexByte(marks, c) < 0 {
 			return false
@@ -207,7 +210,8 @@ func word(s, marks string) bool {
 	return s != ""
 }
 
-// alphanumeric is a table because a processor cannot predict comparisons on random ids.
+// alphanumeric marks the ASCII letters and digits. A lookup table avoids branches, which the CPU would mispredict on
+// random ids.
 var alphanumeric = func() (is [256]bool) {
 	for c := range is {
 		is[c] = 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'

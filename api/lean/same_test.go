@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// script is a connection that delivers a text in pieces and then ends.
-type script struct {
+// scriptedConn is a connection that delivers a text in pieces and then ends.
+type scriptedConn struct {
 	net.Conn
 	text   string
 	piece  int
@@ -23,7 +23,7 @@ type script struct {
 	closed chan struct{}
 }
 
-func (s *script) Read(p []byte) (int, error) {
+func (s *scriptedConn) Read(p []byte) (int, error) {
 	if s.text == "" {
 		return 0, io.EOF
 	}
@@ -32,20 +32,21 @@ func (s *script) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-func (s *script) Write(p []byte) (int, error)      { return s.out.Write(p) }
-func (s *script) Close() error                     { s.closed <- struct{}{}; return nil }
-func (s *script) CloseWrite() error                { return s.Close() }
-func (s *script) LocalAddr() net.Addr              { return &net.TCPAddr{Port: 1} }
-func (s *script) RemoteAddr() net.Addr             { return &net.TCPAddr{Port: 2} }
-func (s *script) SetDeadline(time.Time) error      { return nil }
-func (s *script) SetReadDeadline(time.Time) error  { return nil }
-func (s *script) SetWriteDeadline(time.Time) error { return nil }
+func (s *scriptedConn) Write(p []byte) (int, error)      { return s.out.Write(p) }
+func (s *scriptedConn) Close() error                     { s.closed <- struct{}{}; return nil }
+func (s *scriptedConn) CloseWrite() error                { return s.Close() }
+func (s *scriptedConn) LocalAddr() net.Addr              { return &net.TCPAddr{Port: 1} }
+func (s *scriptedConn) RemoteAddr() net.Addr             { return &net.TCPAddr{Port: 2} }
+func (s *scriptedConn) SetDeadline(time.Time) error      { return nil }
+func (s *scriptedConn) SetReadDeadline(time.Time) error  { return nil }
+func (s *scriptedConn) SetWriteDeadline(time.Time) error { return nil }
 
-// play returns everything that the handler and the client get of a text, and how many requests took the lean path.
+// play sends a text to a server. It returns everything that the handler and the client observed, and the number of
+// requests that took the lean path.
 func play(text string, piece int, lean bool) (seen []string, plain int) {
 	var methods []string
 	s := &http.Server{DisableGeneralOptionsHandler: true, MaxHeaderBytes: 32 << 10, Handler: http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		if _, ok := w.(*answer); ok {
+		if _, ok := w.(*responseWriter); ok {
 			plain++
 		}
 		if q.Header["Ask"] != nil {
@@ -66,7 +67,7 @@ func play(text string, piece int, lean bool) (seen []string, plain int) {
 			w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 		}
 		if off, err := strconv.ParseInt(query.Get("long"), 10, 8); err == nil {
-			body = make([]byte, 2*maxGathered)
+			body = make([]byte, 2*maxBufferedBody)
 			w.Header().Set("Content-Type", "a/b")
 			w.Header().Set("Content-Length", strconv.Itoa(len(body)+int(off)))
 		}
@@ -76,14 +77,14 @@ func play(text string, piece int, lean bool) (seen []string, plain int) {
 		}
 		w.Write(body)
 	})}
-	port := newPort()
+	port := newMemListener()
 	var l net.Listener = port
 	if lean {
 		l = Listen(port, s, notStream)
 	}
 	go s.Serve(l)
 	defer s.Close()
-	c := &script{text: text, piece: piece, closed: make(chan struct{}, 8)}
+	c := &scriptedConn{text: text, piece: piece, closed: make(chan struct{}, 8)}
 	port.conns <- c
 	<-c.closed
 	for answers := bufio.NewReader(&c.out); ; {
@@ -97,7 +98,7 @@ func play(text string, piece int, lean bool) (seen []string, plain int) {
 		body, err := io.ReadAll(got.Body)
 		_, undated := http.ParseTime(got.Header.Get("Date"))
 		got.Header.Del("Date")
-		got.Header.Del("Content-Length") // net/http sends long answers in chunks
+		got.Header.Del("Content-Length") // net/http sends long responses in chunks, without this header.
 		seen = append(seen, fmt.Sprintf("%d %q %q %v %v %v", got.StatusCode, got.Header, body, err, got.Close, undated != nil))
 	}
 }
@@ -121,8 +122,8 @@ var usual = post("/v1/encrypt", "Authorization: Basic YTpi\r\n", `{"plaintext":"
 func with(field string) string      { return post("/", field+"\r\n", "0\r\n\r\n") }
 func changed(old, to string) string { return strings.Replace(usual, old, to, 1) }
 
-// sized is a request of n bytes.
-func sized(n int) string {
+// requestOfSize returns a request that is n bytes long.
+func requestOfSize(n int) string {
 	body := strings.Repeat("x", n)
 	return post("/", "", body[len(post("/", "", body))-n:])
 }
@@ -130,7 +131,8 @@ func sized(n int) string {
 var plainRequests = []string{usual, "\r\n\r\n" + usual, "GET /a%2Fb?c=d HTTP/1.1\r\nhost:[::1]:1\r\n\r\n", changed("POST", "PUT"), changed("POST", "DELETE"),
 	with("x-amz_DATE:  a: b  "), with("Empty:"), with("Connection: Keep-Alive"), with("Ask: 1"), changed(": 20", ": 020"), post("//a/../b#c", "", ""), post("/", "", usual),
 	post("/?status=204", "", "a"), post("/?status=304", "", "a"), post("/?status=499&length", "", "a"), post("/?echo=a%0d%0aB:+c&echo=d", "", ""),
-	post("/?long=0", "", ""), sized(4095), sized(4096), sized(4097), sized(maxRequest), with("Token: " + strings.Repeat("t", 9000))}
+	post("/?long=0", "", ""), requestOfSize(4095), requestOfSize(4096), requestOfSize(4097), requestOfSize(maxRequest),
+	with("Token: " + strings.Repeat("t", 9000))}
 
 var otherRequests = []string{changed("POST", "HEAD"), changed("POST", "post"), changed("1.1", "1.0"), changed("1.1", "1.1 "), changed(" /", "  /"), "\r\n\r\n\r\n" + usual,
 	changed(" /", " http://other/"), post("*", "", ""), post("/%zz", "", ""), post("/é", "", ""), post("/stream", "", "a"), "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
@@ -139,7 +141,8 @@ var otherRequests = []string{changed("POST", "HEAD"), changed("POST", "post"), c
 	with("Transfer-Encoding: chunked"), with("transfer-encoding: identity"), with("Transfer-Encoding : chunked"), with("A: b\nTransfer-Encoding: chunked"),
 	with("Trailer: A"), with("Expect: 100-continue"), with("Upgrade: h2c"), with("Pragma: no-cache"), with("Connection: close"), with("Connection: keep-alive, close"),
 	with("A: b\r\n c: d"), with("A: b\rxC: d"), with("A:\tb"), with("A: \x00"), with("A: \x7f"), with("A"), with(": b"), with("A: b\r\na: c"), strings.ReplaceAll(usual, "\r", ""),
-	sized(maxRequest + 1), with("A: " + strings.Repeat("a", maxHead)), with("A: " + strings.Repeat("a", 50<<10))}
+	requestOfSize(maxRequest + 1), with("A: " + strings.Repeat("a", maxHead)),
+	with("A: " + strings.Repeat("a", 50<<10))}
 
 func TestWhatIsPlain(t *testing.T) {
 	for want, requests := range map[int][]string{3: plainRequests, 2: {post("/?close", "", "a"), post("/?long=1", "", ""), post("/?long=-1", "", "")}, 1: otherRequests} {
@@ -170,7 +173,7 @@ func FuzzSameAsNetHTTP(f *testing.F) {
 	}
 	f.Add(post("/?status=304&long=0", "", ""), uint16(0))
 	f.Fuzz(func(t *testing.T, text string, piece uint16) {
-		if len(text) < 30<<10 { // net/http's limit for a head depends on what it has buffered
+		if len(text) < 30<<10 { // net/http's header size limit depends on how much it has buffered.
 			same(t, text+usual, int(piece)+1)
 		}
 	})

@@ -30,7 +30,7 @@ const (
 	benchBody = `{"plaintext":"AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=","encryption_context":{"purpose":"bench"}}`
 )
 
-// minimalSeal is the cryptography and the audit line that both sides of the comparison do.
+// minimalSeal does the encryption and the audit write that both sides of the comparison share.
 type minimalSeal struct {
 	key   []byte
 	mu    sync.Mutex
@@ -63,7 +63,7 @@ func (m *minimalSeal) log(line []byte) {
 	m.audit.Write(line)
 }
 
-// Do is a service that only seals and writes the same audit line.
+// Do implements a service that only encrypts and writes the audit line.
 func (m *minimalSeal) Do(_ context.Context, c *gate.Call) (*gate.Result, error) {
 	r := c.Request.(*kms.EncryptRequest)
 	answer := &kms.EncryptAnswer{CiphertextBlob: m.seal(r.Plaintext), EncryptionAlgorithm: kms.AlgorithmSymmetricDefault,
@@ -78,7 +78,7 @@ func (m *minimalSeal) line(key, source string, context map[string]string) []byte
 	return append(line, '\n')
 }
 
-// minimalHandler is the least that an encrypt request can cost on this router.
+// minimalHandler returns the cheapest possible encrypt handler on this router.
 func (m *minimalSeal) minimalHandler() http.Handler {
 	r := mux.NewRouter()
 	r.HandleFunc("/v1/keys/{key}/echo", func(http.ResponseWriter, *http.Request) {}).Methods("POST")
@@ -102,7 +102,7 @@ func (m *minimalSeal) minimalHandler() http.Handler {
 	return r
 }
 
-// sink is a response writer that keeps nothing.
+// sink is a response writer that discards its output.
 type sink struct{ h http.Header }
 
 func (s *sink) Header() http.Header         { return s.h }
@@ -132,8 +132,8 @@ func benchHandler(b *testing.B, h http.Handler) {
 	}
 }
 
-// BenchmarkEncrypt compares the door with the least that a handler could do; both seal and audit the
-// same way, so the difference is the door.
+// BenchmarkEncrypt compares the door with a minimal handler. Both encrypt and audit in the same way, so the difference
+// is the door's overhead.
 func BenchmarkEncrypt(b *testing.B) {
 	m := newMinimalSeal(b)
 	b.Run("minimal", func(b *testing.B) { benchHandler(b, m.minimalHandler()) })

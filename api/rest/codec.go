@@ -11,15 +11,17 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// answerRoom is memory for most answers. Those in rooms are wiped.
-type answerRoom [64 << 10]byte
+// responseBuf is a buffer that is large enough for most responses. A buffer is wiped before it returns to
+// responseBufPool.
+type responseBuf [64 << 10]byte
 
-var rooms = sync.Pool{New: func() any { return new(answerRoom) }}
+var responseBufPool = sync.Pool{New: func() any { return new(responseBuf) }}
 
-// encode renders an answer; a non-nil awaiting stands beside the answer's members. It may use room, which is empty.
-func encode(room []byte, answer any, awaiting []string) ([]byte, error) {
+// encode renders a response as JSON. If awaiting is not nil, it is added as an extra field. encode may append to buf,
+// which must be empty.
+func encode(buf []byte, answer any, awaiting []string) ([]byte, error) {
 	if awaiting == nil {
-		if body := encodeCrypto(room, answer); body != nil {
+		if body := encodeCrypto(buf, answer); body != nil {
 			return body, nil
 		}
 	}
@@ -42,10 +44,10 @@ func encode(room []byte, answer any, awaiting []string) ([]byte, error) {
 	return append(append(body, names...), '}'), nil
 }
 
-// encodeCrypto renders the answers that most requests get, as json.Marshal would and several times as
-// fast; nil for every other answer, and for text that needs escaping.
-func encodeCrypto(room []byte, answer any) []byte {
-	o := writer{b: room}
+// encodeCrypto renders the most common responses exactly as json.Marshal would, but several times faster. It returns
+// nil for any other response, and for text that needs escaping.
+func encodeCrypto(buf []byte, answer any) []byte {
+	o := jsonWriter{b: buf}
 	switch a := answer.(type) {
 	case *kms.EncryptAnswer:
 		o.begin(len(a.CiphertextBlob))
@@ -76,8 +78,8 @@ func encodeCrypto(room []byte, answer any) []byte {
 	return o.end(`"}`)
 }
 
-// batch renders results that are all successes; nil for others.
-func (o *writer) batch(results []kms.BatchResult) []byte {
+// batch renders a batch in which every item succeeded. It returns nil for any other batch.
+func (o *jsonWriter) batch(results []kms.BatchResult) []byte {
 	size := 0
 	for _, r := range results {
 		if r.Error != nil || r.KeyID == "" {
@@ -104,15 +106,16 @@ func (o *writer) batch(results []kms.BatchResult) []byte {
 	return o.end(`]}`)
 }
 
-// writer renders an object of strings; what stands before a value also ends the one before it.
-type writer struct {
+// jsonWriter renders a JSON object of strings. The prefix written before each value includes the closing quote of the
+// previous value.
+type jsonWriter struct {
 	b      []byte
-	escape bool // a text needs escaping
+	escape bool // set if a string needs escaping
 }
 
-func (o *writer) begin(blobs int) { o.b = slices.Grow(o.b, 384+blobs*4/3) }
+func (o *jsonWriter) begin(blobs int) { o.b = slices.Grow(o.b, 384+blobs*4/3) }
 
-func (o *writer) end(with string) []byte {
+func (o *jsonWriter) end(with string) []byte {
 	if o.escape {
 		clear(o.b)
 		return nil
@@ -120,11 +123,11 @@ func (o *writer) end(with string) []byte {
 	return append(o.b, with...)
 }
 
-func (o *writer) bytes(before string, value []byte) {
+func (o *jsonWriter) bytes(before string, value []byte) {
 	o.b = base64.StdEncoding.AppendEncode(append(o.b, before...), value)
 }
 
-func (o *writer) text(before, value string) {
+func (o *jsonWriter) text(before, value string) {
 	for _, c := range []byte(value) {
 		if c < 0x20 || c > 0x7e || c == '"' || c == '\\' {
 			o.escape = true
@@ -134,7 +137,7 @@ func (o *writer) text(before, value string) {
 	o.b = append(append(o.b, before...), value...)
 }
 
-func (o *writer) optional(before, value string) {
+func (o *jsonWriter) optional(before, value string) {
 	if value != "" {
 		o.text(before, value)
 	}

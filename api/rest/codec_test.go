@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// The short way must render what the long way renders, or nothing.
+// The fast encoder must produce the same output as the general encoder, or decline.
 func TestEncodeCrypto(t *testing.T) {
 	const arn, id = "arn:aws:kms:us-east-1:000000000000:key/0b2c6c1e-4f57-4f0e-9d3a-3e1d6b0a7c55", "0011"
 	blobs := [][]byte{nil, {}, {0}, {1, 2}, []byte("three"), bytes.Repeat([]byte{0xff}, 4096)}

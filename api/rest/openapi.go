@@ -19,18 +19,18 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// object is one JSON object of the document; encoding/json writes its names sorted.
+// object is one JSON object of the document. encoding/json writes its keys in sorted order.
 type object = map[string]any
 
 // openAPI returns the OpenAPI 3.1 document of the route table. Schemas come from the Go types that
 // the door decodes into and encodes from.
 func openAPI(version string) []byte {
-	g := generator{schemas: object{}, described: descriptions()}
+	g := generator{schemas: object{}, descriptions: descriptions()}
 	paths := object{}
 	var tags []object
 	for _, rt := range wire.Routes() {
-		if !slices.ContainsFunc(tags, func(s object) bool { return s["name"] == subject(rt) }) {
-			tags = append(tags, object{"name": subject(rt)})
+		if !slices.ContainsFunc(tags, func(s object) bool { return s["name"] == routeTag(rt) }) {
+			tags = append(tags, object{"name": routeTag(rt)})
 		}
 		at, ok := paths[rt.Path].(object)
 		if !ok {
@@ -42,7 +42,7 @@ func openAPI(version string) []byte {
 	body, err := json.MarshalIndent(object{
 		"openapi": "3.1.0",
 		"info": object{"title": "Lockstep", "version": version,
-			"description": about},
+			"description": apiDescription},
 		"tags":     tags,
 		"paths":    paths,
 		"security": []any{object{"accessKey": []string{}}, object{"sessionToken": []string{}}},
@@ -57,12 +57,13 @@ func openAPI(version string) []byte {
 		},
 	}, "", "  ")
 	if err != nil {
-		panic("rest: the OpenAPI document does not encode: " + err.Error()) // it holds strings and maps only
+		// The document holds only strings and maps, so this cannot happen.
+		panic("rest: the OpenAPI document does not encode: " + err.Error())
 	}
 	return body
 }
 
-const about = `The REST API of Lockstep, which every node of a cluster serves.
+const apiDescription = `The REST API of Lockstep, which every node of a cluster serves.
 
 Names are in snake_case, bytes in standard base64, times as RFC 3339 has them. What stands in a path is percent-encoded, with %2F for a slash. A listing that has
 more answers next_marker, which gets the next page as marker.
@@ -70,13 +71,14 @@ more answers next_marker, which gets the next page as marker.
 An access key is the user name and password of Basic authentication, or signs requests with AWS Signature Version 4; the token of a session is a
 bearer token. With status 503 nothing was done, and another node may do it. With 504 the change may have been made: send it again with the same Idempotency-Key.`
 
-// subjects group operations by what their paths begin with.
-var subjects = map[string]string{"keys": "Keys", "retire-grant": "Keys", "list-retirable-grants": "Keys", "get-resources": "Keys", "aliases": "Aliases",
+// tagByCollection maps the first path segment after /v1/ to the OpenAPI tag that groups its operations.
+var tagByCollection = map[string]string{"keys": "Keys", "retire-grant": "Keys", "list-retirable-grants": "Keys",
+	"get-resources": "Keys", "aliases": "Aliases",
 	"custom-key-stores": "Key stores", "secrets": "Secrets", "users": "Users", "access-keys": "Users", "groups": "Groups", "roles": "Roles", "policies": "Policies", "policy": "Policies",
 	"oidc-providers": "Identity providers", "trust-anchors": "Identity providers",
 	"assume-role": "Sessions", "assume-role-with-web-identity": "Sessions", "get-session-token": "Sessions", "caller-identity": "Sessions"}
 
-func subject(rt wire.Route) string {
+func routeTag(rt wire.Route) string {
 	switch {
 	case rt.Operation == nil:
 		return "Node"
@@ -84,20 +86,17 @@ func subject(rt wire.Route) string {
 		return "Cryptography"
 	}
 	collection, _, _ := strings.Cut(strings.TrimPrefix(rt.Path, "/v1/"), "/")
-	return cmp.Or(subjects[collection], "Cluster")
+	return cmp.Or(tagByCollection[collection], "Cluster")
 }
 
 type generator struct {
-	schemas   object            // by Go type name
-	described map[string]string // by TYPE, TYPE.Field and "code CODE"
+	schemas      object            // by Go type name
+	descriptions map[string]string // descriptions, keyed by TYPE, TYPE.Field or "code CODE"
 }
 
-// tells adds a description and an example to a schema.
-func tells(schema object, example any, said ...string) object {
+// describe adds a description and an example to a schema.
+func describe(schema object, example any, said ...string) object {
 	said = slices.DeleteFunc(said, func(s string) bool { return s == "" })
-	if len(said) > 1 && strings.HasPrefix(strings.ToLower(said[1]), strings.ToLower(strings.TrimSuffix(said[0], "."))) {
-		said = said[1:] // which says the same and more
-	}
 	if _, has := schema["description"]; !has && len(said) > 0 {
 		schema["description"] = strings.Join(said, " ")
 	}
@@ -107,8 +106,8 @@ func tells(schema object, example any, said ...string) object {
 	return schema
 }
 
-// limits says how long or large a member may be.
-func limits(f *reflect.StructField) string {
+// describeLimits returns a sentence that states the length or value limits of a field, or "".
+func describeLimits(f *reflect.StructField) string {
 	least, most := validate.LimitsOf(f.Tag)
 	t := f.Type
 	if t.Kind() == reflect.Pointer {
@@ -116,7 +115,7 @@ func limits(f *reflect.StructField) string {
 	}
 	unit := " entries"
 	switch {
-	case most == 0, validate.Words(t) != nil:
+	case most == 0, validate.EnumValues(t) != nil:
 		return ""
 	case t.Kind() == reflect.Int:
 		unit = ""
@@ -134,8 +133,8 @@ func limits(f *reflect.StructField) string {
 	return fmt.Sprintf("%d to %d%s.", least, most, unit)
 }
 
-// rights says what an operation asks of its caller, and when it is answered.
-func rights(op *kms.Operation) string {
+// describePermissions returns the text that says which permission an operation needs, and when its response is sent.
+func describePermissions(op *kms.Operation) string {
 	said := "Needs the right to `" + op.Action + "`."
 	if op == kms.OpGetCallerIdentity || op.Open {
 		said = "Needs no right."
@@ -153,7 +152,8 @@ func rights(op *kms.Operation) string {
 func (g *generator) codes() string {
 	var lines []string
 	for _, code := range kms.Codes() {
-		lines = append(lines, fmt.Sprintf("- %d `%s`: %s", door.Status(code), code, g.described["code "+string(code)]))
+		lines = append(lines, fmt.Sprintf("- %d `%s`: %s", door.Status(code), code,
+			g.descriptions["code "+string(code)]))
 	}
 	slices.Sort(lines)
 	return "With the status of each:\n\n" + strings.Join(lines, "\n")
@@ -164,11 +164,11 @@ var pathVariable = regexp.MustCompile(`\{(\w+)\}`)
 func (g *generator) operation(rt wire.Route) object {
 	id := rt.Name
 	if rt.Operation == kms.OpDecrypt && strings.Contains(rt.Path, "{key}") {
-		id += "WithKey" // an operation id is unique
+		id += "WithKey" // Operation ids must be unique.
 	}
-	op := object{"operationId": id, "summary": rt.Summary, "tags": []string{subject(rt)}}
+	op := object{"operationId": id, "summary": rt.Summary, "tags": []string{routeTag(rt)}}
 	if rt.Operation != nil {
-		op["description"] = rights(rt.Operation)
+		op["description"] = describePermissions(rt.Operation)
 	}
 	if params := g.parameters(rt); len(params) > 0 {
 		op["parameters"] = params
@@ -178,7 +178,8 @@ func (g *generator) operation(rt wire.Route) object {
 		_, needed := g.schemas[rt.Request.Name()].(object)["required"]
 		op["requestBody"] = object{"required": needed, "content": jsonContent(body)}
 	}
-	headers := object{wire.HeaderRequestID: object{"schema": object{"type": "string"}, "description": members["request_id"].says}}
+	headers := object{wire.HeaderRequestID: object{"schema": object{"type": "string"},
+		"description": fieldDocs["request_id"].description}}
 	if !rt.Text {
 		headers[wire.HeaderIndex] = object{"schema": object{"type": "string"}, "description": "EPOCH.INDEX of the state that the answer saw."}
 	}
@@ -201,7 +202,8 @@ func (g *generator) operation(rt wire.Route) object {
 	if rt.Operation != nil && rt.Operation.Mutates {
 		accepted := object{"description": "Done; some members may still honour the old state (wait=all with timeout)."}
 		accepted["content"] = jsonContent(object{"allOf": []any{g.ref(rt.Answer), object{"type": "object", "required": []string{"awaiting"}, "properties": object{
-			"awaiting": tells(object{"type": "array", "items": object{"type": "string"}}, nil, members["awaiting"].says)}}}})
+			"awaiting": describe(object{"type": "array", "items": object{"type": "string"}}, nil,
+				fieldDocs["awaiting"].description)}}}})
 		responses["202"] = accepted
 	}
 	op["responses"] = responses
@@ -225,8 +227,9 @@ func (g *generator) parameters(rt wire.Route) (params []any) {
 		for i := range rt.Request.NumField() {
 			f := rt.Request.Field(i)
 			if name := f.Tag.Get("query"); name != "" {
-				add(name, "query", strings.TrimSpace(queryHelp[name]+" "+limits(&f)), strings.HasPrefix(f.Tag.Get("is"), "required"), g.member(&f))
-				if f.Type.Kind() == reflect.Slice { // name=a,b and not name=a&name=b
+				add(name, "query", strings.TrimSpace(queryHelp[name]+" "+describeLimits(&f)),
+					strings.HasPrefix(f.Tag.Get("is"), "required"), g.fieldSchema(&f))
+				if f.Type.Kind() == reflect.Slice { // A list is sent as name=a,b, not as name=a&name=b.
 					p := params[len(params)-1].(object)
 					p["style"], p["explode"] = "form", false
 				}
@@ -245,7 +248,8 @@ func (g *generator) parameters(rt wire.Route) (params []any) {
 	switch {
 	case op.Mutates:
 		add(wire.HeaderIdempotencyKey, "header", "Makes a repeated write one write, for 10 minutes.", false, object{"type": "string", "maxLength": maxIdempotencyKey})
-		add("wait", "query", "all: answer when every member honours the change; none: do not wait.", false, g.words("Wait", []string{"all", "none"}))
+		add("wait", "query", "all: answer when every member honours the change; none: do not wait.", false,
+			g.enumRef("Wait", []string{"all", "none"}))
 		add("timeout", "query", "With wait=all: answer 202 with the members still awaited after this long.", false, object{"type": "string"})
 	case !op.Crypto:
 		add("stale", "query", "true: answer from this node's state without asking the leader, while the node has its lease.", false, object{"type": "boolean"})
@@ -304,17 +308,17 @@ func jsonContent(schema object) object {
 // ref returns a reference to the schema of a struct type.
 func (g *generator) ref(t reflect.Type) object {
 	if _, ok := g.schemas[t.Name()]; !ok {
-		g.schemas[t.Name()] = object{} // ends a recursion
-		g.schemas[t.Name()] = g.structure(t)
+		g.schemas[t.Name()] = object{} // The placeholder stops infinite recursion.
+		g.schemas[t.Name()] = g.structSchema(t)
 	}
 	return object{"$ref": "#/components/schemas/" + t.Name()}
 }
 
-func (g *generator) structure(t reflect.Type) object {
+func (g *generator) structSchema(t reflect.Type) object {
 	properties := object{}
 	var required []string
 	g.fields(t, properties, &required)
-	s := tells(object{"type": "object", "properties": properties}, nil, g.described[t.Name()])
+	s := describe(object{"type": "object", "properties": properties}, nil, g.descriptions[t.Name()])
 	if len(required) > 0 {
 		sort.Strings(required)
 		s["required"] = required
@@ -333,44 +337,45 @@ func (g *generator) fields(t reflect.Type, properties object, required *[]string
 		if name == "-" {
 			continue
 		}
-		m, own := members[t.Name()+"."+name]
+		m, own := fieldDocs[t.Name()+"."+name]
 		if !own {
-			m = members[name]
+			m = fieldDocs[name]
 		}
-		said := []string{m.says, g.described[t.Name()+"."+f.Name], limits(&f)}
+		said := []string{cmp.Or(g.descriptions[t.Name()+"."+f.Name], m.description), describeLimits(&f)}
 		if f.Type == reflect.TypeFor[kms.Code]() {
 			said = append(said, g.codes())
 		}
 		if strings.Join(said, "") == "" {
 			said = append(said, "The "+strings.ReplaceAll(name, "_", " ")+".")
 		}
-		schema := g.member(&f)
-		if !fits(f.Type, m.example) {
+		schema := g.fieldSchema(&f)
+		if !exampleFits(f.Type, m.example) {
 			m.example = nil
 		}
-		properties[name] = tells(schema, m.example, said...)
+		properties[name] = describe(schema, m.example, said...)
 		if !strings.Contains(options, "omitempty") && !strings.Contains(options, "omitzero") {
 			*required = append(*required, name)
 		}
 	}
 }
 
-// member returns the schema of a member of a message, whose tag may allow less than its type.
-func (g *generator) member(f *reflect.StructField) object {
-	if shape, words := validate.WordsOf(f.Tag); words != nil && f.Type.Kind() == reflect.String {
-		return g.words(shape, words)
+// fieldSchema returns the schema of a message field. The field's tag may allow fewer values than its type.
+func (g *generator) fieldSchema(f *reflect.StructField) object {
+	if shape, words := validate.TagEnumValues(f.Tag); words != nil && f.Type.Kind() == reflect.String {
+		return g.enumRef(shape, words)
 	}
 	return g.schema(f.Type)
 }
 
-// words returns a reference to the schema of an enumeration.
-func (g *generator) words(name string, words []string) object {
-	g.schemas[name] = tells(object{"type": "string", "enum": words}, nil, cmp.Or(g.described[name], members[name].says))
+// enumRef registers the schema of an enumeration and returns a reference to it.
+func (g *generator) enumRef(name string, words []string) object {
+	g.schemas[name] = describe(object{"type": "string", "enum": words}, nil,
+		cmp.Or(g.descriptions[name], fieldDocs[name].description))
 	return object{"$ref": "#/components/schemas/" + name}
 }
 
-// fits reports whether an example can be a value of a type: members of one name may have several.
-func fits(t reflect.Type, example any) bool {
+// exampleFits reports whether example is a valid value of type t. Fields with the same name can have different types.
+func exampleFits(t reflect.Type, example any) bool {
 	if example == nil {
 		return true
 	}
@@ -386,7 +391,7 @@ func fits(t reflect.Type, example any) bool {
 	case t.Kind() == reflect.Slice, t.Kind() == reflect.Map:
 		return t.Elem().Kind() == e.Elem().Kind()
 	}
-	words := validate.Words(t)
+	words := validate.EnumValues(t)
 	return words == nil || slices.Contains(words, fmt.Sprint(example))
 }
 
@@ -400,8 +405,8 @@ func hasBody(t reflect.Type) bool {
 }
 
 func (g *generator) schema(t reflect.Type) object {
-	if words := validate.Words(t); words != nil {
-		return g.words(t.Name(), words)
+	if words := validate.EnumValues(t); words != nil {
+		return g.enumRef(t.Name(), words)
 	}
 	switch {
 	case t == reflect.TypeFor[kms.PolicyDocument]():
@@ -412,7 +417,8 @@ func (g *generator) schema(t reflect.Type) object {
 	case t == reflect.TypeFor[time.Time]():
 		return object{"type": "string", "format": "date-time"}
 	case t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
-		return object{"type": "string", "format": "byte", "contentEncoding": "base64"} // OpenAPI 3.0's word, which generators know, and 3.1's
+		// Code generators know "format" from OpenAPI 3.0, and "contentEncoding" is the keyword of 3.1.
+		return object{"type": "string", "format": "byte", "contentEncoding": "base64"}
 	}
 	switch t.Kind() {
 	case reflect.Pointer:

@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// document is as much of an OpenAPI document as the tests look at.
+// document holds the parts of an OpenAPI document that the tests check.
 type document struct {
 	OpenAPI string `json:"openapi"`
 	Info    struct {
@@ -112,11 +112,11 @@ func TestOpenAPIReferencesResolve(t *testing.T) {
 	}
 }
 
-// The document is the reference page: whatever it names it says something of, and its examples are right.
+// The document serves as the API reference, so everything in it must have a description and its examples must be valid.
 func TestOpenAPIDescribesEverything(t *testing.T) {
 	_, text := fetchDocument(t)
 	d := resttest.Parse(t, []byte(text))
-	for _, wrong := range d.Examples() {
+	for _, wrong := range d.CheckExamples() {
 		t.Error(wrong)
 	}
 	for name, s := range d.Components.Schemas {
@@ -155,7 +155,7 @@ func TestOpenAPISchemas(t *testing.T) {
 	}
 }
 
-// What identities, policies and sessions are made of is described as it is sent.
+// The schemas of identities, policies and sessions match their wire format.
 func TestOpenAPIIdentitySchemas(t *testing.T) {
 	d, _ := fetchDocument(t)
 	for at, want := range map[[2]string]string{
@@ -182,7 +182,7 @@ func TestOpenAPIIdentitySchemas(t *testing.T) {
 	}
 }
 
-// The exchange of a token needs no identity; everything else takes an access key or a session token.
+// Exchanging a web identity token needs no credentials. All other operations take an access key or a session token.
 func TestOpenAPISecurity(t *testing.T) {
 	d, text := fetchDocument(t)
 	if s := d.Paths["/v1/assume-role-with-web-identity"]["post"].Security; s == nil || len(*s) != 0 {
@@ -193,7 +193,7 @@ func TestOpenAPISecurity(t *testing.T) {
 	}
 }
 
-// A word that the product knows from a list must be listed in the document.
+// Every enumerated type must have its values listed in the document.
 func TestOpenAPIListsEveryEnumeration(t *testing.T) {
 	plain := map[reflect.Type]bool{reflect.TypeFor[string](): true, reflect.TypeFor[kms.SensitiveString](): true, reflect.TypeFor[kms.Code](): true,
 		reflect.TypeFor[kms.PolicyDocument](): true}
@@ -212,7 +212,7 @@ func TestOpenAPIListsEveryEnumeration(t *testing.T) {
 				walk(typ.Field(i).Type)
 			}
 		case reflect.String:
-			if validate.Words(typ) == nil && !plain[typ] {
+			if validate.EnumValues(typ) == nil && !plain[typ] {
 				t.Errorf("the values of %s are not listed", typ)
 			}
 		}
@@ -247,7 +247,7 @@ func TestOpenAPIListsEveryEnumeration(t *testing.T) {
 	}
 }
 
-// What changes something may be answered before everybody honours it, and nothing else.
+// Exactly the operations that make changes document a 202 response, for a change that not all nodes have applied yet.
 func TestOpenAPIChangesAreAccepted(t *testing.T) {
 	d, _ := fetchDocument(t)
 	for _, rt := range wire.Routes() {
@@ -258,7 +258,7 @@ func TestOpenAPIChangesAreAccepted(t *testing.T) {
 	}
 }
 
-// A list in the query is one parameter with commas.
+// A list in the query string is a single comma-separated parameter.
 func TestOpenAPIListParameter(t *testing.T) {
 	d, _ := fetchDocument(t)
 	for _, p := range d.Paths["/v1/keys/{key}/get-public-key"]["get"].Parameters {

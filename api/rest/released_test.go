@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// described is what of an OpenAPI document is held.
-type described struct {
+// apiSurface holds the parts of an OpenAPI document that must stay compatible.
+type apiSurface struct {
 	Paths      map[string]map[string]method
 	Components struct{ Schemas map[string]schema }
 }
@@ -47,9 +47,9 @@ type schema struct {
 	AllOf, OneOf         []schema
 }
 
-// TestReleased holds the routes, their fields and the error codes against what release 1 had, as the OpenAPI document tells them.
+// TestReleased compares the routes, fields and error codes in the OpenAPI document with those of release 1.
 func TestReleased(t *testing.T) {
-	var d described
+	var d apiSurface
 	if err := json.Unmarshal(openAPI("test"), &d); err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestReleased(t *testing.T) {
 		d.Components.Schemas[name] = s
 	}
 	var now []string
-	taken := map[string]bool{} // schemas of requests
+	taken := map[string]bool{} // schemas that are used in requests
 	for path, methods := range d.Paths {
 		for verb, m := range methods {
 			at := strings.ToUpper(verb) + " " + path
@@ -73,17 +73,17 @@ func TestReleased(t *testing.T) {
 			for _, p := range m.Parameters {
 				text := p.Schema.text()
 				if p.Name == "wait" {
-					text = "" // release 1 did not say that its words are text
+					text = "" // Release 1 did not declare this parameter's values as strings.
 				}
 				takes = append(takes, p.In+":"+p.Name+"="+text)
 				if p.Required {
 					required = append(required, p.Name)
 				}
-				now = append(now, p.Schema.words(at+" "+p.Name)...)
+				now = append(now, p.Schema.enumValues(at+" "+p.Name)...)
 			}
 			for kind, c := range m.RequestBody.Content {
 				takes = append(takes, kind+"="+c.Schema.text())
-				d.reach(c.Schema, taken)
+				d.collectRefs(c.Schema, taken)
 			}
 			for status, r := range m.Responses {
 				answers = append(answers, status)
@@ -101,7 +101,7 @@ func TestReleased(t *testing.T) {
 		var fields []string
 		for field, p := range s.Properties {
 			fields = append(fields, field+"="+p.text())
-			now = append(now, p.words(name+"."+field)...)
+			now = append(now, p.enumValues(name+"."+field)...)
 		}
 		now = append(now, released.Has(name, fields))
 		if taken[name] {
@@ -116,8 +116,8 @@ func TestReleased(t *testing.T) {
 	released.Hold(t, "rest", now)
 }
 
-// inline puts enumerations in the place of references to them: release 1 had them there.
-func (d *described) inline(s *schema) {
+// inline replaces references to enumerations with their definitions, because release 1 had them inline.
+func (d *apiSurface) inline(s *schema) {
 	if of := d.Components.Schemas[strings.TrimPrefix(s.Ref, "#/components/schemas/")]; of.Enum != nil {
 		*s = of
 	}
@@ -130,23 +130,23 @@ func (d *described) inline(s *schema) {
 	}
 }
 
-// reach notes the schemas that s is made of.
-func (d *described) reach(s schema, seen map[string]bool) {
+// collectRefs adds the schemas that s refers to, directly or indirectly, to seen.
+func (d *apiSurface) collectRefs(s schema, seen map[string]bool) {
 	if name := strings.TrimPrefix(s.Ref, "#/components/schemas/"); name != "" && !seen[name] {
 		seen[name] = true
-		d.reach(d.Components.Schemas[name], seen)
+		d.collectRefs(d.Components.Schemas[name], seen)
 	}
 	for _, p := range s.Properties {
-		d.reach(p, seen)
+		d.collectRefs(p, seen)
 	}
 	for _, p := range []*schema{s.Items, s.AdditionalProperties} {
 		if p != nil {
-			d.reach(*p, seen)
+			d.collectRefs(*p, seen)
 		}
 	}
 }
 
-// text names what a schema allows, without blanks.
+// text describes the values that a schema allows, without spaces.
 func (s schema) text() string {
 	switch {
 	case s.Ref != "":
@@ -167,13 +167,13 @@ func (s schema) text() string {
 		return strings.Join(parts, "+")
 	}
 	if s.Encoding != "" || s.Type == "integer" {
-		s.Format = "" // says the same for older generators, or how large a number can become
+		s.Format = "" // The format only repeats the encoding for older generators, or gives an integer's size.
 	}
 	return s.Type + s.Format + s.Encoding
 }
 
-// words lists what a parameter or field may be, where that is an enumeration.
-func (s schema) words(of string) []string {
+// enumValues lists the allowed values of a parameter or field that is an enumeration.
+func (s schema) enumValues(of string) []string {
 	for s.Items != nil {
 		s = *s.Items
 	}

@@ -19,25 +19,25 @@ import (
 )
 
 const (
-	maxWait           = door.Longest
+	maxWait           = door.MaxResponseTime
 	maxIdempotencyKey = 255
 )
 
-// signedServices are the names that a SigV4 scope may have for this door.
+// signedServices lists the service names that this door accepts in a SigV4 scope.
 var signedServices = []string{"kms", "lockstep"}
 
-// binding is how requests of one route are filled. Immutable after bind.
+// binding describes how to fill a route's request struct from an HTTP request. It is immutable after bind.
 type binding struct {
 	route wire.Route
 	path  []field
-	keys  []int // fields that identify a key
+	keys  []int // indexes of the fields that identify a key
 	query map[string]field
 }
 
-// field is one field of the request struct that is not in the body.
+// field is a field of the request struct whose value comes from the path or the query.
 type field struct {
 	index int
-	read  func(path string) string // of a field in the path
+	read  func(path string) string // extracts the value from the path; set only for path fields
 }
 
 func bind(rt wire.Route) *binding {
@@ -58,8 +58,8 @@ func bind(rt wire.Route) *binding {
 	return b
 }
 
-// blank is a call of the route with what is known before anything of it is decoded.
-func (b *binding) blank(d *door.Door, w http.ResponseWriter, q *http.Request) *gate.Call {
+// newCall returns a call for the route with only the fields that are known before the request is decoded.
+func (b *binding) newCall(d *door.Door, w http.ResponseWriter, q *http.Request) *gate.Call {
 	source := d.Source(q)
 	return &gate.Call{
 		Operation: b.route.Operation,
@@ -73,13 +73,13 @@ func (b *binding) blank(d *door.Door, w http.ResponseWriter, q *http.Request) *g
 	}
 }
 
-// call turns a request into a call of the service. Every error is the client's.
+// call turns an HTTP request into a call to the service. Every error that it returns is a client error.
 func (b *binding) call(d *door.Door, w http.ResponseWriter, q *http.Request, body []byte) (*gate.Call, error) {
 	request := reflect.New(b.route.Request).Interface()
 	if err := door.Decode(body, request); err != nil {
 		return nil, err
 	}
-	c := b.blank(d, w, q)
+	c := b.newCall(d, w, q)
 	c.Request = request
 	if len(body) > 0 {
 		c.Auth.BodySHA256 = func() [32]byte { return sha256.Sum256(body) }
@@ -97,10 +97,10 @@ func (b *binding) call(d *door.Door, w http.ResponseWriter, q *http.Request, bod
 		return nil, err
 	}
 	if c.Region == "" {
-		c.Region = sigv4.Region(q.Header) // what is signed for a region is meant for it
+		c.Region = sigv4.Region(q.Header) // Default to the region for which the request was signed.
 	}
 	if c.IdempotencyKey == "" && c.Operation.Mutates {
-		c.IdempotencyKey = sigv4.RetryID(q.Header) // a signed change that is sent again is one change
+		c.IdempotencyKey = sigv4.RetryID(q.Header) // A retry of a signed change must be applied only once.
 	}
 	return c, nil
 }
@@ -111,20 +111,21 @@ func (b *binding) fillPath(c *gate.Call) error {
 	}
 	v := reflect.ValueOf(c.Request).Elem()
 	for _, f := range b.path {
-		// checkPath has seen that the whole path decodes to valid UTF-8.
+		// checkPath has already verified that the whole path decodes to valid UTF-8.
 		s, err := url.PathUnescape(f.read(c.Auth.RawPath))
 		if err != nil {
 			return kms.Errorf(kms.CodeInvalidRequest, "The path is not percent-encoded correctly.")
 		}
 		v.Field(f.index).SetString(b.route.NamePrefix + s)
 		if b.route.NamePrefix != "" && strings.HasPrefix(s, b.route.NamePrefix) {
-			c.OrAlias = s // as answers have it
+			c.OrAlias = s // The path may hold the full alias name, as responses show it.
 		}
 	}
 	return nil
 }
 
-// lowerKeys writes key ids as they are answered. Some languages print UUIDs in capital letters, which AWS KMS refuses.
+// lowerKeys converts key ids to lower case, the form used in responses. Some languages print UUIDs in upper case, which
+// AWS KMS refuses.
 func (b *binding) lowerKeys(request any) {
 	if len(b.keys) == 0 {
 		return
@@ -133,7 +134,7 @@ func (b *binding) lowerKeys(request any) {
 	for _, i := range b.keys {
 		f := v.Field(i)
 		if key := f.String(); !strings.Contains(key, kms.AliasPrefix) {
-			at := strings.LastIndexByte(key, '/') + 1 // of an ARN
+			at := strings.LastIndexByte(key, '/') + 1 // start of the id, if key is an ARN
 			if id := strings.ToLower(key[at:]); id != key[at:] {
 				if _, err := kms.KeyIDBytes(id); err == nil {
 					f.SetString(key[:at] + id)
@@ -143,7 +144,8 @@ func (b *binding) lowerKeys(request any) {
 	}
 }
 
-// fillQuery takes the parameters of the request type and the door's own, each once.
+// fillQuery parses the query parameters of the request type and the door's own options. Each parameter may appear only
+// once.
 func (b *binding) fillQuery(c *gate.Call, raw string) error {
 	values, err := url.ParseQuery(raw)
 	if err != nil {
@@ -170,7 +172,7 @@ func (b *binding) fillQuery(c *gate.Call, raw string) error {
 	return nil
 }
 
-// setField sets a string, a list of strings separated by commas, or a number.
+// setField parses value into a field that is a string, a comma-separated list of strings, or a number.
 func setField(v reflect.Value, name, value string) error {
 	switch v.Kind() {
 	case reflect.String:
@@ -190,8 +192,7 @@ func setField(v reflect.Value, name, value string) error {
 	return nil
 }
 
-// setOption takes the parameters that every route of a kind has: wait and timeout where something is
-// changed, stale where something is read.
+// setOption parses the query parameters that routes have in common: wait and timeout for changes, and stale for reads.
 func (b *binding) setOption(c *gate.Call, name, value string) error {
 	op := b.route.Operation
 	bad := func(want string) error {
@@ -226,16 +227,16 @@ func (b *binding) setOption(c *gate.Call, name, value string) error {
 }
 
 func fillHeaders(c *gate.Call, h http.Header) (err error) {
-	if c.Region, err = single(h, wire.HeaderRegion); err != nil {
+	if c.Region, err = singleHeader(h, wire.HeaderRegion); err != nil {
 		return err
 	}
-	if c.IdempotencyKey, err = single(h, wire.HeaderIdempotencyKey); err != nil {
+	if c.IdempotencyKey, err = singleHeader(h, wire.HeaderIdempotencyKey); err != nil {
 		return err
 	}
 	if len(c.IdempotencyKey) > maxIdempotencyKey || kms.Printable(c.IdempotencyKey) != c.IdempotencyKey {
 		return kms.Errorf(kms.CodeInvalidRequest, "The header %s holds at most %d printable characters.", wire.HeaderIdempotencyKey, maxIdempotencyKey)
 	}
-	minIndex, err := single(h, wire.HeaderMinIndex)
+	minIndex, err := singleHeader(h, wire.HeaderMinIndex)
 	if err != nil || minIndex == "" {
 		return err
 	}
@@ -249,8 +250,8 @@ func fillHeaders(c *gate.Call, h http.Header) (err error) {
 	return nil
 }
 
-// single returns the value of a header that may be given once. name is in canonical form.
-func single(h http.Header, name string) (string, error) {
+// singleHeader returns the value of a header that may appear at most once. name must be in canonical form.
+func singleHeader(h http.Header, name string) (string, error) {
 	switch v := h[name]; len(v) {
 	case 0:
 		return "", nil

@@ -1,8 +1,9 @@
-// Package rest is the REST door: it turns HTTP requests into calls of the service and answers into
-// JSON. It serves wire.Routes and nothing else.
+// Package rest is the REST door. It turns HTTP requests into calls to the service, and responses into JSON. It serves
+// wire.Routes and nothing else.
 //
-// It promises that a request which is not exactly understood is refused before the service sees it, and decides nothing else: identity,
-// rights and state are the service's. The invariant that matters most: an answer leaves only as the service gave it, with the index it saw.
+// A request that the door does not fully understand is refused before the service acts on it. The door makes no other
+// decisions, because identity, permissions and state belong to the service. The most important invariant is that a
+// response is sent exactly as the service returned it, with the index of the state it was based on.
 package rest
 
 import (
@@ -19,36 +20,40 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// Service is what the door calls; *service.Service is one.
+// Service is the interface that the door calls. *service.Service implements it.
 type Service interface {
 	Do(ctx context.Context, c *gate.Call) (*gate.Result, error)
 }
 
-// Config is what New needs.
+// Config configures a Door.
 type Config struct {
 	Service Service
 	Door    *door.Door
-	Version string // of the product, for the OpenAPI document
-	// MaxPlaintext is how many bytes Encrypt takes. Default 4096, as AWS KMS.
+	Version string // the product's version, for the OpenAPI document
+	// MaxPlaintext is the largest plaintext that Encrypt accepts, in bytes. The default is 4096, as at AWS KMS.
 	MaxPlaintext int
 }
 
 // Door serves the operations. It is safe for concurrent use.
 type Door struct {
-	service Service
-	door    *door.Door
-	maxText int           // bytes of a plaintext; 0: the service's default
-	waiting *door.Limiter // for requests with wait=all, a quarter as many as are served besides: each may take as long as the longest lease
-	openapi func() []byte // made when it is asked for
+	service      Service
+	door         *door.Door
+	maxPlaintext int // plaintext size limit in bytes; 0 means the service's default
+	// waiting limits requests with wait=all separately, to a quarter of the normal limit, because each may take as long
+	// as the longest lease.
+	waiting *door.Limiter
+	openapi func() []byte // returns the OpenAPI document, which is built on first use
 }
 
 // New returns the door.
 func New(c Config) *Door {
-	return &Door{service: c.Service, door: c.Door, maxText: c.MaxPlaintext, openapi: sync.OnceValue(func() []byte { return openAPI(c.Version) }),
+	return &Door{service: c.Service, door: c.Door, maxPlaintext: c.MaxPlaintext, openapi: sync.OnceValue(func() []byte {
+		return openAPI(c.Version)
+	}),
 		waiting: door.NewLimiter(max(1, c.Door.Serving.Limit()/4))}
 }
 
-// Waiting is what requests pass that wait for every member.
+// Waiting returns the limiter for requests that wait for every member.
 func (d *Door) Waiting() *door.Limiter { return d.waiting }
 
 // Mount adds the operations' routes and the OpenAPI document to r, in the order of the route table.
@@ -76,7 +81,8 @@ func (d *Door) Mount(r *mux.Router) {
 	}
 }
 
-// handler returns the handler of one route: read, decode, call, answer.
+// handler returns the handler for a route. The handler reads and decodes the request, calls the service and writes the
+// response.
 func (d *Door) handler(rt wire.Route) http.HandlerFunc {
 	b := bind(rt)
 	return func(w http.ResponseWriter, q *http.Request) {
@@ -97,7 +103,7 @@ func (d *Door) handler(rt wire.Route) http.HandlerFunc {
 			d.refuse(w, q, b, err)
 			return
 		}
-		call.MaxPlaintext = d.maxText
+		call.MaxPlaintext = d.maxPlaintext
 		if call.Wait == gate.WaitAll {
 			waiting := d.door.Acquire(d.waiting, q)
 			if waiting == nil {
@@ -106,22 +112,22 @@ func (d *Door) handler(rt wire.Route) http.HandlerFunc {
 			}
 			place.Release()
 			place = waiting
-			door.Extend(w, cmp.Or(call.Timeout, door.Longest))
+			door.Extend(w, cmp.Or(call.Timeout, door.MaxResponseTime))
 		}
 		result, err := d.service.Do(q.Context(), call)
-		d.answer(w, q, b, result, err)
+		d.respond(w, q, b, result, err)
 	}
 }
 
-// refuse answers a request that is not understood or not taken, once the service has recorded it.
+// refuse responds to a request that could not be decoded or admitted, after the service has audited the refusal.
 func (d *Door) refuse(w http.ResponseWriter, q *http.Request, b *binding, err error) {
-	c := b.blank(d.door, w, q)
+	c := b.newCall(d.door, w, q)
 	c.Refused = err
 	result, err := d.service.Do(q.Context(), c)
-	d.answer(w, q, b, result, err)
+	d.respond(w, q, b, result, err)
 }
 
-func (d *Door) answer(w http.ResponseWriter, q *http.Request, b *binding, result *gate.Result, err error) {
+func (d *Door) respond(w http.ResponseWriter, q *http.Request, b *binding, result *gate.Result, err error) {
 	switch {
 	case err != nil && result != nil:
 		d.door.ErrorAt(w, q, result.Epoch, result.Index, err)
@@ -130,8 +136,8 @@ func (d *Door) answer(w http.ResponseWriter, q *http.Request, b *binding, result
 	case b.route.Stream:
 		d.door.Stream(w, q, result.Epoch, result.Index, result.Answer.(*ceremony.SnapshotAnswer).Content)
 	default:
-		room := rooms.Get().(*answerRoom)
-		defer rooms.Put(room)
+		room := responseBufPool.Get().(*responseBuf)
+		defer responseBufPool.Put(room)
 		body, err := encode(room[:0], result.Answer, result.Awaiting)
 		defer clear(body)
 		gate.WipeAnswer(result.Answer)

@@ -26,7 +26,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// fake is a service that keeps the call and answers as told.
+// fake is a service that records the call and returns a preset result.
 type fake struct {
 	call    *gate.Call
 	refused *gate.Call
@@ -34,11 +34,11 @@ type fake struct {
 	err     error
 	do      func(context.Context, *gate.Call) (*gate.Result, error)
 
-	mu sync.Mutex // held while a call is kept: requests that end together write together
+	mu sync.Mutex // guards the recorded calls against concurrent requests
 }
 
 func (f *fake) Do(ctx context.Context, c *gate.Call) (*gate.Result, error) {
-	if c.Refused != nil { // recorded and refused, no more
+	if c.Refused != nil { // Such a call is only audited and refused.
 		f.keep(&f.refused, c)
 		return nil, c.Refused
 	}
@@ -62,10 +62,10 @@ func (f *fake) keep(at **gate.Call, c *gate.Call) {
 	*at = c
 }
 
-func handler(s Service, c Config) http.Handler { return narrow(s, c, 0) }
+func handler(s Service, c Config) http.Handler { return limitedHandler(s, c, 0) }
 
-// narrow is a handler that serves some requests at a time.
-func narrow(s Service, c Config, concurrency int) http.Handler {
+// limitedHandler returns a handler that serves a limited number of requests at a time.
+func limitedHandler(s Service, c Config, concurrency int) http.Handler {
 	d := door.New(door.Config{Index: func() (uint64, uint64) { return 2, 40 }, Concurrency: concurrency})
 	r := d.Router()
 	c.Service, c.Door = s, d
@@ -96,8 +96,8 @@ func errorOf(t *testing.T, w *httptest.ResponseRecorder) wire.ErrorDetail {
 	return body.Error
 }
 
-// sample returns a path of the route with every variable filled.
-func sample(rt wire.Route) string {
+// samplePath returns the route's path with a sample value for every variable.
+func samplePath(rt wire.Route) string {
 	return strings.NewReplacer("{key}", "alias%2Fapp", "{name}", "thing", "{account}", "111122223333",
 		"{id}", "AKIATEST", "{store}", "cks-1", "{secret}", "kv%2Fa", "{policy}", "arn:aws:iam::111122223333:policy%2Fp", "{provider}", "issuer.example%2Frealm").Replace(rt.Path)
 }
@@ -119,7 +119,7 @@ func TestEveryOperationHasARoute(t *testing.T) {
 		}
 		served[rt.Operation] = true
 		f := &fake{}
-		w := send(handler(f, Config{}), rt.Method, sample(rt), "")
+		w := send(handler(f, Config{}), rt.Method, samplePath(rt), "")
 		want := http.StatusOK
 		if rt.Operation.Created {
 			want = http.StatusCreated
@@ -142,7 +142,7 @@ func TestEveryOperationHasARoute(t *testing.T) {
 	}
 }
 
-// Every field of every request must have a place: path, query or body.
+// Every field of every request must be mapped to the path, the query or the body.
 func TestEveryFieldHasAPlace(t *testing.T) {
 	for _, rt := range wire.Routes() {
 		if rt.Operation == nil {
@@ -194,9 +194,11 @@ func TestRequests(t *testing.T) {
 		"retirable":     {"GET", "/v1/list-retirable-grants?retiring_principal=arn:aws:iam::1:root", "", kms.OpListRetirableGrants, &kms.ListRetirableGrantsRequest{RetiringPrincipal: "arn:aws:iam::1:root"}},
 		"filters": {"POST", "/v1/get-resources", `{"tag_filters":[{"key":"a","values":["1","2"]},{"key":"b"}],"limit":5,"marker":"m"}`, kms.OpGetResources,
 			&kms.GetResourcesRequest{TagFilters: []kms.TagFilter{{Key: "a", Values: []string{"1", "2"}}, {Key: "b"}}, ResourcesPerPage: 5, PaginationToken: "m"}},
-		"days":          {"POST", "/v1/keys/k/schedule-deletion", `{"pending_window_in_days":0}`, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: "k", PendingWindowInDays: new(int)}},
-		"update alias":  {"PUT", "/v1/aliases/a%2Fb", `{"target_key_id":"k"}`, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/a/b", TargetKeyID: "k"}},
-		"whole alias":   {"DELETE", "/v1/aliases/alias%2Fa", "", kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/alias/a"}}, // or alias/a: gate.Call.OrAlias
+		"days":         {"POST", "/v1/keys/k/schedule-deletion", `{"pending_window_in_days":0}`, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: "k", PendingWindowInDays: new(int)}},
+		"update alias": {"PUT", "/v1/aliases/a%2Fb", `{"target_key_id":"k"}`, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/a/b", TargetKeyID: "k"}},
+		// or alias/a; see gate.Call.OrAlias
+		"whole alias": {"DELETE", "/v1/aliases/alias%2Fa", "", kms.OpDeleteAlias,
+			&kms.DeleteAliasRequest{AliasName: "alias/alias/a"}},
 		"delete alias":  {"DELETE", "/v1/aliases/a", "", kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/a"}},
 		"listing":       {"GET", "/v1/aliases?key_id=k&limit=5&marker=m%2B", "", kms.OpListAliases, &kms.ListAliasesRequest{KeyID: "k", Limit: 5, Marker: "m+"}},
 		"empty object":  {"POST", "/v1/keys/k/enable", `{}`, kms.OpEnableKey, &kms.KeyRequest{KeyID: "k"}},
@@ -222,7 +224,7 @@ func TestRequests(t *testing.T) {
 			if f.call == nil {
 				t.Fatalf("%d %s", w.Code, w.Body)
 			}
-			if r, ok := f.call.Request.(*kms.ImportKeyMaterialRequest); ok { // the same time in another zone
+			if r, ok := f.call.Request.(*kms.ImportKeyMaterialRequest); ok { // The time was sent in another zone.
 				*r.ValidTo = r.ValidTo.UTC()
 			}
 			if f.call.Operation.For(f.call.Request) != tt.op || !reflect.DeepEqual(f.call.Request, tt.want) {
@@ -258,7 +260,7 @@ func TestOptions(t *testing.T) {
 	}
 }
 
-// A request is for the region that it names, else for the one that it is signed for.
+// A request applies to the region that it names, or else to the region that it is signed for.
 func TestRegionOfSignedRequests(t *testing.T) {
 	f := &fake{}
 	h := handler(f, Config{})
@@ -283,7 +285,7 @@ func TestRegionOfSignedRequests(t *testing.T) {
 	}
 }
 
-// A signed change without an Idempotency-Key has its signature for one, or the invocation id of an SDK.
+// A signed change without an Idempotency-Key uses its signature as the key, or the invocation id of an SDK.
 func TestSignedChanges(t *testing.T) {
 	f := &fake{}
 	h := handler(f, Config{})
@@ -384,7 +386,7 @@ func TestMalformedRequestsNeverReachTheService(t *testing.T) {
 			if f.call != nil {
 				t.Error("the service was called")
 			}
-			// What reaches a route is recorded, with nothing of the request that was not understood.
+			// A request that matches a route is audited, but without the content that could not be parsed.
 			if noRoute := tt.status == 404 || tt.status == 405 || strings.Contains(name, "dot segment"); noRoute != (f.refused == nil) {
 				t.Errorf("recorded: %v", f.refused != nil)
 			} else if f.refused != nil && (f.refused.Request != nil || f.refused.Operation == nil || f.refused.RequestID == "") {
@@ -450,7 +452,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// A caller over the limit gets 429 at once; nobody's request is left waiting.
+// A caller over the limit gets 429 immediately. No request is left waiting.
 func TestConcurrency(t *testing.T) {
 	entered, leave := make(chan struct{}), make(chan struct{})
 	f := &fake{do: func(context.Context, *gate.Call) (*gate.Result, error) {
@@ -458,7 +460,7 @@ func TestConcurrency(t *testing.T) {
 		<-leave
 		return &gate.Result{Answer: &kms.Empty{}}, nil
 	}}
-	h := narrow(f, Config{}, 1)
+	h := limitedHandler(f, Config{}, 1)
 	done := make(chan int)
 	go func() { done <- send(h, "GET", "/v1/keys", "").Code }()
 	<-entered
@@ -476,9 +478,9 @@ func TestConcurrency(t *testing.T) {
 	}
 }
 
-// slow opens n connections whose requests never send their whole body, and returns when the handlers of
-// all are reading it.
-func slow(t *testing.T, s *httptest.Server, entered <-chan struct{}, n int) {
+// openSlowSenders opens n connections whose requests never finish their bodies. It returns once all handlers are
+// reading a body.
+func openSlowSenders(t *testing.T, s *httptest.Server, entered <-chan struct{}, n int) {
 	t.Helper()
 	for range n {
 		conn, err := net.Dial("tcp", s.Listener.Addr().String())
@@ -497,36 +499,36 @@ func slow(t *testing.T, s *httptest.Server, entered <-chan struct{}, n int) {
 	}
 }
 
-// Senders who never finish their bodies take nobody's place.
+// Senders that never finish their bodies do not hold request slots.
 func TestSlowSendersTakeNoPlace(t *testing.T) {
 	const limit = 4
 	entered := make(chan struct{}, 2*limit)
-	h := narrow(&fake{}, Config{}, limit)
+	h := limitedHandler(&fake{}, Config{}, limit)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		q.Body = &told{ReadCloser: q.Body, reading: entered}
+		q.Body = &signalingBody{ReadCloser: q.Body, reading: entered}
 		h.ServeHTTP(w, q)
 	}))
 	t.Cleanup(s.CloseClientConnections)
-	slow(t, s, entered, 2*limit)
+	openSlowSenders(t, s, entered, 2*limit)
 	got, err := http.Post(s.URL+"/v1/keys/k/encrypt", "", strings.NewReader(benchBody))
 	if err != nil || got.StatusCode != 200 {
 		t.Errorf("%v %v", got, err)
 	}
 }
 
-// told is a body that tells when it is read for the first time.
-type told struct {
+// signalingBody is a body that signals when it is first read.
+type signalingBody struct {
 	io.ReadCloser
 	reading chan<- struct{}
 	once    sync.Once
 }
 
-func (b *told) Read(p []byte) (int, error) {
+func (b *signalingBody) Read(p []byte) (int, error) {
 	b.once.Do(func() { b.reading <- struct{}{} })
 	return b.ReadCloser.Read(p)
 }
 
-// Those who wait for every member take no place of the others, and are bounded themselves.
+// Requests that wait for every member do not hold ordinary request slots, and have their own limit.
 func TestWaitsTakeNoPlace(t *testing.T) {
 	entered, leave := make(chan struct{}), make(chan struct{})
 	f := &fake{do: func(_ context.Context, c *gate.Call) (*gate.Result, error) {
@@ -536,7 +538,7 @@ func TestWaitsTakeNoPlace(t *testing.T) {
 		}
 		return &gate.Result{Answer: &kms.KeyAnswer{}}, nil
 	}}
-	h := narrow(f, Config{}, 4) // one may wait
+	h := limitedHandler(f, Config{}, 4) // This limit allows one waiting request.
 	done := make(chan int)
 	go func() { done <- send(h, "POST", "/v1/keys/k/disable?wait=all", "").Code }()
 	<-entered
@@ -556,7 +558,7 @@ func TestWaitsTakeNoPlace(t *testing.T) {
 	}
 }
 
-// A request that waits gives its place to another: Concurrency 1 serves both.
+// A waiting request releases its slot, so a concurrency of 1 can serve a second request.
 func TestAWaitLeavesItsPlace(t *testing.T) {
 	var h http.Handler
 	inside := 0
@@ -566,7 +568,7 @@ func TestAWaitLeavesItsPlace(t *testing.T) {
 		}
 		return &gate.Result{Answer: &kms.KeyAnswer{}}, nil
 	}}
-	h = narrow(f, Config{}, 1)
+	h = limitedHandler(f, Config{}, 1)
 	if w := send(h, "POST", "/v1/keys/k/disable?wait=all", ""); w.Code != 200 || inside != 200 {
 		t.Errorf("the wait %d, one meanwhile %d", w.Code, inside)
 	}
@@ -596,8 +598,8 @@ func TestWaitAllOutlivesTheWriteTimeout(t *testing.T) {
 	}
 }
 
-// FuzzRequest sends any path, query, headers and body through the whole door: no panic, no redirect,
-// and what is refused never reaches the service.
+// FuzzRequest sends arbitrary paths, queries, headers and bodies through the whole door. It checks that there is no
+// panic or redirect, and that rejected requests never reach the service.
 func FuzzRequest(f *testing.F) {
 	f.Add("POST", "/v1/keys/alias%2Fa/encrypt", "", "", []byte(benchBody))
 	f.Add("POST", "/v1/decrypt", "", "1.2", []byte(`{"ciphertext":"AQ=="}`))

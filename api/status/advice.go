@@ -1,7 +1,8 @@
 package status
 
-// Advice is what to do about what each check finds. Those that are called like a reason of a node's health are what the
-// node itself found. A test holds every command in it to the command tree.
+// Advice maps the name of each check to the action that an operator should take. Some names equal a reason in a node's
+// health response, and cover problems that the node itself found. A test verifies that every command in the advice
+// exists.
 var Advice = map[string]string{
 	"unreachable":      "look whether the node runs and what its log says; if its machine is gone for good: 'lockstep operator remove NAME'",
 	"sealed":           "give a threshold of the key shares: 'lockstep operator unseal --cluster'",

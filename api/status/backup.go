@@ -6,7 +6,8 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 )
 
-// judgeBackup keeps the newest backup that a node knows of, and warns when the node lacks one.
+// judgeBackup records the newest backup that any node knows of, and warns if this node's backups are failing or
+// overdue.
 func (r *Report) judgeBackup(h *wire.HealthAnswer) {
 	b := h.Backup
 	if b == nil {
@@ -19,7 +20,7 @@ func (r *Report) judgeBackup(h *wire.HealthAnswer) {
 	switch {
 	case b.Failure != "":
 		r.Warn("backup", "%s: the last backup failed: %s", h.Name, b.Failure)
-	case late > time.Hour && !b.AwaitsRelease && b.Found == 0: // judgeBackups gives the cause of those.
+	case late > time.Hour && !b.AwaitsRelease && b.Found == 0: // judgeBackups reports the cause in the excluded cases.
 		r.Warn("backup", "%s: a backup is overdue by %s", h.Name, late)
 	}
 	if b.VersionsUnseen {
@@ -27,7 +28,8 @@ func (r *Report) judgeBackup(h *wire.HealthAnswer) {
 	}
 }
 
-// judgeBackups reports what backups mean for the whole cluster. It runs after the nodes were judged.
+// judgeBackups reports backup problems that concern the whole cluster. It runs after the individual nodes have been
+// judged.
 func (r *Report) judgeBackups() {
 	waits, found := false, 0
 	for _, n := range r.Nodes {
@@ -38,7 +40,8 @@ func (r *Report) judgeBackups() {
 	if waits {
 		r.Warn("backup_held", "no backups are made until the %s is released", "restore")
 	}
-	// Nodes without keys beside a place with backups have most likely lost their disks, and init would hide that.
+	// If the nodes have no keys but the store has backups, the nodes have most likely lost their disks. Advising init
+	// would hide that.
 	for i, f := range r.Findings {
 		if found > 0 && f.Check == "not_initialized" {
 			r.Findings[i].Advice = Advice["not_restored"]

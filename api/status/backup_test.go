@@ -22,7 +22,7 @@ func TestWhatBackupsMean(t *testing.T) {
 		{ceremony.BackupAnswer{VersionsUnseen: true}, "", "s3:ListBucketVersions", "snapshot release"},
 	} {
 		r := &Report{}
-		for _, b := range []*ceremony.BackupAnswer{{}, &tt.backup} { // One node's word is enough.
+		for _, b := range []*ceremony.BackupAnswer{{}, &tt.backup} { // A report from one node is enough.
 			r.Nodes = append(r.Nodes, &Reported{Node: Node{Health: &wire.HealthAnswer{Reason: tt.reason, Backup: b}}})
 		}
 		r.Judge(time.Now())

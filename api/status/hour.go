@@ -11,19 +11,20 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// The last hour is read off the metrics once a minute, so it costs a request nothing.
+// keptMinutes is the length of the request history. The history is sampled from the metrics once a minute, so it adds
+// no cost to a request.
 
 const keptMinutes = 60
 
-// calls counts what a node was asked.
-type calls struct {
+// callCounts counts the requests that a node received.
+type callCounts struct {
 	All     float64             `cbor:"1,keyasint"`
 	Refused float64             `cbor:"2,keyasint"`
 	Failed  float64             `cbor:"3,keyasint"`
-	Took    map[float64]float64 `cbor:"4,keyasint"` // as Sample.Buckets has it
+	Took    map[float64]float64 `cbor:"4,keyasint"` // latency buckets, in the form that Sample.Buckets returns
 }
 
-func (c *calls) add(more *calls) {
+func (c *callCounts) add(more *callCounts) {
 	c.All, c.Refused, c.Failed = c.All+more.All, c.Refused+more.Refused, c.Failed+more.Failed
 	if c.Took == nil {
 		c.Took = map[float64]float64{}
@@ -33,7 +34,7 @@ func (c *calls) add(more *calls) {
 	}
 }
 
-// Run counts each minute when it is over, until ctx ends.
+// Run records the request counts at the end of each minute, until ctx ends.
 func (w *Watch) Run(ctx context.Context) {
 	for {
 		now := w.now()
@@ -48,25 +49,28 @@ func (w *Watch) Run(ctx context.Context) {
 	}
 }
 
-// read returns the metrics, and counts what was asked since the last reading for the minute of at. The caller holds mu.
+// read samples the metrics, and adds the requests since the previous sample to the minute that contains at. The caller
+// must hold mu.
 func (w *Watch) read(at time.Time) *Sample {
 	s := &Sample{At: at, families: map[string]*dto.MetricFamily{}}
 	for _, f := range w.gather() {
 		s.families[f.GetName()] = f
 	}
-	before, now, minute := w.counted, callsOf(s), at.Unix()/60
-	w.counted = now
+	before, now, minute := w.totals, callsOf(s), at.Unix()/60
+	w.totals = now
 	if w.minutes[minute] == nil {
-		w.minutes[minute] = &calls{}
+		w.minutes[minute] = &callCounts{}
 	}
-	w.minutes[minute].add(&calls{now.All - before.All, now.Refused - before.Refused, now.Failed - before.Failed, Grown(before.Took, now.Took)})
-	maps.DeleteFunc(w.minutes, func(m int64, _ *calls) bool { return m <= minute-keptMinutes || m > minute+1 })
+	w.minutes[minute].add(&callCounts{now.All - before.All, now.Refused - before.Refused, now.Failed - before.Failed,
+		BucketIncrease(before.Took, now.Took)})
+	maps.DeleteFunc(w.minutes, func(m int64, _ *callCounts) bool { return m <= minute-keptMinutes || m > minute+1 })
 	return s
 }
 
-// callsOf leaves out the console's successes: who looks at a quiet cluster would see little but their own looking.
-func callsOf(s *Sample) calls {
-	c := calls{Took: map[float64]float64{}}
+// callsOf returns the request counts in a sample. It leaves out the console's successful requests, because on a quiet
+// cluster an operator would otherwise see little but their own page views.
+func callsOf(s *Sample) callCounts {
+	c := callCounts{Took: map[float64]float64{}}
 	s.Each("lockstep_requests_total", func(m *dto.Metric) {
 		if Label(m, "door") == kms.ConsoleDoor && Label(m, "outcome") == "ok" {
 			return
@@ -84,7 +88,8 @@ func callsOf(s *Sample) calls {
 		if Label(m, "door") == kms.ConsoleDoor && Label(m, "outcome") == "ok" {
 			return
 		}
-		c.Took[math.Inf(1)] += float64(m.GetHistogram().GetSampleCount()) // only the text format has this bucket
+		// Only the text format includes the +Inf bucket, so add it here.
+		c.Took[math.Inf(1)] += float64(m.GetHistogram().GetSampleCount())
 		for _, b := range m.GetHistogram().GetBucket() {
 			c.Took[b.GetUpperBound()] += float64(b.GetCumulativeCount())
 		}
@@ -92,12 +97,12 @@ func callsOf(s *Sample) calls {
 	return c
 }
 
-// lastHour adds up the minutes of all nodes.
+// lastHour sums the per-minute counts of all nodes.
 func lastHour(reports map[string]*ownReport, now time.Time) []kms.Minute {
 	hour := make([]kms.Minute, keptMinutes)
 	for i := range hour {
 		minute := now.Unix()/60 - keptMinutes + 1 + int64(i)
-		var sum calls
+		var sum callCounts
 		for _, r := range reports {
 			if c := r.Minutes[minute]; c != nil {
 				sum.add(c)

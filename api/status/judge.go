@@ -12,13 +12,14 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Warn notes what an operator should look at. check names what found it, for which Advice has what to do; {} in it is the first argument.
+// Warn adds a finding for the operator. check names the check that found it and selects the text in Advice, where {} is
+// replaced by the first argument.
 func (r *Report) Warn(check, format string, args ...any) {
 	f := kms.Finding{Check: check, Text: fmt.Sprintf(format, args...), Advice: strings.ReplaceAll(Advice[check], "{}", fmt.Sprint(args[0]))}
 	r.Warnings, r.Findings = append(r.Warnings, f.Text), append(r.Findings, f)
 }
 
-// Judge sums up what the nodes say, and warns.
+// Judge summarizes the nodes' reports and adds warnings for the problems it finds.
 func (r *Report) Judge(now time.Time) {
 	leaders, versions, newest := map[string]bool{}, map[string]bool{}, uint64(0)
 	for _, n := range r.Nodes {
@@ -77,10 +78,10 @@ func (r *Report) Judge(now time.Time) {
 	}
 }
 
-// LowSpace reports whether so few bytes are free on a disk that an operator should look at it.
+// LowSpace reports whether a disk has so little free space that an operator should be warned.
 func LowSpace(free, size float64) bool { return free < 1e9 || free < size/10 }
 
-// judgeMetrics warns of what the metrics of a node say, at the thresholds of the alerts in deploy/prometheus.
+// judgeMetrics adds warnings based on a node's metrics, using the same thresholds as the alerts in deploy/prometheus.
 func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 	s, name := n.Sample, n.Health.Name
 	if members, ok := s.Value("lockstep_members"); ok {
@@ -121,7 +122,7 @@ func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 		}
 	})
 	s.Each("lockstep_certificate_not_after_timestamp_seconds", func(m *dto.Metric) {
-		// Nodes of this release say it themselves.
+		// Nodes of this release report an expiring certificate in their own warning.
 		if left := time.Unix(int64(Number(m)), 0).Sub(now); left < 30*day && n.Health.Warning == "" {
 			r.Warn("certificate", "%s: the %s certificate ends in %.0f days", name, Label(m, "certificate"), left.Hours()/24)
 		}
@@ -152,10 +153,11 @@ func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 
 const (
 	day       = 24 * time.Hour
-	farBehind = 1000 // entries, as for a node that is to get a vote
+	farBehind = 1000 // in log entries; the same threshold as for promoting a node
 )
 
-// JudgeMembers warns of votes that are missing, and of those that should be gone.
+// JudgeMembers warns about members that should have a vote but do not, replicas that still vote, and a lack of fault
+// tolerance.
 func (r *Report) JudgeMembers(members []kms.Member) *Tolerance {
 	for _, m := range members {
 		switch {
@@ -171,7 +173,7 @@ func (r *Report) JudgeMembers(members []kms.Member) *Tolerance {
 	b := FaultTolerance(members, "")
 	if b.MayFail <= 0 {
 		r.Warn("bearing", "%s", strings.TrimSuffix(b.String(), "."))
-		if b.MayFail < 0 { // without a majority no node can be added
+		if b.MayFail < 0 { // Without a majority, no node can be added.
 			r.adviseAs("needed")
 		}
 	}

@@ -8,11 +8,12 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// adviseAs gives the last finding the advice of another check. Its own check stays, since scripts select by it.
+// adviseAs gives the last finding the advice of another check. The finding keeps its own check name, because scripts
+// select findings by that name.
 func (r *Report) adviseAs(check string) { r.Findings[len(r.Findings)-1].Advice = Advice[check] }
 
-// led reports whether some node that answers knows of a leader.
-func (r *Report) led() bool {
+// hasLeader reports whether any node that responded knows of a leader.
+func (r *Report) hasLeader() bool {
 	return slices.ContainsFunc(r.Nodes, func(n *Reported) bool {
 		h := n.Health
 		return h != nil && (h.Leader || h.LeaderName != "" || h.CanWrite)
@@ -31,27 +32,27 @@ func (r *Report) mostlySilent() bool {
 	return 2*silent > len(r.Nodes)
 }
 
-// judgeSilent warns of an address that does not answer. Removing its node is advised only while there is a leader:
-// without one that cannot work, and the node may hold the newest state.
+// judgeSilent warns about an address that does not respond. It advises removing the node only if there is a leader.
+// Without a leader, removal cannot work, and the node may hold the newest state.
 func (r *Report) judgeSilent(n *Reported) {
 	r.Warn("unreachable", "%s does not answer: %s", n.Addr, n.Error)
 	switch {
 	case strings.Contains(n.Error, "certificate has expired"):
 		r.adviseAs("certificate")
-	case !r.led(), r.mostlySilent():
+	case !r.hasLeader(), r.mostlySilent():
 		r.adviseAs("needed")
 	}
 }
 
-// judgeLeaderless warns when nodes of an initialized cluster answer and none of them knows of a leader.
+// judgeLeaderless warns if nodes of an initialized cluster respond but none of them knows of a leader.
 func (r *Report) judgeLeaderless() {
 	initialized := func(n *Reported) bool { return n.Health != nil && n.Health.Initialized }
-	if !r.led() && slices.ContainsFunc(r.Nodes, initialized) {
+	if !r.hasLeader() && slices.ContainsFunc(r.Nodes, initialized) {
 		r.Warn("no_leader", "no node that answers knows of a leader: %s", "the majority may be lost")
 	}
 }
 
-// JudgeUnasked warns of members that are down or sealed and were not among the addresses that were asked.
+// JudgeUnasked warns about members that are down or sealed and whose addresses were not queried.
 func (r *Report) JudgeUnasked(members []kms.Member) {
 	for _, m := range members {
 		asked := slices.ContainsFunc(r.Nodes, func(n *Reported) bool {

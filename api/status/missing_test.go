@@ -25,8 +25,8 @@ func checks(findings []kms.Finding) string {
 	return strings.Join(all, " ")
 }
 
-// besideSilent judges a node with this health, and one at https://b that fails with this error.
-func besideSilent(h *wire.HealthAnswer, failure string) *Report {
+// judgeWithFailingNode evaluates two nodes: one with this health, and one at https://b that fails with this error.
+func judgeWithFailingNode(h *wire.HealthAnswer, failure string) *Report {
 	r := &Report{Nodes: []*Reported{
 		{Node: Node{Addr: "https://balancer", Health: h}}, {Node: Node{Addr: "https://b", Error: failure}}}}
 	r.Judge(time.Unix(1, 0))
@@ -47,7 +47,7 @@ func TestAdviceForMissingNodes(t *testing.T) {
 		"no answer":     {nil, "refused", "keep their data", "remove"},
 		"expired":       {led, expired, "cert renew", "remove"},
 	} {
-		got := fmt.Sprint(besideSilent(tt.health, tt.failure).Findings)
+		got := fmt.Sprint(judgeWithFailingNode(tt.health, tt.failure).Findings)
 		if !strings.Contains(got, tt.want) || strings.Contains(got, tt.not) {
 			t.Errorf("%s: want %q and not %q in %s", name, tt.want, tt.not, got)
 		}
@@ -60,7 +60,7 @@ func TestAdviceForMissingNodes(t *testing.T) {
 }
 
 func TestUnaskedMembers(t *testing.T) {
-	r := besideSilent(&wire.HealthAnswer{Name: "a", Initialized: true, Leader: true, Sealed: true}, "refused")
+	r := judgeWithFailingNode(&wire.HealthAnswer{Name: "a", Initialized: true, Leader: true, Sealed: true}, "refused")
 	members := voters("a", "b", "c", "d", "e")
 	members[0].Sealed, members[1].Healthy, members[2].Healthy, members[3].Sealed = true, false, false, true
 	if r.JudgeUnasked(members); checks(r.Findings) != "sealed unreachable unwell sealed" {

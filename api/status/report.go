@@ -1,7 +1,9 @@
-// Package status judges a cluster by what its nodes say of themselves: their health and their metrics. The command line collects that
-// from outside, and a Watch from inside, for the operation GetClusterStatus. So both warn of the same things with the same advice.
+// Package status assesses a cluster from its nodes' health responses and metrics. The command line collects this data
+// from outside, and a Watch collects it from inside for the GetClusterStatus operation. Both therefore give the same
+// warnings and the same advice.
 //
-// The invariant that matters most: a node that does not answer is shown as one that does not answer, never as one that is well.
+// The most important invariant is that a node that does not respond is always shown as not responding, never as
+// healthy.
 package status
 
 import (
@@ -15,24 +17,26 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// Report is what status shows.
+// Report is the result of assessing a cluster, as the status command shows it.
 type Report struct {
-	Serves   bool           `json:"serves"` // some node can serve cryptography
-	Writes   bool           `json:"writes"` // some node can take changes
-	Leader   string         `json:"leader"` // "" when none is known
-	Nodes    []*Reported    `json:"nodes"`
-	Members  int            `json:"members,omitempty"`         // as the metrics say
-	Keys     map[string]int `json:"keys_by_state,omitempty"`   // as the metrics of an unsealed node say
-	OldKeys  int            `json:"old_key_records,omitempty"` // records that are still to be sealed anew after a rekey
-	Warnings []string       `json:"warnings"`
-	Findings []kms.Finding  `json:"-"` // the same, with what to do
+	Serves  bool           `json:"serves"` // whether some node can serve cryptographic operations
+	Writes  bool           `json:"writes"` // whether some node accepts changes
+	Leader  string         `json:"leader"` // "" when none is known
+	Nodes   []*Reported    `json:"nodes"`
+	Members int            `json:"members,omitempty"`       // number of members, from the metrics
+	Keys    map[string]int `json:"keys_by_state,omitempty"` // from the metrics of an unsealed node
+	// records that still have to be re-encrypted after a rekey
+	OldKeys  int           `json:"old_key_records,omitempty"`
+	Warnings []string      `json:"warnings"`
+	Findings []kms.Finding `json:"-"` // the warnings together with their advice
 
-	Level *kms.LevelAnswer `json:"level,omitempty"` // as the leader says, or who answers; nil: all of them run release 1
+	// from the leader, or else from any node; nil if all nodes run release 1
+	Level *kms.LevelAnswer `json:"level,omitempty"`
 
-	Backup *ceremony.BackupAnswer `json:"backup,omitempty"` // the newest one by schedule; nil: no node makes any
+	Backup *ceremony.BackupAnswer `json:"backup,omitempty"` // the newest scheduled backup; nil if no node makes any
 }
 
-// Node is what an address says of its node without asking who wants to know.
+// Node holds the status that a node's address reports without authentication.
 type Node struct {
 	Addr       string             `json:"addr"`
 	Error      string             `json:"error,omitempty"`
@@ -40,7 +44,7 @@ type Node struct {
 	SealStatus *wire.SealStatus   `json:"seal_status,omitempty"`
 }
 
-// State is what to say of a node in a word or two.
+// State describes the node's state in a word or two.
 func (n *Node) State() string {
 	switch h := n.Health; {
 	case h == nil:
@@ -53,32 +57,34 @@ func (n *Node) State() string {
 	return "unsealed"
 }
 
-// Reported is one node: what it says to everybody and what its metrics say.
+// Reported holds a node's public status together with its metrics.
 type Reported struct {
 	Node
-	Metrics *Told `json:"metrics,omitempty"` // nil: they are not shown to us
+	Metrics *MetricsSummary `json:"metrics,omitempty"` // nil if the caller may not read the metrics
 
 	Sample *Sample `json:"-"`
 }
 
-// Told is what status shows of a node's metrics.
-type Told struct {
+// MetricsSummary holds the parts of a node's metrics that the status command shows.
+type MetricsSummary struct {
 	LeaseSeconds float64 `json:"lease_seconds"`
 	AuditQueue   float64 `json:"audit_queue_records"`
 	AuditBlocked bool    `json:"audit_blocked"`
 	SinksWell    int     `json:"audit_sinks_healthy"`
 	Sinks        int     `json:"audit_sinks"`
 
-	DisksLeft map[string]float64 `json:"disk_remaining_seconds,omitempty"` // by directory; without those that do not fill
-	disks     bool               // the node knows how long they last
+	// by directory; omits disks that are not filling
+	DisksLeft       map[string]float64 `json:"disk_remaining_seconds,omitempty"`
+	hasDiskEstimate bool               // whether the node has an estimate for any disk
 }
 
-// Tell picks that from a sample.
-func Tell(s *Sample) *Told {
+// Summarize extracts a MetricsSummary from a sample. It returns nil for a nil sample.
+func Summarize(s *Sample) *MetricsSummary {
 	if s == nil {
 		return nil
 	}
-	t := &Told{AuditQueue: s.Sum("lockstep_audit_queue_records"), AuditBlocked: s.Sum("lockstep_audit_blocked") == 1}
+	t := &MetricsSummary{AuditQueue: s.Sum("lockstep_audit_queue_records"),
+		AuditBlocked: s.Sum("lockstep_audit_blocked") == 1}
 	t.LeaseSeconds, _ = s.Value("lockstep_lease_remaining_seconds")
 	s.Each("lockstep_audit_sink_healthy", func(m *dto.Metric) {
 		t.Sinks++
@@ -88,7 +94,7 @@ func Tell(s *Sample) *Told {
 	})
 	s.Each("lockstep_disk_remaining_seconds", func(m *dto.Metric) {
 		left := Number(m)
-		t.disks = t.disks || !math.IsNaN(left)
+		t.hasDiskEstimate = t.hasDiskEstimate || !math.IsNaN(left)
 		if left < math.MaxFloat64 {
 			if t.DisksLeft == nil {
 				t.DisksLeft = map[string]float64{}
@@ -99,9 +105,9 @@ func Tell(s *Sample) *Told {
 	return t
 }
 
-// DaysLeft says how long the disk lasts that is full first.
-func (t *Told) DaysLeft() string {
-	if !t.disks {
+// DaysLeft describes how long it will take until the first of the node's disks is full.
+func (t *MetricsSummary) DaysLeft() string {
+	if !t.hasDiskEstimate {
 		return "-"
 	}
 	least := math.Inf(1)
@@ -117,8 +123,8 @@ func (t *Told) DaysLeft() string {
 	return fmt.Sprintf("%.0f days", least)
 }
 
-// Audit says in a word how the audit trail is.
-func (t *Told) Audit() string {
+// Audit describes the state of the audit trail in a few words.
+func (t *MetricsSummary) Audit() string {
 	switch {
 	case t.AuditBlocked:
 		return "blocked"

@@ -13,16 +13,16 @@ import (
 	"github.com/prometheus/common/model"
 )
 
-// Sample is a node's metrics at one time. A nil sample has none.
+// Sample holds a node's metrics at one point in time. A nil Sample has no metrics.
 type Sample struct {
 	At       time.Time
 	families map[string]*dto.MetricFamily
 }
 
-// Parse reads Prometheus's text format.
+// Parse parses metrics in Prometheus's text format.
 func Parse(text []byte, at time.Time) (_ *Sample, err error) {
 	defer func() {
-		if recover() != nil || err != nil { // the parser panics over some names in braces
+		if recover() != nil || err != nil { // The parser panics on some names in braces.
 			err = fmt.Errorf("the node's response is not in a metrics format")
 		}
 	}()
@@ -34,7 +34,7 @@ func Parse(text []byte, at time.Time) (_ *Sample, err error) {
 	return &Sample{at, families}, nil
 }
 
-// Each calls f for every series of a metric that has all of these labels, given as name and value in turn.
+// Each calls f for every series of a metric that has all the given labels. labels alternates names and values.
 func (s *Sample) Each(name string, f func(*dto.Metric), labels ...string) {
 	if s == nil {
 		return
@@ -60,13 +60,13 @@ func (s *Sample) Sum(name string, labels ...string) (total float64) {
 	return total
 }
 
-// Value is sum where there is such a series; ok is false where there is none.
+// Value is like Sum, but ok is false if no series matches.
 func (s *Sample) Value(name string, labels ...string) (v float64, ok bool) {
 	s.Each(name, func(m *dto.Metric) { v, ok = v+Number(m), true }, labels...)
 	return v, ok
 }
 
-// Number is the value of a gauge or counter.
+// Number returns the value of a gauge or counter.
 func Number(m *dto.Metric) float64 { return m.GetGauge().GetValue() + m.GetCounter().GetValue() }
 
 // Label returns the value of a label of a series.
@@ -79,7 +79,8 @@ func Label(m *dto.Metric, name string) string {
 	return ""
 }
 
-// Buckets adds up the classic buckets of a histogram, by upper bound: how many observations were not above it.
+// Buckets sums the classic buckets of a histogram. It maps each upper bound to the number of observations at or below
+// that bound.
 func (s *Sample) Buckets(name string, labels ...string) map[float64]float64 {
 	all := map[float64]float64{}
 	s.Each(name, func(m *dto.Metric) {
@@ -90,7 +91,7 @@ func (s *Sample) Buckets(name string, labels ...string) map[float64]float64 {
 	return all
 }
 
-// Increase is what a counter grew by. One that fell began anew when the node was restarted.
+// Increase returns how much a counter has grown. A counter that decreased is taken to have been reset by a restart.
 func Increase(before, now float64) float64 {
 	if now < before {
 		return now
@@ -98,9 +99,9 @@ func Increase(before, now float64) float64 {
 	return now - before
 }
 
-// Grown is what the buckets of a node's histogram grew by. When the node was restarted all of them began anew, also those that
-// have passed their earlier counts again.
-func Grown(before, now map[float64]float64) map[float64]float64 {
+// BucketIncrease returns how much each bucket of a node's histogram has grown. If any bucket decreased, the node has
+// restarted and all buckets are treated as reset, even those that have already passed their earlier counts.
+func BucketIncrease(before, now map[float64]float64) map[float64]float64 {
 	counts := map[float64]float64{}
 	anew := false
 	for bound, n := range now {
@@ -114,8 +115,8 @@ func Grown(before, now map[float64]float64) map[float64]float64 {
 	return counts
 }
 
-// Quantile estimates a quantile of what was observed, counted in a histogram's buckets, as Prometheus does: by a straight line
-// within a bucket. ok is false when nothing was observed.
+// Quantile estimates a quantile from a histogram's buckets by linear interpolation within a bucket, as Prometheus does.
+// ok is false if there are no observations.
 func Quantile(q float64, counts map[float64]float64) (v float64, ok bool) {
 	rank := q * counts[math.Inf(1)]
 	if !(rank > 0) {

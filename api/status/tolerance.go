@@ -6,14 +6,17 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Bearing is what a cluster can bear.
+// Tolerance describes how many node failures a cluster can tolerate.
 type Tolerance struct {
 	Voters  int `json:"voters"`
 	Healthy int `json:"healthy_voters"`
-	MayFail int `json:"may_fail"` // so many of the healthy ones may fail, and the rest still takes changes; negative: it takes none now
+	// MayFail is the number of healthy voters that can fail before the cluster stops accepting changes. It is negative
+	// if the cluster already accepts none.
+	MayFail int `json:"may_fail"`
 }
 
-// Bears says how many nodes may fail, as if the one called without had no vote; "" is none.
+// FaultTolerance computes how many nodes may fail. If without is not empty, the member of that name is treated as
+// having no vote.
 func FaultTolerance(members []kms.Member, without string) Tolerance {
 	var b Tolerance
 	for _, m := range members {
@@ -28,7 +31,7 @@ func FaultTolerance(members []kms.Member, without string) Tolerance {
 	return b
 }
 
-// String says it in a sentence.
+// String describes the tolerance in a sentence.
 func (b Tolerance) String() string {
 	voters := fmt.Sprintf("%d nodes vote", b.Voters)
 	if b.Voters == 1 {

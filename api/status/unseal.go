@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// judgeUnseal warns of a node that would stay sealed after a restart, though it has a provider.
+// judgeUnseal warns about a node that has an auto-unseal provider but would stay sealed after a restart.
 func (r *Report) judgeUnseal(h *wire.HealthAnswer) {
 	switch h.AutoUnseal {
 	case ceremony.AutoUnsealFailing:
@@ -22,7 +22,7 @@ func (r *Report) judgeUnseal(h *wire.HealthAnswer) {
 	}
 }
 
-// JudgeUnsealKeys warns of keys that were left behind: by a node that was removed, or by a move to peer unseal.
+// JudgeUnsealKeys warns about auto-unseal keys left over from a removed node or from a switch to peer unseal.
 func (r *Report) JudgeUnsealKeys(keys []ceremony.AutoUnsealKey, members []kms.Member) {
 	for _, k := range keys {
 		switch scheme, node, _ := strings.Cut(k.Name, ":"); {
@@ -35,7 +35,7 @@ func (r *Report) JudgeUnsealKeys(keys []ceremony.AutoUnsealKey, members []kms.Me
 	}
 }
 
-// Unsealing says how many nodes would unseal by themselves; "" when none has a provider.
+// Unsealing describes how many nodes would unseal automatically. It returns "" if no node has a provider.
 func (r *Report) Unsealing() string {
 	have, ready, asked := 0, 0, 0
 	for _, n := range r.Nodes {

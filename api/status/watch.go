@@ -15,30 +15,31 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Watch is a node's part in GetClusterStatus. It is safe for concurrent use.
+// Watch collects one node's data for GetClusterStatus and evaluates the reports of all members. It is safe for
+// concurrent use.
 type Watch struct {
 	health func() wire.HealthAnswer
 	gather func() []*dto.MetricFamily
 	now    func() time.Time
 
 	mu      sync.Mutex
-	counted calls            // guarded by mu: since the node's start, at the last reading
-	minutes map[int64]*calls // guarded by mu: of the last hour, by Unix minute
+	totals  callCounts            // guarded by mu: totals since the node started, as of the last reading
+	minutes map[int64]*callCounts // guarded by mu: the last hour, by Unix minute
 }
 
-// NewWatch returns the watch of a node with this health, these metrics and this clock.
+// NewWatch returns a Watch that reads the node's health, metrics and clock through the given functions.
 func NewWatch(health func() wire.HealthAnswer, gather func() []*dto.MetricFamily, now func() time.Time) *Watch {
-	return &Watch{health: health, gather: gather, now: now, minutes: map[int64]*calls{}}
+	return &Watch{health: health, gather: gather, now: now, minutes: map[int64]*callCounts{}}
 }
 
-// ownReport is what a node tells another of itself.
+// ownReport is the status report that a node sends to another node.
 type ownReport struct {
-	Health  wire.HealthAnswer `cbor:"1,keyasint"`
-	Metrics []byte            `cbor:"2,keyasint"` // those that are judged, in Prometheus's text format
-	Minutes map[int64]*calls  `cbor:"3,keyasint"`
+	Health  wire.HealthAnswer     `cbor:"1,keyasint"`
+	Metrics []byte                `cbor:"2,keyasint"` // the metrics that Judge needs, in the Prometheus text format
+	Minutes map[int64]*callCounts `cbor:"3,keyasint"`
 }
 
-// Report returns what this node says of itself.
+// Report returns this node's encoded status report.
 func (w *Watch) Report() ([]byte, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -53,7 +54,8 @@ func (w *Watch) Report() ([]byte, error) {
 	return cbor.Marshal(ownReport{w.health(), text.Bytes(), w.minutes})
 }
 
-// Judge says how the cluster is. Of a member without a report that can be read, the leader's word counts.
+// Judge evaluates the status of the cluster from the members' reports. For a member without a readable report, it
+// relies on the leader's information in members.
 func (w *Watch) Judge(members []kms.Member, reports [][]byte) *kms.ClusterStatusAnswer {
 	now, byName := w.now(), map[string]*ownReport{}
 	for _, raw := range reports {
@@ -67,9 +69,10 @@ func (w *Watch) Judge(members []kms.Member, reports [][]byte) *kms.ClusterStatus
 		switch own := byName[m.Name]; {
 		case own != nil:
 			n.Health = &own.Health
-			n.Sample, _ = Parse(own.Metrics, now) // without them, health is judged alone
+			n.Sample, _ = Parse(own.Metrics, now) // If the metrics do not parse, only the health is evaluated.
 			m.Sealed, m.AppliedIndex, m.Reason = own.Health.Sealed, own.Health.AppliedIndex, cmp.Or(own.Health.Reason, m.Reason)
-		case m.Healthy && (m.Sealed || m.Version != w.health().Version): // it cannot read the question
+		case m.Healthy && (m.Sealed || m.Version != w.health().Version):
+			// A sealed member, or a member with another version, cannot read the query.
 			n.Health = &wire.HealthAnswer{Name: m.Name, Initialized: true, Sealed: m.Sealed, Leader: m.Leader, Version: m.Version, AppliedIndex: m.AppliedIndex}
 		default:
 			m.Healthy, n.Error = false, cmp.Or(m.Reason, "it gave no report in time")
@@ -87,12 +90,12 @@ func (w *Watch) Judge(members []kms.Member, reports [][]byte) *kms.ClusterStatus
 }
 
 func (n *Reported) status(m kms.Member) kms.NodeStatus {
-	told := Tell(n.Sample)
+	told := Summarize(n.Sample)
 	if told == nil {
 		return kms.NodeStatus{Member: m, LagSeconds: -1}
 	}
 	s := kms.NodeStatus{Member: m, Reported: true, LagSeconds: n.Health.LagSeconds, Audit: told.Audit()}
-	if told.disks {
+	if told.hasDiskEstimate {
 		s.DiskLasts = told.DaysLeft()
 	}
 	n.Sample.Each("lockstep_certificate_not_after_timestamp_seconds", func(m *dto.Metric) {

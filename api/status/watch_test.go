@@ -13,7 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// The console says "All is well" when there are no findings.
+// TestWatchWarnsOfTwoVoters checks that two voters produce a finding, because the console says "All is well" when there
+// are none.
 func TestWatchWarnsOfTwoVoters(t *testing.T) {
 	for want, names := range map[string][]string{"bearing": {"a", "b"}, "": {"a", "b", "c"}} {
 		var w *Watch

@@ -9,12 +9,12 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// Collector is the part of a Node that takes the key shares of a ceremony one by one. A share is all the identity that
-// a holder needs here; the ceremony itself is authorized when it is carried out.
+// Collector is the part of a Node that collects the key shares for a ceremony one at a time. A holder needs no
+// credentials other than the share. The ceremony itself is authorized when it is carried out.
 type Collector interface {
 	// Collect submits shares for one ceremony.
 	Collect(ctx context.Context, who Caller, q *ceremony.CollectRequest) (*ceremony.CollectAnswer, error)
-	// CancelCollect wipes the shares of a collection, and returns what it was.
+	// CancelCollect wipes the shares of a collection and returns a description of the canceled collection.
 	CancelCollect(ctx context.Context, who Caller, id string) (*ceremony.Collection, error)
 }
 

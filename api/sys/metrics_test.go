@@ -6,7 +6,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// The token comes from one Authorization header of the scheme Bearer and from nowhere else; what the node refuses is refused.
+// The token is accepted only from a single Authorization header with the Bearer scheme. A token that the node rejects
+// is refused.
 func TestMetrics(t *testing.T) {
 	for name, tt := range map[string]struct {
 		method  string

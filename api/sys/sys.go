@@ -1,9 +1,9 @@
-// Package sys is the only door of a node that is open while it is sealed: health, seal status, init,
-// unseal, metrics and, for an operator's client certificate, the list of members.
+// Package sys is the only door that works while a node is sealed. It serves health, seal status, init, unseal, metrics
+// and, to a caller with an operator's client certificate, the list of members.
 //
-// It promises that none of its routes needs an opened catalog. It decides nothing: the node says who may init from where, and who may read
-// the metrics. The invariant that matters most: a share, an init token or a secret access key goes from the body to the Node and nowhere
-// else, neither into a log line nor into an error.
+// None of its routes needs an unsealed catalog. The door makes no decisions: the node decides who may initialize the
+// cluster from where, and who may read the metrics. The most important invariant is that a key share, an init token or
+// a secret access key goes only from the request body to the Node, and never into a log line or an error.
 package sys
 
 import (
@@ -22,7 +22,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// The messages of the system routes, as the wire has them.
+// Aliases for the wire messages of the system routes.
 type (
 	Health       = wire.HealthAnswer
 	SealStatus   = wire.SealStatus
@@ -33,7 +33,7 @@ type (
 	RootAccessKeyAnswer = wire.RootAccessKeyAnswer
 )
 
-// The system routes whose requests a node is told of when they are not understood or not taken.
+// Names of the system routes whose malformed or rejected requests are reported to Node.Refuse.
 const (
 	RouteInit    = wire.Init
 	RouteUnseal  = wire.Unseal
@@ -44,60 +44,64 @@ const (
 	RouteCancelCollect = wire.CancelCollect
 )
 
-// Caller is who sent a request, as far as a door without identities can know.
+// Caller describes the sender of a request, as far as a door without authentication can tell.
 type Caller struct {
 	Addr      string // host, without the port
-	Loopback  bool   // the request was made on this machine, with no proxy or browser page between
-	RequestID string // as the answer has it
-	UserAgent string // as the caller says
-	Host      string // that the caller asked for
+	Loopback  bool   // whether the request came from this machine, and not through a proxy or a web page
+	RequestID string // the id that the response carries
+	UserAgent string // as claimed by the caller
+	Host      string // the host name that the caller requested
 	TLS       *tls.ConnectionState
 }
 
-// Node is what the door needs of a node. Errors are *kms.Error. Methods are called concurrently.
+// Node is the interface that the door needs from a node. Errors are *kms.Error. Methods are called concurrently.
 type Node interface {
 	Collector
-	// Health says what the node can do now. It answers at once, from memory.
+	// Health reports what the node can currently do. It returns at once, from memory.
 	Health() Health
-	// SealStatus says how far unsealing is. It answers at once, from memory.
+	// SealStatus reports the progress of unsealing. It returns at once, from memory.
 	SealStatus() SealStatus
-	// Init makes the cluster's keys. It refuses a caller off loopback without the right init token.
+	// Init creates the cluster's keys. A caller that is not on loopback must present the init token.
 	Init(ctx context.Context, who Caller, r *InitRequest) (*InitAnswer, error)
-	// Unseal submits one share; with cluster it is relayed to every sealed member. attempt is empty
-	// or the id of the attempt that the share is meant for.
+	// Unseal submits one key share. If cluster is true, the share is relayed to every sealed member. attempt is the id
+	// of the unseal attempt that the share belongs to, or "".
 	Unseal(ctx context.Context, who Caller, share string, cluster bool, attempt string) (*UnsealAnswer, error)
-	// CancelUnseal forgets the shares of that attempt.
+	// CancelUnseal discards the shares of the given unseal attempt.
 	CancelUnseal(ctx context.Context, who Caller, attempt string) error
-	// RootAccessKey makes a new access key of the operator account's root, for callers with a threshold of the key shares.
+	// RootAccessKey creates a new access key for the operator account's root, if the caller presents a threshold of key
+	// shares.
 	RootAccessKey(ctx context.Context, who Caller, shares []kms.SensitiveString) (*RootAccessKeyAnswer, error)
-	// StageFirst and RestoreFirst restore a backup into a cluster that has no keys. They refuse a caller off loopback without the
-	// right init token.
+	// StageFirst and RestoreFirst restore a backup into a cluster that has no keys. A caller that is not on loopback
+	// must present the init token.
 	StageFirst(ctx context.Context, who Caller, q *ceremony.StageSnapshotRequest) error
 	RestoreFirst(ctx context.Context, who Caller, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, error)
-	// Refuse records that a request for the system route called name is not understood or not taken, because of err, and
-	// returns what to answer.
+	// Refuse records that a request to the named system route was malformed or rejected with err. It returns the error
+	// to send to the caller.
 	Refuse(ctx context.Context, who Caller, name string, err error) error
-	// SealedMembers lists the members while the node is sealed, for an operator's client certificate: the first of
-	// the chain, whose key the client has; whose word it is, the Node verifies.
+	// SealedMembers lists the members while the node is sealed. The caller must have an operator's client certificate.
+	// chain[0] is the certificate whose key the client has proved to hold, and the Node must verify who issued it.
 	SealedMembers(ctx context.Context, who Caller, chain []*x509.Certificate) (*kms.MembersAnswer, error)
 }
 
-// Config is what New needs.
+// Config configures a Door.
 type Config struct {
-	Node        Node
-	Door        *door.Door
-	Concurrency int // of the requests that carry a body, once that is read, default 64; more are answered 429
+	Node Node
+	Door *door.Door
+	// Concurrency limits the requests with a body that are served at once, counted after the body is read. Further
+	// requests get status 429. The default is 64.
+	Concurrency int
 
-	Metrics http.Handler // of GET /metrics; nil: there is none
-	// MayScrape refuses who may not have the metrics. bearer is the token of the Authorization header, "" for none.
+	Metrics http.Handler // handler for GET /metrics; nil disables the route
+	// MayScrape returns an error if the caller may not read the metrics. bearer is the token from the Authorization
+	// header, or "" if there is none.
 	MayScrape func(bearer string) error
 }
 
 // Door serves the system routes. It is safe for concurrent use.
 type Door struct {
-	node Node
-	door *door.Door
-	gate *door.Limiter // of the requests with a body
+	node    Node
+	door    *door.Door
+	limiter *door.Limiter // limits the requests that have a body
 
 	metrics   http.Handler
 	mayScrape func(bearer string) error
@@ -108,14 +112,15 @@ func New(c Config) *Door {
 	if c.Concurrency <= 0 {
 		c.Concurrency = 64
 	}
-	return &Door{node: c.Node, door: c.Door, gate: door.NewLimiter(c.Concurrency), metrics: c.Metrics, mayScrape: c.MayScrape}
+	return &Door{node: c.Node, door: c.Door, limiter: door.NewLimiter(c.Concurrency), metrics: c.Metrics,
+		mayScrape: c.MayScrape}
 }
 
-// Gate is what the requests with a body pass.
-func (d *Door) Gate() *door.Limiter { return d.gate }
+// Limiter returns the limiter for requests that have a body.
+func (d *Door) Limiter() *door.Limiter { return d.limiter }
 
-// Mount adds the system routes to r. It comes before the REST door's Mount: on a sealed node the
-// list of members is answered here.
+// Mount adds the system routes to r. Call it before the REST door's Mount, because on a sealed node this door serves
+// the list of members.
 func (d *Door) Mount(r *mux.Router) {
 	s := r.MatcherFunc(func(q *http.Request, _ *mux.RouteMatch) bool {
 		return strings.HasPrefix(q.URL.Path, "/v1/sys/")
@@ -144,7 +149,7 @@ func (d *Door) Mount(r *mux.Router) {
 	r.MatcherFunc(func(q *http.Request, _ *mux.RouteMatch) bool {
 		return q.Method == http.MethodOptions && q.URL.Path == "/"
 	}).HandlerFunc(d.options)
-	s.Path("/v1/sys/members").MatcherFunc(d.answersMembers).HandlerFunc(d.members)
+	s.Path("/v1/sys/members").MatcherFunc(d.servesMembers).HandlerFunc(d.members)
 	first := s.MatcherFunc(func(q *http.Request, _ *mux.RouteMatch) bool {
 		return q.Method == http.MethodPost && !d.node.SealStatus().Initialized
 	}).Subrouter()
@@ -155,13 +160,13 @@ func (d *Door) Mount(r *mux.Router) {
 	}
 }
 
-// answersMembers reports whether the list of members is this door's: the node cannot know an access
-// key now, and the caller shows a certificate instead of one.
-func (d *Door) answersMembers(q *http.Request, _ *mux.RouteMatch) bool {
+// servesMembers reports whether this door should serve a request for the list of members. It should if the node is
+// sealed, and so cannot verify access keys, and the caller presents a certificate instead.
+func (d *Door) servesMembers(q *http.Request, _ *mux.RouteMatch) bool {
 	return q.Method == http.MethodGet && certificates(q) != nil && q.Header["Authorization"] == nil && d.node.SealStatus().Sealed
 }
 
-// certificates returns the client's certificate and what it sent with it, or nil.
+// certificates returns the certificate chain that the client sent, or nil.
 func certificates(q *http.Request) []*x509.Certificate {
 	if q.TLS == nil {
 		return nil
@@ -169,7 +174,7 @@ func certificates(q *http.Request) []*x509.Certificate {
 	return q.TLS.PeerCertificates
 }
 
-func (d *Door) answer(w http.ResponseWriter, q *http.Request, status int, v any) {
+func (d *Door) respond(w http.ResponseWriter, q *http.Request, status int, v any) {
 	epoch, index := d.door.Index()
 	d.door.Answer(w, q, status, epoch, index, v)
 }
@@ -190,10 +195,10 @@ func (d *Door) health(w http.ResponseWriter, q *http.Request) {
 		status = http.StatusServiceUnavailable
 		w.Header().Set("Retry-After", "1")
 	}
-	d.answer(w, q, status, h)
+	d.respond(w, q, status, h)
 }
 
-// scrape answers the metrics. They are not audited: they are asked for all the time and tell of nobody.
+// scrape serves the metrics. Scrapes are not audited, because they are frequent and reveal nothing about any user.
 func (d *Door) scrape(w http.ResponseWriter, q *http.Request) {
 	if err := d.mayScrape(bearer(q)); err != nil {
 		if kms.CodeOf(err) == kms.CodeUnauthenticated {
@@ -205,7 +210,8 @@ func (d *Door) scrape(w http.ResponseWriter, q *http.Request) {
 	d.metrics.ServeHTTP(w, q)
 }
 
-// bearer returns the token of the one Authorization header, if it is of that scheme (RFC 6750).
+// bearer returns the bearer token (RFC 6750) if the request has exactly one Authorization header with that scheme, and
+// otherwise "".
 func bearer(q *http.Request) string {
 	given := q.Header["Authorization"]
 	if len(given) != 1 {
@@ -219,7 +225,7 @@ func bearer(q *http.Request) string {
 }
 
 func (d *Door) sealStatus(w http.ResponseWriter, q *http.Request) {
-	d.answer(w, q, http.StatusOK, d.node.SealStatus())
+	d.respond(w, q, http.StatusOK, d.node.SealStatus())
 }
 
 func (d *Door) members(w http.ResponseWriter, q *http.Request) {
@@ -228,7 +234,7 @@ func (d *Door) members(w http.ResponseWriter, q *http.Request) {
 		d.door.Refuse(w, q, "sys", err)
 		return
 	}
-	d.answer(w, q, http.StatusOK, members)
+	d.respond(w, q, http.StatusOK, members)
 }
 
 func (d *Door) init(w http.ResponseWriter, q *http.Request) {
@@ -249,13 +255,13 @@ func (d *Door) stage(w http.ResponseWriter, q *http.Request) {
 func (d *Door) restore(w http.ResponseWriter, q *http.Request) {
 	var in ceremony.RestoreSnapshotRequest
 	d.withBody(w, q, wire.Init, &in, func() (any, error) {
-		door.Extend(w, door.Longest)
+		door.Extend(w, door.MaxResponseTime)
 		return d.node.RestoreFirst(door.Context(w, q), d.Caller(w, q), &in)
 	})
 }
 
-// Caller says who sent a request. One that a proxy forwarded or a page in a browser caused comes from
-// loopback only by its last step, so it does not count as local.
+// Caller describes the sender of a request. A request that a proxy forwarded or a web page triggered does not count as
+// local, because only its last hop is on loopback.
 func (d *Door) Caller(w http.ResponseWriter, q *http.Request) Caller {
 	who := Caller{Addr: d.door.Source(q), RequestID: door.RequestID(w), UserAgent: q.UserAgent(), Host: q.Host, TLS: q.TLS}
 	ip, err := netip.ParseAddr(door.Host(q))
@@ -271,8 +277,9 @@ func (d *Door) Caller(w http.ResponseWriter, q *http.Request) Caller {
 func (d *Door) unseal(w http.ResponseWriter, q *http.Request) {
 	var in wire.UnsealRequest
 	d.withBody(w, q, wire.Unseal, &in, func() (any, error) {
-		door.Extend(w, door.Longest) // the last share is answered once every record is decrypted
-		defer door.Extend(w, 0)      // but a stranger has no longer to read the answer
+		// The response to the last share is sent only after every record has been decrypted.
+		door.Extend(w, door.MaxResponseTime)
+		defer door.Extend(w, 0) // An unauthenticated client gets no extra time to read the response.
 		return d.node.Unseal(door.Context(w, q), d.Caller(w, q), string(in.Share), in.Cluster, in.AttemptID)
 	})
 }
@@ -294,16 +301,16 @@ func (d *Door) cancel(w http.ResponseWriter, q *http.Request) {
 		d.door.Refuse(w, q, "sys", err)
 		return
 	}
-	d.answer(w, q, http.StatusOK, d.node.SealStatus())
+	d.respond(w, q, http.StatusOK, d.node.SealStatus())
 }
 
-// refuse answers a request that is not understood or not taken, once the node has recorded it.
+// refuse responds to a request that could not be decoded or admitted, after the node has recorded the refusal.
 func (d *Door) refuse(w http.ResponseWriter, q *http.Request, name string, err error) {
 	d.door.Refuse(w, q, "sys", d.node.Refuse(door.Context(w, q), d.Caller(w, q), name, err))
 }
 
-// withBody decodes the body of a request for the route called name into in and answers what f answers. Few run at a time:
-// anybody may call them, and an answer of theirs costs more than a health check.
+// withBody decodes the body of a request to the named route into in, and responds with the result of f. Only a few such
+// requests run at a time, because anyone may send them and they cost more than a health check.
 func (d *Door) withBody(w http.ResponseWriter, q *http.Request, name string, in any, f func() (any, error)) {
 	body, err := d.door.ReadBody(w, q)
 	if err != nil {
@@ -311,7 +318,7 @@ func (d *Door) withBody(w http.ResponseWriter, q *http.Request, name string, in 
 		return
 	}
 	defer body.Release()
-	place := d.door.Acquire(d.gate, q)
+	place := d.door.Acquire(d.limiter, q)
 	if place == nil {
 		d.refuse(w, q, name, kms.Errorf(kms.CodeThrottled, "The node is serving as many of these requests as it may; try again later."))
 		return
@@ -326,5 +333,5 @@ func (d *Door) withBody(w http.ResponseWriter, q *http.Request, name string, in 
 		d.door.Refuse(w, q, "sys", err)
 		return
 	}
-	d.answer(w, q, http.StatusOK, answer)
+	d.respond(w, q, http.StatusOK, answer)
 }

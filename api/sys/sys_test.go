@@ -22,7 +22,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// fake is a Node that keeps what it was asked.
+// fake is a Node that records the calls that it receives.
 type fake struct {
 	health   Health
 	status   SealStatus
@@ -35,10 +35,10 @@ type fake struct {
 	bearer   string
 	staged   []*ceremony.StageSnapshotRequest
 	restored *ceremony.RestoreSnapshotRequest
-	refused  []string // routes
-	counted  []string // as refused: door and code
+	refused  []string // names of the refused routes
+	counted  []string // door and code of each counted refusal
 	cert     *x509.Certificate
-	enter    chan struct{} // when set, Unseal sends here and waits for leave
+	enter    chan struct{} // If set, Unseal sends on enter and then waits for leave.
 	leave    chan struct{}
 }
 
@@ -91,7 +91,7 @@ func (f *fake) SealedMembers(_ context.Context, who Caller, chain []*x509.Certif
 	return &kms.MembersAnswer{Members: []kms.Member{{Name: "node-0"}}}, f.err
 }
 
-// serve mounts the door, and after it a route as the REST door has it.
+// serve mounts the system door, followed by one route of the kind that the REST door has.
 func serve(f *fake, log io.Writer) http.Handler {
 	d := door.New(door.Config{Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Index: func() (uint64, uint64) { return 1, 9 }, Refused: func(of string, code kms.Code) { f.counted = append(f.counted, of+" "+string(code)) }})
@@ -215,7 +215,7 @@ func TestWhoIsLocal(t *testing.T) {
 	}
 }
 
-// TestWhoCalled: the node learns who called and under which id, for its audit records.
+// TestWhoCalled checks that the node gets the caller and the request id for its audit records.
 func TestWhoCalled(t *testing.T) {
 	for _, q := range []*http.Request{
 		request("POST", "/v1/sys/init", `{"shares":5,"threshold":3}`),
@@ -259,7 +259,7 @@ func TestEveryCodeIsAnswered(t *testing.T) {
 			request("POST", "/v1/sys/init", `{"shares":5,"threshold":3}`),
 			request("POST", "/v1/sys/unseal", `{"share":"x"}`),
 			request("DELETE", "/v1/sys/unseal?attempt=x", ""),
-			request("DELETE", "/v1/sys/unseal", ""), // not understood
+			request("DELETE", "/v1/sys/unseal", ""), // a malformed request
 			request("GET", "/metrics", ""),
 		} {
 			f.counted = nil
@@ -279,7 +279,7 @@ func TestEveryCodeIsAnswered(t *testing.T) {
 	}
 }
 
-// A sealed node answers an operator's certificate; everything else is the REST door's.
+// A sealed node lists the members for an operator's certificate. All other requests are passed to the REST door.
 func TestMembersWhileSealed(t *testing.T) {
 	cert := &x509.Certificate{Raw: []byte("cert")}
 	shown := &tls.ConnectionState{PeerCertificates: []*x509.Certificate{cert}}
@@ -338,7 +338,7 @@ func TestMalformed(t *testing.T) {
 	}
 }
 
-// Whatever goes wrong, what was submitted is neither in the log nor in the answer.
+// Submitted secrets never appear in the log or in the response, whatever the error.
 func TestSecretsStayOut(t *testing.T) {
 	const canary = "lockstep1canarycanarycanary"
 	for _, body := range []string{`{"share":"` + canary + `"}`, `{"share":"` + canary + `","x":1}`, `{"share":["` + canary + `"]}`,
@@ -353,7 +353,7 @@ func TestSecretsStayOut(t *testing.T) {
 	}
 }
 
-// Health is answered while every place for a body is taken.
+// Health requests are served even while all slots for requests with a body are in use.
 func TestHealthBesideBusyUnseal(t *testing.T) {
 	f := &fake{health: Health{Initialized: true, CanServeCrypto: true}, enter: make(chan struct{}), leave: make(chan struct{})}
 	h := serve(f, io.Discard)
@@ -377,19 +377,19 @@ func TestHealthBesideBusyUnseal(t *testing.T) {
 	<-done
 }
 
-// told is a body that tells when it is read and ends when the test lets it.
-type told struct{ reading, end chan struct{} }
+// blockingBody is a body that signals when it is read and ends when the test releases it.
+type blockingBody struct{ reading, end chan struct{} }
 
-func (b *told) Read([]byte) (int, error) {
+func (b *blockingBody) Read([]byte) (int, error) {
 	b.reading <- struct{}{}
 	<-b.end
 	return 0, io.EOF
 }
 
-// Senders who never finish their bodies keep nobody from unsealing and initializing.
+// Senders that never finish their bodies do not block unsealing or initialization.
 func TestSlowSendersTakeNoPlace(t *testing.T) {
-	b := &told{reading: make(chan struct{}), end: make(chan struct{})}
-	h := serve(&fake{}, io.Discard) // serves one at a time
+	b := &blockingBody{reading: make(chan struct{}), end: make(chan struct{})}
+	h := serve(&fake{}, io.Discard) // serves one request at a time
 	var slow sync.WaitGroup
 	for _, path := range []string{"/v1/sys/unseal", "/v1/sys/init", "/v1/sys/unseal"} {
 		slow.Go(func() { h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", path, b)) })

@@ -19,16 +19,16 @@ import (
 // object is a JSON object. A nil map or slice is written as null.
 type object = map[string]any
 
-// answer is what goes into Vault's envelope.
-type answer struct {
-	status     int // 0: 200
+// response holds the contents of Vault's response envelope.
+type response struct {
+	status     int // HTTP status; 0 means 200
 	data, auth object
 	warnings   []string
-	top        object // members beside those of the envelope
-	bare       bool   // top is the whole body
+	top        object // additional top-level fields
+	bare       bool   // whether top is the whole body, without the envelope
 }
 
-func (r *request) respond(a *answer) {
+func (r *request) respond(a *response) {
 	if a == nil {
 		r.w.WriteHeader(http.StatusNoContent)
 		return
@@ -36,7 +36,8 @@ func (r *request) respond(a *answer) {
 	body := a.top
 	if !a.bare {
 		body = object{"request_id": door.RequestID(r.w), "lease_id": "", "renewable": false, "lease_duration": 0,
-			"data": a.data, "wrap_info": nil, "warnings": append(a.warnings, r.unknown()...), "auth": a.auth}
+			"data": a.data, "wrap_info": nil, "warnings": append(a.warnings, r.unknownFieldWarnings()...),
+			"auth": a.auth}
 		maps.Copy(body, a.top)
 	}
 	r.door.send(r.w, r.http, cmp.Or(a.status, http.StatusOK), body)
@@ -53,10 +54,12 @@ func (d *Door) send(w http.ResponseWriter, q *http.Request, status int, body obj
 	d.edge.Write(w, q, status, epoch, index, out)
 }
 
-// errAbsent is Vault's answer to reading or listing what is not there: 404 with an empty list of errors.
+// errAbsent produces Vault's response to reading or listing something that does not exist: status 404 with an empty
+// list of errors.
 var errAbsent = errors.New("nothing is there")
 
-// fail answers an error. The body always has "errors", because some clients look for that and ignore the status.
+// fail sends an error response. The body always has an "errors" field, because some clients look for that field and
+// ignore the status.
 func (d *Door) fail(w http.ResponseWriter, q *http.Request, err error) {
 	if err == errAbsent {
 		d.send(w, q, http.StatusNotFound, object{"errors": []string{}})
@@ -64,15 +67,16 @@ func (d *Door) fail(w http.ResponseWriter, q *http.Request, err error) {
 	}
 	d.edge.Failed(w, q, err)
 	e := kms.AsError(err)
-	status, message := render(e)
+	status, message := renderError(e)
 	if status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", strconv.Itoa(max(1, int((e.RetryAfter+time.Second-1)/time.Second))))
 	}
 	d.send(w, q, status, object{"errors": []string{message}})
 }
 
-// render returns the status and text of an error. Where clients look for Vault's words, the text begins with them.
-func render(e *kms.Error) (status int, message string) {
+// renderError returns the HTTP status and message for an error. If clients match on Vault's wording, the message begins
+// with that wording.
+func renderError(e *kms.Error) (status int, message string) {
 	message = strings.ToValidUTF8(e.Message, "?")
 	switch e.Code {
 	case kms.CodeUnauthenticated:
@@ -83,10 +87,11 @@ func render(e *kms.Error) (status int, message string) {
 		return http.StatusServiceUnavailable, "Vault is sealed"
 	case kms.CodeInvalidCiphertext, kms.CodeIncorrectKey:
 		return http.StatusBadRequest, "cipher: message authentication failed"
-	case kms.CodeConflict, kms.CodeIssuerUnreachable: // nothing was changed, and a retry may succeed
+	case kms.CodeConflict, kms.CodeIssuerUnreachable: // Nothing was changed, and a retry may succeed.
 		return http.StatusServiceUnavailable, message
 	case kms.CodeOutcomeUnknown:
-		// Vault's Go client repeats a write after any 5xx but this one, and nothing marks it as the same: a key would rotate twice.
+		// Vault's Go client retries a write after any 5xx status except 501. The retry is not marked as a repeat, so a
+		// key would be rotated twice.
 		return http.StatusNotImplemented, "the change may or may not have been made: read the current state before you send it again"
 	case kms.CodeAuditBlocked:
 		if errors.Is(e, gate.ErrApplied) {

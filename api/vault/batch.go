@@ -12,19 +12,22 @@ import (
 	"github.com/lockstep-kms/lockstep/service/crypto"
 )
 
-// maxBatch is how many items batch_input may have.
+// maxBatch is the maximum number of items in batch_input.
 const maxBatch = 1000
 
-// maxShared is how many bytes a member beside batch_input may have: as many as an encryption context.
-const maxShared = 8192
+// maxSharedField is the size limit, in bytes, of a field that is sent alongside batch_input. It equals the limit of an
+// encryption context.
+const maxSharedField = 8192
 
-// payloads are the members that an item never takes from the request around it. hvac sends a dummy beside batch_input.
-var payloads = []string{"plaintext", "ciphertext", "input", "signature", "hmac", "reference"}
+// payloadFields lists the fields that a batch item never inherits from the enclosing request. The hvac client sends a
+// dummy value alongside batch_input.
+var payloadFields = []string{"plaintext", "ciphertext", "input", "signature", "hmac", "reference"}
 
-// batched makes the handler of a route that takes one input, or batch_input. Each item is a call of the gate with its own decision
-// and audit record. failure is the status of a batch in which an item failed.
+// batched returns the handler for a route that accepts either a single input or batch_input. Each item is a separate
+// call to the gate, with its own decision and audit record. failure is the HTTP status of a batch in which an item
+// failed.
 func batched(one func(*request) (object, error), failure int) handler {
-	return func(r *request) (*answer, error) {
+	return func(r *request) (*response, error) {
 		partial := r.number("partial_failure_response_code", failure)
 		if partial < 200 || partial > 599 || partial == http.StatusNoContent || partial == http.StatusNotModified {
 			r.refuse("partial_failure_response_code must be a status from 200 to 599 that has a body")
@@ -38,10 +41,10 @@ func batched(one func(*request) (object, error), failure int) handler {
 		}()
 		if items == nil || r.malformed != nil {
 			data, err := one(r)
-			return &answer{data: data}, keyError(err)
+			return &response{data: data}, keyError(err)
 		}
 		results, failed := make([]object, len(items)), 0
-		a := &answer{data: object{"batch_results": results}}
+		a := &response{data: object{"batch_results": results}}
 		for i, item := range items {
 			if i > 0 && r.http.Context().Err() != nil {
 				return nil, kms.Errorf(kms.CodeUnavailable, "the request was canceled")
@@ -50,16 +53,17 @@ func batched(one func(*request) (object, error), failure int) handler {
 			reference := item.text("reference")
 			data, err := one(r)
 			if err != nil {
-				if kms.CodeOf(err).Class() != kms.ClassInvalid && !errors.Is(err, crypto.ErrTooOld) { // it is about the caller, the node or the key
+				// The error concerns the caller, the node or the key, so it fails the whole batch.
+				if kms.CodeOf(err).Class() != kms.ClassInvalid && !errors.Is(err, crypto.ErrTooOld) {
 					return nil, keyError(err)
 				}
-				_, message := render(kms.AsError(err))
+				_, message := renderError(kms.AsError(err))
 				data = object{"error": message}
 				failed++
 			}
 			data["reference"], results[i] = reference, data
 			if a.warnings == nil {
-				a.warnings = item.unknown()
+				a.warnings = item.unknownFieldWarnings()
 			}
 		}
 		if failed == len(items) {
@@ -71,16 +75,17 @@ func batched(one func(*request) (object, error), failure int) handler {
 	}
 }
 
-// items returns the objects of batch_input, which the caller wipes.
+// items returns the objects in batch_input. The caller must wipe them.
 func (f *fields) items() (items []*fields) {
 	input := f.raw("batch_input")
 	if input == nil {
 		return nil
 	}
-	d := jsontext.NewDecoder(bytes.NewBuffer(input)) // which reads a Buffer in place: no copy is left to wipe
+	// The decoder reads a Buffer in place, so there is no copy to wipe.
+	d := jsontext.NewDecoder(bytes.NewBuffer(input))
 	if first, _ := d.ReadToken(); first.Kind() == '[' {
 		for d.PeekKind() == '{' && len(items) < maxBatch {
-			v, _ := d.ReadValue() // it was parsed before
+			v, _ := d.ReadValue() // The input was validated when the body was parsed.
 			item := parseFields(v)
 			item.parent = f
 			items = append(items, item)
@@ -89,7 +94,7 @@ func (f *fields) items() (items []*fields) {
 	if items == nil || d.PeekKind() != ']' {
 		f.refuse("batch_input must be a list of 1 to %d objects", maxBatch)
 	}
-	for _, name := range payloads {
+	for _, name := range payloadFields {
 		clear(f.values[name])
 		delete(f.values, name)
 	}
@@ -97,10 +102,10 @@ func (f *fields) items() (items []*fields) {
 	if slices.ContainsFunc(items, func(item *fields) bool { return bound(item) != bound(items[0]) }) {
 		f.refuse("context must be set in all items of batch_input, or in none")
 	}
-	// Every item reads what it inherits, so one long value would cost a thousand times its size.
+	// Every item reads the fields that it inherits, so one long value could cost a thousand times its size.
 	for name, v := range f.values {
-		if name != "batch_input" && len(v) > maxShared {
-			f.refuse("%s is longer than %d bytes", kms.Printable(name), maxShared)
+		if name != "batch_input" && len(v) > maxSharedField {
+			f.refuse("%s is longer than %d bytes", kms.Printable(name), maxSharedField)
 		}
 	}
 	return items

@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/keys"
 )
 
-// keyType is a key spec by Vault's name.
+// keyType maps the name of a Vault key type to a key spec.
 type keyType struct {
 	name  string
 	spec  kms.KeySpec
@@ -22,7 +22,7 @@ type keyType struct {
 	size  int // key_size of an HMAC key
 }
 
-// keyTypes are those that the door creates. Of several with one name, the first is the default.
+// keyTypes lists the key types that the door can create. If several have the same name, the first is the default.
 var keyTypes = []keyType{
 	{name: kms.VaultAES256, spec: kms.SymmetricDefault},
 	{name: "ed25519", spec: kms.ECCNISTEdwards25519},
@@ -38,8 +38,9 @@ var keyTypes = []keyType{
 	{name: "hmac", spec: kms.HMAC512, size: 64},
 }
 
-// typeOf also has a name for the specs that Vault lacks, since other doors make keys of them. A moved key keeps the type that it
-// had in Vault: a program that manages it would replace it if that changed.
+// typeOf returns the Vault type of a key. It derives a name for specs that Vault lacks, because other doors can create
+// such keys. A key migrated from Vault keeps its original type, because a program that manages the key would replace it
+// if the type changed.
 func typeOf(k *keys.TransitKey) keyType {
 	spec := k.KeySpec
 	if spec == kms.SymmetricDefault && len(k.Materials) > 0 && k.Materials[0].Vault != nil {
@@ -51,14 +52,15 @@ func typeOf(k *keys.TransitKey) keyType {
 	return keyType{name: strings.ToLower(strings.ReplaceAll(string(spec), "_", "-")), spec: spec}
 }
 
-// key looks up the key in the path.
+// key looks up the key named in the request's path.
 func (r *request) key(options ...func(*gate.Call)) (*keys.TransitKey, error) {
 	return call[keys.TransitKey](r, kms.OpDescribeKey, &keys.TransitDescribeRequest{KeyID: r.alias()}, options...)
 }
 
-// readKey relies on the lease, because some clients read the key with every use of it.
-func readKey(r *request) (*answer, error) {
-	k, err := r.key(leased)
+// readKey describes a key. It relies on the lease instead of confirming the view, because some clients read the key
+// before every use.
+func readKey(r *request) (*response, error) {
+	k, err := r.key(allowStale)
 	if kms.CodeOf(err) == kms.CodeNotFound {
 		return nil, errAbsent
 	}
@@ -68,18 +70,20 @@ func readKey(r *request) (*answer, error) {
 	return r.describe(k)
 }
 
-// changed answers a change with the key's description. Failing to read that must not look as if the change had failed.
-func (r *request) changed() *answer {
+// changedKeyResponse returns the key's description as the response to a successful change. If the key cannot be read,
+// it returns only a warning, so that the change does not appear to have failed.
+func (r *request) changedKeyResponse() *response {
 	a, err := readKey(r)
 	if err != nil {
-		return &answer{warnings: []string{"the change was made, but the key could not be read: " + kms.AsError(err).Message}}
+		return &response{warnings: []string{"the change was made, but the key could not be read: " +
+			kms.AsError(err).Message}}
 	}
 	return a
 }
 
-func (r *request) describe(k *keys.TransitKey) (*answer, error) {
+func (r *request) describe(k *keys.TransitKey) (*response, error) {
 	t, versions, encrypts := typeOf(k), object{}, k.KeyUsage == kms.EncryptDecrypt
-	a := &answer{data: object{
+	a := &response{data: object{
 		"name": r.vars["key"], "type": t.name, "keys": versions, "latest_version": 0, "min_available_version": 0,
 		"min_decryption_version": max(1, k.MinDecryptionVersion), "min_encryption_version": k.MinEncryptionVersion,
 		"derived": k.Derived, "convergent_encryption": false, "deletion_allowed": k.DeletionAllowed,
@@ -101,7 +105,7 @@ func (r *request) describe(k *keys.TransitKey) (*answer, error) {
 			versions[fmt.Sprint(m.Version)] = kms.Time(m.Created).Unix()
 			continue
 		}
-		public, err := r.publicKey(k) // such a key has one version
+		public, err := r.publicKey(k) // An asymmetric key has only one version.
 		if kms.IsRefusal(err) {
 			a.warnings = append(a.warnings, "the public key is left out: "+kms.AsError(err).Message)
 		} else if err != nil {
@@ -112,7 +116,7 @@ func (r *request) describe(k *keys.TransitKey) (*answer, error) {
 	return a, nil
 }
 
-// publicKey returns PEM, or for Ed25519 the bare key in base64.
+// publicKey returns the public key in PEM or, for Ed25519, as raw bytes in base64.
 func (r *request) publicKey(k *keys.TransitKey) (string, error) {
 	a, err := call[kms.GetPublicKeyAnswer](r, kms.OpGetPublicKey, &kms.GetPublicKeyRequest{KeyID: r.alias()})
 	switch {
@@ -126,8 +130,8 @@ func (r *request) publicKey(k *keys.TransitKey) (string, error) {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: a.PublicKey})), nil
 }
 
-// listKeys takes OpenBao's after and limit, too.
-func listKeys(r *request) (*answer, error) {
+// listKeys lists the transit keys. It also accepts OpenBao's after and limit parameters.
+func listKeys(r *request) (*response, error) {
 	query := r.http.URL.Query()
 	q := &keys.TransitListRequest{After: query.Get("after"), Limit: r.parseNumber("limit", query.Get("limit"), 0)}
 	a, err := call[keys.TransitNames](r, kms.OpListAliases, q)
@@ -137,5 +141,5 @@ func listKeys(r *request) (*answer, error) {
 	if a.Names == nil {
 		return nil, errAbsent
 	}
-	return &answer{data: object{"keys": a.Names}}, nil
+	return &response{data: object{"keys": a.Names}}, nil
 }

@@ -1,10 +1,11 @@
-// Package vault is the door for clients of HashiCorp Vault's and OpenBao's HTTP API. It has a listener of its own, because its
-// paths collide with those of the REST door. docs/reference/vault.md lists what it serves.
+// Package vault is the door for clients of HashiCorp Vault's and OpenBao's HTTP API. It has a listener of its own,
+// because its paths collide with those of the REST door. docs/reference/vault.md lists what it serves.
 //
-// The door keeps no state and decides nothing: a token is an access key or a session, a transit key is a key with an alias, and
-// every request becomes one or more ordinary calls of the gate, which are recorded under one request id.
+// The door keeps no state and makes no decisions. A Vault token is an access key or a session, and a transit key is a
+// key with an alias. Every request becomes one or more ordinary calls to the gate, which are audited under one request
+// id.
 //
-// The invariant that matters most: a parameter that Vault knows is either honoured or refused.
+// The most important invariant is that every parameter that Vault knows is either honored or refused.
 package vault
 
 import (
@@ -24,23 +25,23 @@ import (
 // doorName is the door's name in audit records and metrics.
 const doorName = "vault"
 
-// Service is what the door calls; *service.Service is one.
+// Service is the interface that the door calls. *service.Service implements it.
 type Service interface {
 	Do(ctx context.Context, c *gate.Call) (*gate.Result, error)
 }
 
-// Node answers what clients may ask without a token, sealed or not.
+// Node provides the status that clients may read without a token, even while the node is sealed.
 type Node interface {
 	Health() wire.HealthAnswer
 	SealStatus() wire.SealStatus
 }
 
-// Config is what New needs.
+// Config configures a Door.
 type Config struct {
 	Service      Service
 	Node         Node
 	Door         *door.Door
-	MaxPlaintext int // bytes that encrypt takes; 0: the service's default
+	MaxPlaintext int // size limit in bytes for encrypt; 0 means the service's default
 }
 
 // Door serves Vault's API. It is safe for concurrent use.
@@ -61,7 +62,7 @@ func New(c Config) *Door {
 // Handler returns the handler of the door's listener.
 func (d *Door) Handler() http.Handler { return d.edge.HandlerWith(http.HandlerFunc(d.serve), d.fail) }
 
-// Vault's verbs. POST is the same as PUT, and GET with ?list=true the same as LIST.
+// The HTTP methods of Vault's operations. POST is treated as PUT, and GET with ?list=true as LIST.
 const (
 	read   = http.MethodGet
 	write  = http.MethodPut
@@ -69,19 +70,19 @@ const (
 	list   = "LIST"
 )
 
-// handler serves one verb at one path. A nil answer is 204.
-type handler func(*request) (*answer, error)
+// handler serves one verb at one path. A nil response means status 204.
+type handler func(*request) (*response, error)
 
 type verbs map[string]handler
 
-// route is a path below /v1/. A segment {name} matches any one segment. The last may be {name?}, which can be left out, or
-// {name...}, which matches all the rest. The first route that matches serves.
+// route is a path below /v1/ with its handlers. A segment {name} matches any single segment. The last segment may be
+// {name?}, which is optional, or {name...}, which matches the rest of the path. The first matching route is used.
 type route struct {
 	path  string
 	verbs verbs
 }
 
-// match returns the values of the route's variables.
+// match reports whether path matches the route, and returns the values of the route's variables.
 func (rt route) match(path string) (map[string]string, bool) {
 	var vars map[string]string
 	for want := range strings.SplitSeq(rt.path, "/") {

@@ -32,13 +32,13 @@ func (c caller) SealStatus() wire.SealStatus {
 	return wire.SealStatus{Initialized: c.health.Initialized, Sealed: c.health.Sealed, Threshold: 3, Shares: 5}
 }
 
-// newCaller returns the root of a new cluster, which is at level 1.
+// newCaller returns a caller that is the root of a new cluster at level 1.
 func newCaller(t testing.TB) caller {
 	c := caller{t: t, cluster: servicetest.New(t), header: http.Header{}, health: new(wire.HealthAnswer)}
 	return c.at(servicetest.Options{}).as(c.cluster.Root)
 }
 
-// at is the caller at a new node of the cluster.
+// at returns a copy of the caller that talks to a new node of the cluster.
 func (c caller) at(o servicetest.Options) caller {
 	c.node = c.cluster.Node(o)
 	c.door = New(Config{Service: c.node.Service, Node: c, Door: door.New(door.Config{})}).Handler()
@@ -51,13 +51,13 @@ func (c caller) with(name, value string) caller {
 	return c
 }
 
-func (c caller) holding(token string) caller { return c.with("X-Vault-Token", token) }
+func (c caller) withToken(token string) caller { return c.with("X-Vault-Token", token) }
 
 func (c caller) as(who servicetest.Credentials) caller {
-	return c.holding(who.AccessKeyID + "." + who.Secret)
+	return c.withToken(who.AccessKeyID + "." + who.Secret)
 }
 
-// direct is the root at another door.
+// direct calls an operation as the root, bypassing the Vault door.
 func (c caller) direct(op *kms.Operation, request any) any {
 	c.t.Helper()
 	a, err := c.node.Do(c.cluster.Root, op, request)
@@ -67,7 +67,7 @@ func (c caller) direct(op *kms.Operation, request any) any {
 	return a
 }
 
-// user makes one who may do the actions, under a condition if there is one.
+// user creates a user who may perform the actions, subject to condition if it is not empty.
 func (c caller) user(name, condition string, actions ...string) servicetest.Credentials {
 	c.t.Helper()
 	if condition != "" {
@@ -96,12 +96,12 @@ func (c caller) send(method, path, body string) reply {
 
 func (c caller) get(path string) reply { return c.send("GET", path, "") }
 
-// transit writes to a path below transit/; members are those of the body.
+// transit sends a PUT to a path below transit/. members is a format string for the fields of the JSON body.
 func (c caller) transit(path, members string, args ...any) reply {
 	return c.send("PUT", "transit/"+path, "{"+fmt.Sprintf(members, args...)+"}")
 }
 
-// is demands the status, and that the body has each of the texts.
+// is checks the status, and checks that the body contains each of the texts.
 func (r reply) is(status int, texts ...string) reply {
 	r.t.Helper()
 	for _, text := range append(texts, "") {
@@ -136,7 +136,7 @@ func (r reply) text(path string) string {
 var encode64 = base64.StdEncoding.EncodeToString
 
 func TestHealthAndSealStatus(t *testing.T) {
-	c := newCaller(t).holding("")
+	c := newCaller(t).withToken("")
 	const codes = "sys/health?uninitcode=297&sealedcode=298&activecode=299&standbycode=296"
 	for _, tt := range []struct {
 		health        wire.HealthAnswer
@@ -160,7 +160,7 @@ func TestHealthAndSealStatus(t *testing.T) {
 
 func TestMountsAreReadWithoutRightsOrLeader(t *testing.T) {
 	root := newCaller(t)
-	root.holding("").get("sys/mounts/kv/tune").is(403)
+	root.withToken("").get("sys/mounts/kv/tune").is(403)
 	c := root.as(root.user("db", "", "Verify"))
 	c.node.Break(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "No leader.") }})
 	for _, path := range []string{"sys/mounts/kv", "sys/mounts/kv/tune", "sys/internal/ui/mounts/kv/a/b"} {
@@ -182,7 +182,7 @@ func TestEveryErrorHasVaultsForm(t *testing.T) {
 		c.get("transit/encrypt/k").is(405),
 		c.send("PUT", "transit/random", "{").is(400),
 		c.send("PUT", "transit/random", strings.Repeat(" ", 2<<20)).is(413),
-		c.holding("wrong").send("PUT", "transit/random", "{").is(403, `["permission denied"]`),
+		c.withToken("wrong").send("PUT", "transit/random", "{").is(403, `["permission denied"]`),
 		c.with("X-Vault-Wrap-TTL", "5m").transit("random", "").is(400, "wrapping"),
 		c.with("X-Vault-Namespace", "team").transit("random", "").is(400, "namespaces"),
 		c.at(servicetest.Options{Sealed: true}).transit("random", "").is(503, "Vault is sealed"),
@@ -193,8 +193,8 @@ func TestEveryErrorHasVaultsForm(t *testing.T) {
 	}
 }
 
-// filled is the route's path with a value for each variable that needs one.
-func filled(rt route) string {
+// samplePath returns the route's path with a value for each required variable.
+func samplePath(rt route) string {
 	segments := strings.Split(rt.path, "/")
 	for i, s := range segments {
 		if strings.HasSuffix(s, "?}") {
@@ -207,7 +207,7 @@ func filled(rt route) string {
 }
 
 func TestStrangersAreRefusedAndRecordedOnEveryRoute(t *testing.T) {
-	c := newCaller(t).holding("")
+	c := newCaller(t).withToken("")
 	for _, rt := range New(Config{}).routes {
 		status := 403
 		switch {
@@ -218,7 +218,7 @@ func TestStrangersAreRefusedAndRecordedOnEveryRoute(t *testing.T) {
 		}
 		for verb := range rt.verbs {
 			before := len(c.node.Records())
-			c.send(verb, filled(rt), "").is(status)
+			c.send(verb, samplePath(rt), "").is(status)
 			if n := len(c.node.Records()) - before; n != 1 {
 				t.Errorf("%s %s leaves %d records", verb, rt.path, n)
 			}
@@ -235,8 +235,9 @@ func FuzzRequest(f *testing.F) {
 	f.Fuzz(func(t *testing.T, n uint8, body string) {
 		c := newCaller(t)
 		c.transit("keys/k", "").is(200)
-		r := c.send("PUT", filled(routes[int(n)%len(routes)]), body)
-		failed := r.Code >= 500 && !strings.Contains(r.Body.String(), "batch_results") // whose status the caller chooses
+		r := c.send("PUT", samplePath(routes[int(n)%len(routes)]), body)
+		// The caller chooses the status of a batch response.
+		failed := r.Code >= 500 && !strings.Contains(r.Body.String(), "batch_results")
 		if failed || r.Code != 204 && !json.Valid(r.Body.Bytes()) {
 			t.Errorf("%s: %d %s", r.what, r.Code, r.Body)
 		}

@@ -14,14 +14,15 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// fields are the members of a JSON object, typed as weakly as Vault's clients need: its command line sends every value as a string.
-// Null counts as absent. A getter returns the zero value for a member that is absent or wrong, and the first error is kept.
+// fields holds the fields of a JSON object. Its getters are weakly typed, because Vault's command line sends every
+// value as a string. Null counts as absent. A getter returns the zero value for an absent or invalid field, and the
+// first error is kept in malformed.
 type fields struct {
 	values    map[string]jsontext.Value
-	parent    *fields  // of an item of a batch: has the parameters that the item leaves out
-	asked     []string // names
+	parent    *fields  // for a batch item, the enclosing request, which supplies omitted parameters
+	accessed  []string // names of the fields that a handler has read
 	malformed error
-	buffers   [][]byte // to be wiped
+	buffers   [][]byte // decoded values that must be wiped
 }
 
 func parseFields(body []byte) *fields {
@@ -41,20 +42,20 @@ func (f *fields) wipe() {
 	}
 }
 
-// refuse makes the next call of the gate fail with this message, unless something else is wrong already.
+// refuse makes the next call to the gate fail with this message, unless an error has already been recorded.
 func (f *fields) refuse(format string, args ...any) {
 	if f.malformed == nil {
 		f.malformed = kms.Errorf(kms.CodeValidation, format, args...)
 	}
 }
 
-// raw returns the JSON of a member, or nil.
+// raw returns the JSON value of a field, or nil if the field is absent.
 func (f *fields) raw(name string) jsontext.Value {
 	if f == nil {
 		return nil
 	}
-	if !slices.Contains(f.asked, name) {
-		f.asked = append(f.asked, name)
+	if !slices.Contains(f.accessed, name) {
+		f.accessed = append(f.accessed, name)
 	}
 	inherited := f.parent.raw(name)
 	if v := f.values[name]; len(v) > 0 && v.Kind() != 'n' {
@@ -73,7 +74,7 @@ func (f *fields) scalar(name string) []byte {
 		f.refuse("%s must be a single value", name)
 		return nil
 	case '"':
-		v, _ = jsontext.AppendUnquote(make([]byte, 0, len(v)), v) // it was parsed before
+		v, _ = jsontext.AppendUnquote(make([]byte, 0, len(v)), v) // The value was validated when the body was parsed.
 		f.buffers = append(f.buffers, v)
 	}
 	return v
@@ -90,12 +91,12 @@ func (f *fields) flag(name string) bool {
 	return b
 }
 
-// number returns a whole number that is not negative.
+// number returns a field as a non-negative integer, or otherwise if the field is absent.
 func (f *fields) number(name string, otherwise int) int {
 	return f.parseNumber(name, f.text(name), otherwise)
 }
 
-// parseNumber is number for a value from the path or the query.
+// parseNumber is like number, but for a value from the path or the query.
 func (f *fields) parseNumber(name, s string, otherwise int) int {
 	if s == "" {
 		return otherwise
@@ -110,7 +111,7 @@ func (f *fields) parseNumber(name, s string, otherwise int) int {
 
 const day = 24 * time.Hour
 
-// duration reads seconds, days such as "90d", or a Go duration.
+// duration parses a field as a number of seconds, a number of days such as "90d", or a Go duration.
 func (f *fields) duration(name string) time.Duration {
 	s := f.text(name)
 	if n, err := strconv.ParseUint(s, 10, 31); err == nil || s == "" {
@@ -127,7 +128,7 @@ func (f *fields) duration(name string) time.Duration {
 	return d
 }
 
-// binary decodes base64. The bytes are wiped when the request ends.
+// binary decodes a base64 field. The bytes are wiped when the request ends.
 func (f *fields) binary(name string) []byte {
 	s := f.scalar(name)
 	b := make([]byte, base64.StdEncoding.DecodedLen(len(s)))
@@ -140,7 +141,8 @@ func (f *fields) binary(name string) []byte {
 	return b[:n]
 }
 
-// forbid refuses members that ask for something. Many clients send every parameter, the unused ones with empty values.
+// forbid refuses the request if any of the named fields has a non-empty value. Empty values are allowed because many
+// clients send every parameter, even those they do not use.
 func (f *fields) forbid(why string, names ...string) {
 	for _, name := range names {
 		switch strings.ToLower(strings.Trim(string(f.raw(name)), `"`)) {
@@ -151,12 +153,13 @@ func (f *fields) forbid(why string, names ...string) {
 	}
 }
 
-// unknown returns a warning about the members that nobody asked for. Refusing them would shut out clients that send misspelt ones.
-func (f *fields) unknown() []string {
+// unknownFieldWarnings returns a warning that lists the fields that no handler has read. They are not refused, because
+// that would lock out clients that send misspelled fields.
+func (f *fields) unknownFieldWarnings() []string {
 	const shown = 10
 	var names []string
 	for name := range f.values {
-		if !slices.Contains(f.asked, name) {
+		if !slices.Contains(f.accessed, name) {
 			names = append(names, kms.Printable(name))
 		}
 	}

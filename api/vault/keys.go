@@ -13,7 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// newKey asks for a key and its alias in one change. A key has one usage, so an RSA key that is made here signs.
+// newKey returns a request that creates a key and its alias in one change. A key has only one usage, so an RSA key
+// created through this door is a signing key.
 func newKey(alias string, spec kms.KeySpec, derived bool) *kms.CreateKeyRequest {
 	q := &kms.CreateKeyRequest{AliasName: alias, KeySpec: spec, KeyUsage: kms.SignVerify}
 	if s, _ := spec.Spec(); !s.Serves(kms.SignVerify) {
@@ -25,7 +26,7 @@ func newKey(alias string, spec kms.KeySpec, derived bool) *kms.CreateKeyRequest 
 	return q
 }
 
-// settings are what a request wants changed of a key; nil leaves one as it is.
+// settings holds the key settings that a request wants to change. A nil field leaves the setting unchanged.
 type settings struct {
 	minDecryption, minEncryption, rotationDays *int
 	deletionAllowed                            *bool
@@ -33,10 +34,10 @@ type settings struct {
 
 func (f *fields) settings() (s settings) {
 	f.forbid("keys never leave the cluster", "exportable", "allow_plaintext_backup")
-	f.forbid(randomized, "convergent_encryption")
+	f.forbid(randomizedHint, "convergent_encryption")
 	if f.text("min_decryption_version") != "" {
 		if s.minDecryption = new(f.number("min_decryption_version", 0)); *s.minDecryption == 1 {
-			*s.minDecryption = 0 // both mean every version
+			*s.minDecryption = 0 // Both 0 and 1 allow every version.
 		}
 	}
 	if f.text("min_encryption_version") != "" {
@@ -55,18 +56,19 @@ func (f *fields) settings() (s settings) {
 	return s
 }
 
-// differs reports whether a setting is given, and is not as it is now.
+// differs reports whether a setting was given and differs from its current value.
 func differs[T comparable](wanted *T, now T) bool { return wanted != nil && *wanted != now }
 
 func raises(wanted *int, now int) bool { return wanted != nil && *wanted > now }
 
-const rotatesOnly = "auto_rotate_period is supported only for keys of type " + kms.VaultAES256
+const msgRotationUnsupported = "auto_rotate_period is supported only for keys of type " + kms.VaultAES256
 
-// apply makes one change for each setting that differs, so only those need a right. done is what the request has changed so far.
+// apply makes one change for each setting that differs, so the caller needs permission only for those settings. done
+// describes the changes that the request has already made.
 func (r *request) apply(k *keys.TransitKey, s settings, done ...string) (err error) {
 	alias := r.alias()
 	if differs(s.rotationDays, 0) && k.KeySpec != kms.SymmetricDefault {
-		r.refuse(rotatesOnly)
+		r.refuse(msgRotationUnsupported)
 	}
 	if differs(s.minDecryption, k.MinDecryptionVersion) || differs(s.minEncryption, k.MinEncryptionVersion) {
 		op := kms.OpEnableKey
@@ -75,7 +77,7 @@ func (r *request) apply(k *keys.TransitKey, s settings, done ...string) (err err
 		}
 		q := &keys.MinVersionsRequest{KeyID: alias, MinDecryptionVersion: s.minDecryption, MinEncryptionVersion: s.minEncryption}
 		if _, err = call[kms.KeyAnswer](r, op, q); err != nil {
-			return partly(err, done...)
+			return withPartialProgress(err, done...)
 		}
 		done = append(done, "the minimum versions were set")
 	}
@@ -86,7 +88,7 @@ func (r *request) apply(k *keys.TransitKey, s settings, done ...string) (err err
 			_, err = call[kms.KeyRotationStatusAnswer](r, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: alias, RotationPeriodInDays: s.rotationDays})
 		}
 		if err != nil {
-			return partly(err, done...)
+			return withPartialProgress(err, done...)
 		}
 		done = append(done, "auto_rotate_period was set")
 	}
@@ -94,11 +96,11 @@ func (r *request) apply(k *keys.TransitKey, s settings, done ...string) (err err
 		tags := map[string]string{kms.TagDeletionAllowed: strconv.FormatBool(*s.deletionAllowed)}
 		_, err = call[kms.Empty](r, kms.OpTagResource, &kms.TagResourceRequest{KeyID: alias, Tags: tags})
 	}
-	return partly(err, done...)
+	return withPartialProgress(err, done...)
 }
 
-// partly adds to an error what was changed before it.
-func partly(err error, done ...string) error {
+// withPartialProgress prefixes an error's message with the changes that succeeded before the failure.
+func withPartialProgress(err error, done ...string) error {
 	if err == nil || len(done) == 0 {
 		return err
 	}
@@ -124,13 +126,13 @@ func (f *fields) keySpec() kms.KeySpec {
 	return kms.SymmetricDefault
 }
 
-func createKey(r *request) (*answer, error) {
+func createKey(r *request) (*response, error) {
 	derived, s := r.flag("derived"), r.settings()
 	switch name := r.text("type"); name {
-	case kms.VaultAES128, kms.VaultChaCha, kms.VaultXChaCha: // only a moved key can have these
+	case kms.VaultAES128, kms.VaultChaCha, kms.VaultXChaCha: // Only a key migrated from Vault can have these types.
 		k, err := r.key()
 		if err == nil && typeOf(k).name == name {
-			return r.existing(k, k.KeySpec, derived, s)
+			return r.existingKeyResponse(k, k.KeySpec, derived, s)
 		}
 		if err != nil && kms.CodeOf(err) != kms.CodeNotFound {
 			return nil, err
@@ -142,7 +144,7 @@ func createKey(r *request) (*answer, error) {
 	case spec != kms.SymmetricDefault && derived:
 		r.refuse("derived is supported only for keys of type %s", kms.VaultAES256)
 	case spec != kms.SymmetricDefault && differs(s.rotationDays, 0):
-		r.refuse(rotatesOnly)
+		r.refuse(msgRotationUnsupported)
 	case raises(s.minDecryption, 1) || raises(s.minEncryption, 1):
 		r.refuse("a minimum version of a new key cannot be above 1")
 	}
@@ -152,7 +154,7 @@ func createKey(r *request) (*answer, error) {
 		if err != nil {
 			return nil, err
 		}
-		return r.existing(k, spec, derived, s)
+		return r.existingKeyResponse(k, spec, derived, s)
 	}
 	if err == nil {
 		err = r.apply(&keys.TransitKey{KeyMetadata: made.Key}, s, "the key was created")
@@ -160,12 +162,13 @@ func createKey(r *request) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.changed(), nil
+	return r.changedKeyResponse(), nil
 }
 
-// existing answers the creation of a key that is there. Programs do that at every start, so it succeeds, unless they would then rely on
-// something that the key does not have.
-func (r *request) existing(k *keys.TransitKey, spec kms.KeySpec, derived bool, s settings) (*answer, error) {
+// existingKeyResponse responds to a request to create a key that already exists. Many programs send such a request at
+// every start, so it succeeds unless it asks for a property that the key does not have.
+func (r *request) existingKeyResponse(k *keys.TransitKey, spec kms.KeySpec, derived bool, s settings) (
+	*response, error) {
 	if r.has("type") && k.KeySpec != spec || derived && !k.Derived || differs(s.rotationDays, 0) && k.RotationDays == 0 {
 		return nil, kms.Errorf(kms.CodeAlreadyExists, "the key exists with type=%s, derived=%t and auto_rotate_period=%dd; only the period can be changed, in its config",
 			typeOf(k).name, k.Derived, k.RotationDays)
@@ -177,7 +180,7 @@ func (r *request) existing(k *keys.TransitKey, spec kms.KeySpec, derived bool, s
 	return a, err
 }
 
-func configureKey(r *request) (*answer, error) {
+func configureKey(r *request) (*response, error) {
 	s := r.settings()
 	k, err := r.key()
 	if err == nil {
@@ -186,19 +189,20 @@ func configureKey(r *request) (*answer, error) {
 	if err != nil {
 		return nil, keyError(err)
 	}
-	return r.changed(), nil
+	return r.changedKeyResponse(), nil
 }
 
-// rotateKey waits for the members: a rewrap usually follows, and a node that is behind would rewrap to the old version.
-func rotateKey(r *request) (*answer, error) {
+// rotateKey rotates a key and waits for all members. A rewrap usually follows, and a lagging node would rewrap to the
+// old version.
+func rotateKey(r *request) (*response, error) {
 	everywhere := func(c *gate.Call) { c.Wait, c.Timeout = gate.WaitAll, 2*time.Second }
 	if _, err := call[kms.KeyAnswer](r, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: r.alias()}, everywhere); err != nil {
 		return nil, keyError(err)
 	}
-	return r.changed(), nil
+	return r.changedKeyResponse(), nil
 }
 
-func deleteKey(r *request) (*answer, error) {
+func deleteKey(r *request) (*response, error) {
 	_, err := call[kms.KeyAnswer](r, kms.OpScheduleKeyDeletion, &keys.TransitDeleteRequest{KeyID: r.alias()})
 	return nil, keyError(err)
 }

@@ -32,7 +32,7 @@ func TestLifeOfAKey(t *testing.T) {
 	c.send("DELETE", "transit/keys/k", "").is(204)
 	c.get("transit/keys/k").is(404)
 
-	// The way back that docs/reference/vault.md gives.
+	// Undo the deletion as docs/reference/vault.md describes.
 	c.direct(kms.OpCancelKeyDeletion, &kms.KeyRequest{KeyID: arn})
 	c.direct(kms.OpEnableKey, &kms.KeyRequest{KeyID: arn})
 	c.direct(kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/k", TargetKeyID: arn})
@@ -81,7 +81,7 @@ func TestMinimumVersionsBindEveryDoor(t *testing.T) {
 	c.transit("decrypt/k", `"ciphertext":%q`, old).is(200, hello)
 }
 
-// The Go client repeats a write after every 5xx but 501.
+// Vault's Go client retries a write after every 5xx status except 501.
 func TestARotationThatWasMadeInvitesNoRetry(t *testing.T) {
 	c := newCaller(t)
 	c.transit("keys/k", "").is(200)
@@ -105,7 +105,7 @@ func TestANewReplicaDoesNotBringOldVersionsBack(t *testing.T) {
 	if a.Key.MinDecryptionVersion != 2 {
 		t.Errorf("the replica is %+v", a)
 	}
-	c.with("Lockstep-Region", "eu-west-1").get("transit/keys/k").is(404) // aliases are regional
+	c.with("Lockstep-Region", "eu-west-1").get("transit/keys/k").is(404) // Aliases are regional.
 }
 
 func TestARotationWaitsForTheMembersAndIsReadWithoutALeader(t *testing.T) {

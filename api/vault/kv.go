@@ -13,7 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// kvRoutes serve KV version 2. The entry PATH of a mount is the secret MOUNT/PATH, so a mount has no state and needs no set-up.
+// kvRoutes serves KV version 2. The entry PATH in a mount is stored as the secret MOUNT/PATH, so a mount has no state
+// and needs no setup.
 var kvRoutes = []route{
 	kvRoute("data/{path...}", verbs{read: readEntry, write: writeEntry, remove: deleteNewest}),
 	kvRoute("metadata/{path...}", verbs{read: readEntryMetadata, write: writeEntryMetadata, remove: destroyEntry, list: listEntries}),
@@ -23,11 +24,11 @@ var kvRoutes = []route{
 	kvRoute("config", verbs{read: readKVConfig, write: writeKVConfig}),
 }
 
-// kvRoute is a route below every mount but Vault's own.
+// kvRoute returns a route that matches path below any mount except Vault's reserved mounts.
 func kvRoute(path string, all verbs) route {
 	for verb, serve := range all {
-		all[verb] = func(r *request) (*answer, error) {
-			if mount := r.vars["mount"]; reserved(mount) {
+		all[verb] = func(r *request) (*response, error) {
+			if mount := r.vars["mount"]; isReservedMount(mount) {
 				return nil, kms.Errorf(kms.CodeNotFound, "unsupported path: %s/ is not a KV mount", mount)
 			}
 			return serve(r)
@@ -38,7 +39,7 @@ func kvRoute(path string, all verbs) route {
 
 func (r *request) secretName() string { return r.vars["mount"] + "/" + r.vars["path"] }
 
-const noExpiry = "versions do not expire, since a database may need an old one"
+const msgNoExpiry = "versions do not expire, since a database may need an old one"
 
 func versionMetadata(v kms.SecretVersionEntry) object {
 	deleted := ""
@@ -54,7 +55,7 @@ func entryMetadata(v kms.SecretVersionEntry, custom map[string]string) object {
 	return m
 }
 
-// whenMissing replaces the error of a secret or version that does not exist.
+// whenMissing returns instead if err says that a secret or version does not exist, and otherwise err.
 func whenMissing(err, instead error) error {
 	if kms.CodeOf(err) == kms.CodeNotFound {
 		return instead
@@ -62,29 +63,32 @@ func whenMissing(err, instead error) error {
 	return err
 }
 
-func readEntry(r *request) (*answer, error) {
+func readEntry(r *request) (*response, error) {
 	version := r.parseNumber("version", r.http.URL.Query().Get("version"), 0)
 	a, err := call[kms.GetSecretAnswer](r, kms.OpGetSecret, &kms.GetSecretRequest{Name: r.secretName(), Version: version})
 	if gone, ok := errors.AsType[*kms.SecretGone](err); ok {
-		return &answer{status: http.StatusNotFound, data: object{"data": nil, "metadata": entryMetadata(gone.SecretVersionEntry, nil)}}, nil
+		return &response{status: http.StatusNotFound,
+			data: object{"data": nil, "metadata": entryMetadata(gone.SecretVersionEntry, nil)}}, nil
 	}
 	if class := kms.CodeOf(err).Class(); (class == kms.ClassUnavailable || class == kms.ClassThrottled) && fromMariaDB(r) {
-		panic(http.ErrAbortHandler) // hangs up
+		panic(http.ErrAbortHandler) // Close the connection without a response.
 	}
 	if err != nil {
 		return nil, whenMissing(err, errAbsent)
 	}
-	return &answer{data: object{"data": jsontext.Value(a.Value), "metadata": entryMetadata(a.Version, a.Metadata)}}, nil
+	return &response{data: object{"data": jsontext.Value(a.Value), "metadata": entryMetadata(a.Version, a.Metadata)}},
+		nil
 }
 
-// fromMariaDB recognizes MariaDB's plugin, which asks for entries by number and sends no User-Agent. When its connection fails it goes on
-// with the keys that it has, but it takes "try again later" for the loss of the key.
+// fromMariaDB reports whether the request looks like one from MariaDB's plugin, which asks for entries by number and
+// sends no User-Agent. The plugin keeps using its cached keys if the connection fails, but treats a "try again later"
+// response as the loss of the key.
 func fromMariaDB(r *request) bool {
 	_, err := strconv.ParseUint(r.vars["path"], 10, 32)
 	return err == nil && r.http.UserAgent() == ""
 }
 
-func writeEntry(r *request) (*answer, error) {
+func writeEntry(r *request) (*response, error) {
 	q := &kms.PutSecretRequest{Name: r.secretName(), Value: kms.Sensitive(r.raw("data"))}
 	if q.Value == nil {
 		r.refuse(`no data provided: KV version 2 takes {"data":{...}}`)
@@ -103,22 +107,23 @@ func writeEntry(r *request) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &answer{data: entryMetadata(a.Version, a.Metadata)}, nil
+	return &response{data: entryMetadata(a.Version, a.Metadata)}, nil
 }
 
-func deleteNewest(r *request) (*answer, error) {
+func deleteNewest(r *request) (*response, error) {
 	_, err := call[kms.Empty](r, kms.OpDeleteSecretVersions, &kms.SecretVersionsRequest{Name: r.secretName()})
 	return nil, whenMissing(err, nil)
 }
 
-func destroyEntry(r *request) (*answer, error) {
+func destroyEntry(r *request) (*response, error) {
 	_, err := call[kms.Empty](r, kms.OpDestroySecret, &kms.SecretRequest{Name: r.secretName()})
 	return nil, whenMissing(err, nil)
 }
 
-// changeVersions reads versions in all the ways that clients write them: [1,2], ["1","2"], "1,2" and 1.
+// changeVersions returns a handler that applies op to the versions in the request. It accepts every form that clients
+// send: [1,2], ["1","2"], "1,2" and 1.
 func changeVersions(op *kms.Operation) handler {
-	return func(r *request) (*answer, error) {
+	return func(r *request) (*response, error) {
 		q := &kms.SecretVersionsRequest{Name: r.secretName()}
 		for number := range strings.SplitSeq(strings.Trim(string(r.raw("versions")), "[]"), ",") {
 			n, err := strconv.Atoi(strings.Trim(number, "\" \t\r\n"))
@@ -133,26 +138,26 @@ func changeVersions(op *kms.Operation) handler {
 	}
 }
 
-func readEntryMetadata(r *request) (*answer, error) {
-	s, err := call[kms.SecretAnswer](r, kms.OpDescribeSecret, &kms.SecretRequest{Name: r.secretName()}, leased)
+func readEntryMetadata(r *request) (*response, error) {
+	s, err := call[kms.SecretAnswer](r, kms.OpDescribeSecret, &kms.SecretRequest{Name: r.secretName()}, allowStale)
 	if err != nil {
 		return nil, whenMissing(err, errAbsent)
 	}
 	versions, current, oldest := object{}, 0, 0
 	for _, v := range s.Versions {
-		if current == 0 && v.Version > 1 { // Vault says 0 as long as it has the first one
+		if current == 0 && v.Version > 1 { // Vault reports oldest_version as 0 while version 1 still exists.
 			oldest = v.Version
 		}
 		versions[strconv.Itoa(v.Version)], current = versionMetadata(v), v.Version
 	}
-	return &answer{data: object{"versions": versions, "current_version": current, "oldest_version": oldest,
+	return &response{data: object{"versions": versions, "current_version": current, "oldest_version": oldest,
 		"created_time": s.CreatedAt, "updated_time": s.UpdatedAt, "custom_metadata": s.Metadata,
 		"max_versions": s.MaxVersions, "cas_required": s.CASRequired, "delete_version_after": "0s"}}, nil
 }
 
-func writeEntryMetadata(r *request) (*answer, error) {
+func writeEntryMetadata(r *request) (*response, error) {
 	q := &kms.UpdateSecretRequest{Name: r.secretName()}
-	r.forbid(noExpiry, "delete_version_after")
+	r.forbid(msgNoExpiry, "delete_version_after")
 	if r.has("max_versions") {
 		q.MaxVersions = new(r.number("max_versions", 0))
 	}
@@ -166,9 +171,9 @@ func writeEntryMetadata(r *request) (*answer, error) {
 	return nil, err
 }
 
-// listEntries answers a whole folder: Vault's listings have no pages. The answer is confirmed, because clients load their keys by it
-// and would take a name that a lagging node lacks for a key that does not exist.
-func listEntries(r *request) (*answer, error) {
+// listEntries lists a whole folder, because Vault's listings have no pages. The read is confirmed: clients load their
+// keys from this list, and would treat a name that a lagging node lacks as a key that does not exist.
+func listEntries(r *request) (*response, error) {
 	q := kms.ListSecretsRequest{Prefix: strings.TrimSuffix(r.secretName(), "/") + "/", Delimiter: "/", Limit: 1000}
 	var keys []string
 	for more := true; more; more = q.Marker != "" {
@@ -184,18 +189,18 @@ func listEntries(r *request) (*answer, error) {
 	if keys == nil {
 		return nil, errAbsent
 	}
-	return &answer{data: object{"keys": keys}}, nil
+	return &response{data: object{"keys": keys}}, nil
 }
 
-// readKVConfig answers any authenticated caller: Percona Server takes a refusal to mean KV version 1.
-func readKVConfig(r *request) (*answer, error) {
+// readKVConfig responds to any authenticated caller, because Percona Server takes a refusal to mean KV version 1.
+func readKVConfig(r *request) (*response, error) {
 	_, err := r.identify()
-	return &answer{data: object{"max_versions": 0, "cas_required": false, "delete_version_after": "0s"}}, err
+	return &response{data: object{"max_versions": 0, "cas_required": false, "delete_version_after": "0s"}}, err
 }
 
-// writeKVConfig accepts what holds already.
-func writeKVConfig(r *request) (*answer, error) {
-	r.forbid(noExpiry, "delete_version_after")
+// writeKVConfig accepts only a configuration that changes nothing.
+func writeKVConfig(r *request) (*response, error) {
+	r.forbid(msgNoExpiry, "delete_version_after")
 	r.forbid("a mount has no settings and keeps every version; set it on an entry, at MOUNT/metadata/PATH", "max_versions", "cas_required")
 	_, err := r.identify()
 	return nil, err

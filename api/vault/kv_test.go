@@ -66,13 +66,14 @@ func TestKV(t *testing.T) {
 	} {
 		method, path, _ := strings.Cut(step.request, " ")
 		if !strings.HasPrefix(path, "sys/") {
-			c.holding("").send(method, path, step.body).is(403, `"errors":["permission denied"]`)
+			c.withToken("").send(method, path, step.body).is(403, `"errors":["permission denied"]`)
 		}
 		c.send(method, path, step.body).is(step.status, step.has)
 	}
 }
 
-// 404 tells a database that its key does not exist, and 503 makes MariaDB give up the one that it has.
+// The status matters: 404 tells a database that its key does not exist, and 503 makes MariaDB discard the key that it
+// has.
 func TestKVWhenTheValueIsOutOfReach(t *testing.T) {
 	c := newCaller(t).with("User-Agent", "curl")
 	c.cluster.TakeLevel()

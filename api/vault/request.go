@@ -12,17 +12,17 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// request is one HTTP request while it is served. A handler reads its fields and then calls the gate, whatever was wrong with
-// them: the gate records the refusal, and tells its reason only to callers whom it has authenticated.
+// request holds the state of one HTTP request. A handler reads the request's fields and then calls the gate even if
+// they were invalid. The gate audits the refusal, and reveals the reason only to authenticated callers.
 type request struct {
 	*fields
-	door    *Door
-	w       http.ResponseWriter
-	http    *http.Request
-	vars    map[string]string // of the route
-	token   kms.SensitiveString
-	refused error // the body was not read, or the node is busy
-	answers []any // of the gate, to be wiped
+	door      *Door
+	w         http.ResponseWriter
+	http      *http.Request
+	vars      map[string]string // values of the route's path variables
+	token     kms.SensitiveString
+	refused   error // set if the body could not be read or the node is busy
+	responses []any // responses from the gate, which must be wiped
 }
 
 func (d *Door) newRequest(w http.ResponseWriter, q *http.Request, vars map[string]string, body []byte, refused error) *request {
@@ -41,7 +41,7 @@ func (d *Door) newRequest(w http.ResponseWriter, q *http.Request, vars map[strin
 
 func (r *request) wipe() {
 	r.fields.wipe()
-	for _, a := range r.answers {
+	for _, a := range r.responses {
 		gate.WipeAnswer(a)
 	}
 }
@@ -54,9 +54,10 @@ func tokenOf(h http.Header) kms.SensitiveString {
 	return kms.SensitiveString(token)
 }
 
-// proof turns a token into the header that the authenticator knows: ACCESS_KEY_ID.SECRET is an access key, anything else a session
-// token. There is always a header, so that a client certificate never stands in for a missing token.
-func proof(token kms.SensitiveString) http.Header {
+// authHeader converts a Vault token into an Authorization header for the authenticator. A token of the form
+// ACCESS_KEY_ID.SECRET is an access key, and any other token is a session token. The header is always set, so that a
+// client certificate never substitutes for a missing token.
+func authHeader(token kms.SensitiveString) http.Header {
 	value := "Bearer " + string(token)
 	if id, secret, ok := strings.Cut(string(token), "."); ok && auth.IsAccessKeyID(id) {
 		value = "Basic " + base64.StdEncoding.EncodeToString([]byte(id+":"+secret))
@@ -64,14 +65,14 @@ func proof(token kms.SensitiveString) http.Header {
 	return http.Header{"Authorization": {value}}
 }
 
-// call asks the gate for an operation whose answer has the type A.
+// call runs an operation through the gate and returns its response, which has type A.
 func call[A any](r *request, op *kms.Operation, message any, options ...func(*gate.Call)) (*A, error) {
 	q, source := r.http, r.door.edge.Source(r.http)
 	c := &gate.Call{
 		Operation: op, Request: message, Refused: r.refused, Malformed: r.malformed,
 		Region: q.Header.Get(wire.HeaderRegion), MaxPlaintext: r.door.maxPlaintext,
 		RequestID: door.RequestID(r.w), Source: source, UserAgent: q.UserAgent(), Door: doorName, TLS: q.TLS != nil,
-		Auth: auth.Request{Method: q.Method, Host: q.Host, Header: proof(r.token), Source: source, TLS: q.TLS},
+		Auth: auth.Request{Method: q.Method, Host: q.Host, Header: authHeader(r.token), Source: source, TLS: q.TLS},
 	}
 	for _, option := range options {
 		option(c)
@@ -80,16 +81,18 @@ func call[A any](r *request, op *kms.Operation, message any, options ...func(*ga
 	if err != nil {
 		return nil, err
 	}
-	r.answers = append(r.answers, result.Answer)
+	r.responses = append(r.responses, result.Answer)
 	return result.Answer.(*A), nil
 }
 
-// leased lets a read rely on the lease, as cryptography does, so that it is answered during an election, too.
-func leased(c *gate.Call) { c.Stale = true }
+// allowStale lets a read rely on the lease, as cryptographic operations do, so that the read also works during an
+// election.
+func allowStale(c *gate.Call) { c.Stale = true }
 
-// unsupported is the handler of a route that Vault has and Lockstep cannot serve. It says what to do instead.
+// unsupported returns the handler for a Vault route that Lockstep cannot serve. The error message tells the caller what
+// to do instead.
 func unsupported(why string) handler {
-	return func(r *request) (*answer, error) {
+	return func(r *request) (*response, error) {
 		r.refuse("%s", why)
 		_, err := r.identify()
 		return nil, err

@@ -15,7 +15,7 @@ var hashes = map[string]stdcrypto.Hash{
 	"": 0, "sha2-224": stdcrypto.SHA224, "sha2-256": stdcrypto.SHA256, "sha2-384": stdcrypto.SHA384, "sha2-512": stdcrypto.SHA512,
 }
 
-// macRequest reads what signatures and HMACs share.
+// macRequest parses the parameters that signatures and HMACs have in common.
 func (r *request) macRequest() *crypto.TransitSignRequest {
 	q := &crypto.TransitSignRequest{KeyID: r.alias(), KeyVersion: r.number("key_version", 0), Input: r.binary("input")}
 	if !r.has("input") {
@@ -29,11 +29,11 @@ func (r *request) macRequest() *crypto.TransitSignRequest {
 	return q
 }
 
-// signRequest also returns how the signature is written.
+// signRequest parses the parameters of a signature. It also returns the base64 encoding that the signature uses.
 func (r *request) signRequest() (*crypto.TransitSignRequest, *base64.Encoding) {
 	q := r.macRequest()
 	q.Prehashed = r.flag("prehashed")
-	q.PKCS1 = r.either("signature_algorithm", "pss", "pkcs1v15")
+	q.PKCS1 = r.isAlternative("signature_algorithm", "pss", "pkcs1v15")
 	switch strings.ToLower(r.text("salt_length")) {
 	case "auto":
 	case "hash", "-1":
@@ -41,14 +41,15 @@ func (r *request) signRequest() (*crypto.TransitSignRequest, *base64.Encoding) {
 	default:
 		q.SaltLength = r.number("salt_length", rsa.PSSSaltLengthAuto)
 	}
-	if q.JWS = r.either("marshaling_algorithm", "asn1", "jws"); q.JWS {
+	if q.JWS = r.isAlternative("marshaling_algorithm", "asn1", "jws"); q.JWS {
 		return q, base64.RawURLEncoding
 	}
 	return q, base64.StdEncoding
 }
 
-// either reports whether a member with two values has the one that is not the default.
-func (f *fields) either(name, usual, other string) bool {
+// isAlternative parses a field that has two allowed values, and reports whether it is set to other rather than to the
+// default, usual.
+func (f *fields) isAlternative(name, usual, other string) bool {
 	s := cmp.Or(f.text(name), usual)
 	if s != usual && s != other {
 		f.refuse("%s must be %s or %s", name, usual, other)

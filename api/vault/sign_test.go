@@ -61,7 +61,8 @@ func TestEveryCurveWithEveryHash(t *testing.T) {
 		for _, name := range []string{"sha2-224", "sha2-256", "sha2-384", "sha2-512"} {
 			h, path := hashes[name].New(), kind+"/"+name
 			h.Write([]byte("hello"))
-			der := c.transit("sign/"+path, signed+`,"hash_algorithm":"sha2-256"`).text("data.signature") // the path wins
+			// The hash in the path overrides the hash in the body.
+			der := c.transit("sign/"+path, signed+`,"hash_algorithm":"sha2-256"`).text("data.signature")
 			jws := c.transit("sign/"+path, `"input":%q,"prehashed":true,"marshaling_algorithm":"jws"`, encode64(h.Sum(nil))).text("data.signature")
 			rs, _ := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(jws, "vault:v1:"))
 			r, s := new(big.Int).SetBytes(rs[:len(rs)/2]), new(big.Int).SetBytes(rs[len(rs)/2:])

@@ -9,7 +9,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// apiVersion is what the door gives as Vault's version. Clients parse it as a semantic version and choose features by it.
+// apiVersion is the Vault version that the door reports. Clients parse it as a semantic version and use it to select
+// features.
 const apiVersion = "1.15.0+lockstep"
 
 var fixedMounts = unsupported("mounts cannot be enabled, tuned or disabled: transit/ and KV version 2 are always there")
@@ -24,8 +25,8 @@ var systemRoutes = []route{
 	{"sys/internal/ui/mounts/{mount}/{path...}", verbs{read: readMount}},
 }
 
-// health never reports a standby: every unsealed node serves.
-func health(r *request) (*answer, error) {
+// health serves sys/health. It never reports a standby, because every unsealed node serves requests.
+func health(r *request) (*response, error) {
 	h := r.door.node.Health()
 	parameter, status := "activecode", http.StatusOK
 	switch {
@@ -41,7 +42,7 @@ func health(r *request) (*answer, error) {
 			return nil, kms.Errorf(kms.CodeValidation, "%s must be a status from 200 to 599", parameter)
 		}
 	}
-	return &answer{status: status, bare: true, top: object{
+	return &response{status: status, bare: true, top: object{
 		"initialized": h.Initialized, "sealed": h.Sealed, "standby": false, "performance_standby": false, "reason": h.Reason,
 		"server_time_utc": time.Now().Unix(), "version": apiVersion, "cluster_name": "lockstep", "cluster_id": clusterID(h),
 	}}, nil
@@ -54,21 +55,21 @@ func clusterID(h wire.HealthAnswer) string {
 	return (*h.UnsealClusters)[0]
 }
 
-func sealStatus(r *request) (*answer, error) {
+func sealStatus(r *request) (*response, error) {
 	s := r.door.node.SealStatus()
-	return &answer{bare: true, top: object{
+	return &response{bare: true, top: object{
 		"type": "shamir", "initialized": s.Initialized, "sealed": s.Sealed, "t": s.Threshold, "n": s.Shares, "progress": s.Progress,
 		"nonce": s.AttemptLabel, "version": apiVersion, "cluster_name": "lockstep", "cluster_id": clusterID(r.door.node.Health()),
 		"storage_type": "raft",
 	}}, nil
 }
 
-func initStatus(r *request) (*answer, error) {
-	return &answer{bare: true, top: object{"initialized": r.door.node.SealStatus().Initialized}}, nil
+func initStatus(r *request) (*response, error) {
+	return &response{bare: true, top: object{"initialized": r.door.node.SealStatus().Initialized}}, nil
 }
 
-// reserved reports whether a first path segment is one of Vault's own. Every other one is a KV mount.
-func reserved(mount string) bool {
+// isReservedMount reports whether the first segment of a path is reserved by Vault. Any other segment is a KV mount.
+func isReservedMount(mount string) bool {
 	switch strings.ToLower(mount) {
 	case "sys", "auth", "transit", "identity", "cubbyhole":
 		return true
@@ -89,24 +90,26 @@ func describeMount(name string) object {
 		"config": tuning(), "local": false, "seal_wrap": false, "external_entropy_access": false}
 }
 
-// aboutMounts answers any authenticated caller: databases do not start unless they can read it, and it is the same for everybody.
-// Older clients read the members at the top level.
-func aboutMounts(r *request, data object) (*answer, error) {
-	if name := r.vars["mount"]; name != "transit" && reserved(name) {
+// mountResponse returns information about mounts to any authenticated caller. Databases do not start unless they can
+// read it, and it is the same for everyone. The fields are repeated at the top level for older clients.
+func mountResponse(r *request, data object) (*response, error) {
+	if name := r.vars["mount"]; name != "transit" && isReservedMount(name) {
 		r.refuse("no secrets engine is mounted at %s/", name)
 	}
 	_, err := r.identify()
-	return &answer{data: data, top: data}, err
+	return &response{data: data, top: data}, err
 }
 
-func listMounts(r *request) (*answer, error) {
-	return aboutMounts(r, object{"transit/": describeMount("transit"), "kv/": describeMount("kv")})
+func listMounts(r *request) (*response, error) {
+	return mountResponse(r, object{"transit/": describeMount("transit"), "kv/": describeMount("kv")})
 }
 
-func readMount(r *request) (*answer, error) { return aboutMounts(r, describeMount(r.vars["mount"])) }
+func readMount(r *request) (*response, error) {
+	return mountResponse(r, describeMount(r.vars["mount"]))
+}
 
-func readTuning(r *request) (*answer, error) {
+func readTuning(r *request) (*response, error) {
 	data := tuning()
 	data["description"], data["options"] = "", describeMount(r.vars["mount"])["options"]
-	return aboutMounts(r, data)
+	return mountResponse(r, data)
 }

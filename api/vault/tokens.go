@@ -16,38 +16,40 @@ var tokenRoutes = []route{
 	{"auth/token/lookup-self", verbs{read: lookupSelf, write: lookupSelf}},
 	{"auth/token/renew-self", verbs{write: renewSelf}},
 	{"auth/token/create", verbs{write: createToken}},
-	// Clients revoke their token when they stop. Deleting the access key would lock them out for good, and answering 204 would tell
-	// somebody whose token has leaked that it is dead.
+	// Clients revoke their token when they stop. Deleting the access key would lock them out permanently, and
+	// responding 204 would falsely tell the owner of a leaked token that it no longer works.
 	{"auth/token/revoke-self", verbs{write: unsupported("the token was not revoked: it ends with its access key " +
 		"('lockstep access-key deactivate'), or with its role's sessions ('lockstep role revoke-sessions')")}},
 }
 
-// defaultLease is the lease of a fixed token. The token outlives it, but clients log in again without pause if the lease is 0.
+// defaultLease is the Vault lease reported for a non-expiring token. The token outlives the lease, but clients would
+// log in again in a tight loop if the lease were 0.
 const defaultLease = time.Hour
 
-// identify authenticates the token. That needs no right.
+// identify authenticates the request's token. It requires no permission.
 func (r *request) identify() (*iam.Token, error) {
-	return call[iam.Token](r, kms.OpGetCallerIdentity, &iam.TokenRequest{}, leased)
+	return call[iam.Token](r, kms.OpGetCallerIdentity, &iam.TokenRequest{}, allowStale)
 }
 
-// granted is the answer to a login or renewal. Sessions are called renewable, too: clients log in again when a renewal is denied,
-// but some never do with a token that is not renewable.
-func granted(token kms.SensitiveString, accessor string, lease time.Duration, metadata object) *answer {
-	return &answer{auth: object{
+// authResponse returns the response to a login or renewal. Sessions are reported as renewable too, because clients log
+// in again when a renewal is denied, but some never log in again if the token is not renewable.
+func authResponse(token kms.SensitiveString, accessor string, lease time.Duration, metadata object) *response {
+	return &response{auth: object{
 		"client_token": token, "accessor": accessor, "policies": []string{}, "token_policies": []string{}, "metadata": metadata,
 		"lease_duration": seconds(lease), "renewable": true, "entity_id": "", "token_type": "service", "orphan": true,
 		"mfa_requirement": nil, "num_uses": 0,
 	}}
 }
 
-// seconds is never 0, which would mean "for ever".
+// seconds converts d to whole seconds. It returns at least 1, because 0 means "forever" to Vault clients.
 func seconds(d time.Duration) int { return max(1, int(d/time.Second)) }
 
 func metadataOf(t *iam.Token) object { return object{"role_name": t.Name, "arn": t.ARN} }
 
-func loginAppRole(r *request) (*answer, error) {
+func loginAppRole(r *request) (*response, error) {
 	r.token = kms.SensitiveString(strings.TrimSpace(r.text("role_id")) + "." + strings.TrimSpace(r.text("secret_id")))
-	r.refused = cmp.Or(r.refused, r.malformed) // the credentials are in the body: without it, nobody could be told what is wrong
+	// The credentials are in the body, so a malformed body must be reported without authentication.
+	r.refused = cmp.Or(r.refused, r.malformed)
 	t, err := r.identify()
 	if kms.CodeOf(err) == kms.CodeUnauthenticated {
 		return nil, kms.Errorf(kms.CodeValidation, "invalid role or secret ID")
@@ -55,10 +57,10 @@ func loginAppRole(r *request) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return granted(r.token, t.AccessKeyID, defaultLease, metadataOf(t)), nil
+	return authResponse(r.token, t.AccessKeyID, defaultLease, metadataOf(t)), nil
 }
 
-func loginJWT(r *request) (*answer, error) {
+func loginJWT(r *request) (*response, error) {
 	q := &kms.AssumeRoleWithWebIdentityRequest{RoleARN: r.text("role"), RoleSessionName: doorName,
 		WebIdentityToken: kms.SensitiveString(strings.TrimSpace(r.text("jwt")))}
 	if !strings.HasPrefix(q.RoleARN, "arn:") {
@@ -68,10 +70,11 @@ func loginJWT(r *request) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return granted(s.SessionToken, s.AccessKeyID, time.Until(s.Expiration), object{"role": q.RoleARN, "arn": s.AssumedRoleARN}), nil
+	return authResponse(s.SessionToken, s.AccessKeyID, time.Until(s.Expiration),
+		object{"role": q.RoleARN, "arn": s.AssumedRoleARN}), nil
 }
 
-func lookupSelf(r *request) (*answer, error) {
+func lookupSelf(r *request) (*response, error) {
 	t, err := r.identify()
 	if err != nil {
 		return nil, err
@@ -85,23 +88,24 @@ func lookupSelf(r *request) (*answer, error) {
 		life := seconds(t.Expires.Sub(t.Issued))
 		data["creation_time"], data["creation_ttl"], data["explicit_max_ttl"] = t.Issued.Unix(), life, life
 		data["ttl"], data["expire_time"] = seconds(time.Until(t.Expires)), t.Expires
-		data["path"], data["renewable"] = "auth/token/create", true // see granted
+		data["path"], data["renewable"] = "auth/token/create", true // see authResponse
 	}
-	return &answer{data: data}, nil
+	return &response{data: data}, nil
 }
 
-// renewSelf confirms that a fixed token still works. It prolongs nothing.
-func renewSelf(r *request) (*answer, error) {
+// renewSelf confirms that a non-expiring token still works. It does not extend anything.
+func renewSelf(r *request) (*response, error) {
 	lease := cmp.Or(r.duration("increment"), defaultLease)
-	t, err := call[iam.Token](r, kms.OpGetCallerIdentity, &iam.TokenRequest{Renew: true}, leased)
+	t, err := call[iam.Token](r, kms.OpGetCallerIdentity, &iam.TokenRequest{Renew: true}, allowStale)
 	if err != nil {
 		return nil, err
 	}
-	return granted(r.token, t.AccessKeyID, lease, metadataOf(t)), nil
+	return authResponse(r.token, t.AccessKeyID, lease, metadataOf(t)), nil
 }
 
-// createToken makes a session with the caller's own rights, which ends with the caller's access key at the latest.
-func createToken(r *request) (*answer, error) {
+// createToken creates a session with the caller's own permissions. The session ends early if the caller's access key
+// stops working.
+func createToken(r *request) (*response, error) {
 	r.forbid("a child token has the rights of its parent; for fewer, make a user or a role", "policies", "entity_alias")
 	r.forbid("a child token is a session with a fixed end", "id", "period", "num_uses", "no_parent")
 	ttl := cmp.Or(r.duration("ttl"), r.duration("lease"), defaultLease)
@@ -113,7 +117,7 @@ func createToken(r *request) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := granted(s.SessionToken, s.AccessKeyID, time.Until(s.Expiration), nil)
-	a.auth["orphan"], a.auth["renewable"] = false, false // there is no login to repeat
+	a := authResponse(s.SessionToken, s.AccessKeyID, time.Until(s.Expiration), nil)
+	a.auth["orphan"], a.auth["renewable"] = false, false // The client has no login to repeat.
 	return a, nil
 }

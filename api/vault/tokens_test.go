@@ -13,7 +13,7 @@ import (
 
 func TestTokensEndWithTheirAccessKey(t *testing.T) {
 	root := newCaller(t)
-	who, stranger := root.user("app", "", "GenerateRandom"), root.holding("")
+	who, stranger := root.user("app", "", "GenerateRandom"), root.withToken("")
 	login := func(secret string) reply {
 		return stranger.send("POST", "auth/approle/login", fmt.Sprintf(`{"role_id":%q,"secret_id":%q}`, who.AccessKeyID, secret))
 	}
@@ -23,14 +23,14 @@ func TestTokensEndWithTheirAccessKey(t *testing.T) {
 	if token != who.AccessKeyID+"."+who.Secret || len(token) >= 240 {
 		t.Fatalf("the token is %q", token)
 	}
-	c := root.holding(token)
+	c := root.withToken(token)
 	stranger.with("Authorization", "Bearer "+token).get("auth/token/lookup-self").is(200, `"ttl":0`, `"expire_time":null`)
 	c.send("PUT", "auth/token/revoke-self", "").is(400, "not revoked")
 	c.send("PUT", "auth/token/renew-self", `{"increment":0}`).is(200, token, `"lease_duration":3600`)
 	for _, body := range []string{`{"policies":["less"]}`, `{"num_uses":1}`, `{"period":"1h"}`, `{"ttl":"1h","explicit_max_ttl":"1m"}`} {
 		c.send("PUT", "auth/token/create", body).is(400)
 	}
-	child := c.holding(c.send("POST", "auth/token/create", `{"ttl":"1200s","num_uses":0}`).text("auth.client_token"))
+	child := c.withToken(c.send("POST", "auth/token/create", `{"ttl":"1200s","num_uses":0}`).text("auth.client_token"))
 	child.get("auth/token/lookup-self").is(200, `"creation_ttl":1200`).text("data.expire_time")
 	child.transit("random", "").is(200)
 	child.transit("keys/k", "").is(403)
@@ -51,13 +51,13 @@ func TestAJWTLogsInToARole(t *testing.T) {
 	root.direct(kms.OpCreateRole, &kms.CreateRoleRequest{Name: "pod", AssumeRolePolicyDocument: kms.PolicyDocument(fmt.Sprintf(
 		`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"sts:AssumeRoleWithWebIdentity","Principal":{"Federated":%q},"Condition":{"StringEquals":{"%s:sub":"orders"}}}}`,
 		provider.(*kms.OIDCProviderAnswer).Provider.ARN, strings.TrimPrefix(issuer.URL(), "https://")))})
-	c := root.at(servicetest.Options{Now: now}).holding("")
+	c := root.at(servicetest.Options{Now: now}).withToken("")
 	login := func(method, subject string) reply {
 		return c.send("PUT", "auth/"+method+"/login", fmt.Sprintf(`{"role":"arn:aws:iam::000000000000:role/pod","jwt":%q}`,
 			issuer.Token(map[string]any{"aud": "lockstep", "sub": subject})))
 	}
 	login("jwt", "other").is(403)
-	pod := c.holding(login("kubernetes", "orders").is(200, `"renewable":true`).text("auth.client_token"))
+	pod := c.withToken(login("kubernetes", "orders").is(200, `"renewable":true`).text("auth.client_token"))
 	pod.get("auth/token/lookup-self").is(200, "assumed-role/pod/vault", `"creation_ttl":3600`)
 	pod.send("PUT", "auth/token/renew-self", "").is(403, "permission denied")
 	root.cluster.Advance(2 * time.Hour)

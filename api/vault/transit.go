@@ -43,7 +43,7 @@ var transitRoutes = []route{
 	{"transit/keys/{key}/import_version", verbs{write: noImport}},
 }
 
-// alias returns the alias of the key in the path.
+// alias returns the alias of the key named in the request path.
 func (r *request) alias() string {
 	alias := kms.TransitAlias(r.vars["key"])
 	if kms.ValidateAliasName(alias) != nil {
@@ -52,7 +52,8 @@ func (r *request) alias() string {
 	return alias
 }
 
-// keyError rewords what Vault's clients know differently. For them a missing key is 404 only when it is read.
+// keyError translates key errors to the form that Vault clients expect. Vault reports a missing key as 404 only when
+// the key itself is read.
 func keyError(err error) error {
 	switch kms.CodeOf(err) {
 	case kms.CodeNotFound:
@@ -64,7 +65,7 @@ func keyError(err error) error {
 	return err
 }
 
-// versioned reads vault:vN:BASE64. Version 0 is an old spelling of 1.
+// versioned parses a field of the form vault:vN:BASE64. Version 0 is an old spelling of version 1.
 func (f *fields) versioned(name string, e *base64.Encoding) crypto.Versioned {
 	rest, prefixed := strings.CutPrefix(f.text(name), kms.VaultPrefix)
 	number, encoded, parted := strings.Cut(rest, ":")
@@ -79,7 +80,7 @@ func (f *fields) versioned(name string, e *base64.Encoding) crypto.Versioned {
 	return crypto.Versioned{Version: max(1, int(version)), Bytes: b}
 }
 
-// transitRequest reads what all encryption routes share.
+// transitRequest parses the fields that all encryption routes share.
 func (r *request) transitRequest() *crypto.TransitRequest {
 	q := &crypto.TransitRequest{KeyID: r.alias(), KeyVersion: r.number("key_version", 0), EncryptionContext: map[string]string{}}
 	for _, name := range [][2]string{{"context", kms.VaultContext}, {"associated_data", kms.VaultAssociatedData}} {
@@ -87,7 +88,7 @@ func (r *request) transitRequest() *crypto.TransitRequest {
 			q.EncryptionContext[name[1]] = base64.StdEncoding.EncodeToString(b)
 		}
 	}
-	r.forbid(randomized, "nonce", "iv", "convergent_encryption")
+	r.forbid(randomizedHint, "nonce", "iv", "convergent_encryption")
 	for _, name := range []string{"padding_scheme", "encrypt_padding_scheme", "decrypt_padding_scheme"} {
 		if scheme := r.text(name); scheme != "" && scheme != "oaep" {
 			r.refuse("%s must be oaep", name)
@@ -96,9 +97,9 @@ func (r *request) transitRequest() *crypto.TransitRequest {
 	return q
 }
 
-const randomized = "every encryption is randomized; to look values up, store an HMAC beside the ciphertext"
+const randomizedHint = "every encryption is randomized; to look values up, store an HMAC beside the ciphertext"
 
-func encrypted(a *crypto.TransitAnswer, err error) (object, error) {
+func encryptionResult(a *crypto.TransitAnswer, err error) (object, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +110,7 @@ func encrypted(a *crypto.TransitAnswer, err error) (object, error) {
 	return data, nil
 }
 
-// encrypt creates a missing key, as Vault does, if the caller may.
+// encrypt handles transit/encrypt. Like Vault, it creates a missing key if the caller is allowed to.
 func encrypt(r *request) (object, error) {
 	q, kind := r.transitRequest(), r.text("type")
 	if q.Plaintext = r.binary("plaintext"); !r.has("plaintext") {
@@ -117,7 +118,7 @@ func encrypt(r *request) (object, error) {
 	}
 	a, err := call[crypto.TransitAnswer](r, kms.OpEncrypt, q)
 	if kms.CodeOf(err) != kms.CodeNotFound || q.KeyVersion > 1 {
-		return encrypted(a, err)
+		return encryptionResult(a, err)
 	}
 	if kind != "" && kind != kms.VaultAES256 {
 		r.refuse("encryption key not found, and encrypt creates only keys of type %s", kms.VaultAES256)
@@ -125,7 +126,7 @@ func encrypt(r *request) (object, error) {
 	_, err = call[kms.KeyAnswer](r, kms.OpCreateKey, newKey(q.KeyID, kms.SymmetricDefault, q.EncryptionContext[kms.VaultContext] != ""))
 	switch kms.CodeOf(err) {
 	case "", kms.CodeAlreadyExists:
-		return encrypted(call[crypto.TransitAnswer](r, kms.OpEncrypt, q))
+		return encryptionResult(call[crypto.TransitAnswer](r, kms.OpEncrypt, q))
 	case kms.CodeAccessDenied:
 		return nil, kms.Errorf(kms.CodeAccessDenied, "encryption key not found, and not created: %s", kms.AsError(err).Message)
 	}
@@ -148,7 +149,7 @@ func decrypt(r *request) (object, error) {
 func rewrap(r *request) (object, error) {
 	q := r.transitRequest()
 	q.Ciphertext = r.versioned("ciphertext", base64.StdEncoding)
-	return encrypted(call[crypto.TransitAnswer](r, kms.OpReEncrypt, q))
+	return encryptionResult(call[crypto.TransitAnswer](r, kms.OpReEncrypt, q))
 }
 
 func dataKey(r *request) (object, error) {
@@ -162,10 +163,10 @@ func dataKey(r *request) (object, error) {
 	if q.NumberOfBytes = bits / 8; bits != 128 && bits != 256 && bits != 512 {
 		r.refuse("bits must be 128, 256 or 512")
 	}
-	return encrypted(call[crypto.TransitAnswer](r, op, q))
+	return encryptionResult(call[crypto.TransitAnswer](r, op, q))
 }
 
-func random(r *request) (*answer, error) {
+func random(r *request) (*response, error) {
 	source, count := cmp.Or(r.vars["source"], r.text("source"), "platform"), r.vars["bytes"]
 	if count == "platform" || count == "all" || count == "seal" {
 		source, count = count, ""
@@ -182,7 +183,7 @@ func random(r *request) (*answer, error) {
 		return nil, err
 	}
 	if format == "hex" {
-		return &answer{data: object{"random_bytes": kms.SensitiveString(hex.EncodeToString(a.Plaintext))}}, nil
+		return &response{data: object{"random_bytes": kms.SensitiveString(hex.EncodeToString(a.Plaintext))}}, nil
 	}
-	return &answer{data: object{"random_bytes": a.Plaintext}}, nil
+	return &response{data: object{"random_bytes": a.Plaintext}}, nil
 }

@@ -15,7 +15,7 @@ import (
 
 const hello = `"plaintext":"aGVsbG8="`
 
-// payload returns the bytes of vault:vN:BASE64.
+// payload returns the decoded bytes of vault:vN:BASE64.
 func payload(t *testing.T, text string) []byte {
 	t.Helper()
 	b, err := base64.StdEncoding.DecodeString(strings.Split(text, ":")[2])
@@ -114,7 +114,7 @@ func TestBatches(t *testing.T) {
 	c.transit("rewrap/k", "%s", both).is(200).text("data.batch_results.1.ciphertext")
 	c.transit("decrypt/k", `%s,"context":"AA=="`, both).is(400, "message authentication failed")
 	c.transit("decrypt/none", "%s", both).is(400, `{"errors":["encryption key not found"]}`)
-	c.holding("wrong").transit("decrypt/k", "%s", both).is(403)
+	c.withToken("wrong").transit("decrypt/k", "%s", both).is(403)
 	c.with("X-Vault-Wrap-TTL", "1m").transit("decrypt/k", "%s", both).is(400, "wrapping")
 	c.transit("encrypt/k", mixed+`,"partial_failure_response_code":"207"`).is(207)
 	c.transit("encrypt/k", `"batch_input":[{}],"partial_failure_response_code":207`).is(400)
@@ -124,7 +124,7 @@ func TestBatches(t *testing.T) {
 		c.transit("encrypt/k", `"batch_input":%s`, input).is(400, "1 to 1000 objects")
 	}
 	c.transit("encrypt/k", `"batch_input":[{"context":"AA=="},{"context":""}]`).is(400, "or in none")
-	c.transit("encrypt/k", mixed+`,"type":%q`, strings.Repeat("a", maxShared)).is(400, "type is longer")
+	c.transit("encrypt/k", mixed+`,"type":%q`, strings.Repeat("a", maxSharedField)).is(400, "type is longer")
 	c.direct(kms.OpDisableKey, &kms.KeyRequest{KeyID: "alias/k"})
 	c.transit("decrypt/k", "%s", both).is(400, `{"errors":[`, "disabled")
 }

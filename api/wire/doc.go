@@ -1,16 +1,18 @@
-// Package wire is what the REST door and its clients agree on: the one route table, the header
-// names and the messages of the system routes. The messages of everything else are in package kms.
+// Package wire defines the protocol between the REST door and its clients: the route table, the header names and the
+// messages of the system routes. All other messages are in package kms.
 //
-// The invariant that matters most: the door serves exactly Routes and the client calls exactly Routes, so a path, a method or a status is
-// written once.
+// The door serves exactly Routes and the client calls exactly Routes, so every path, method and status is defined in
+// one place.
 package wire
 
-// Headers of the door's own.
+// The HTTP headers of the REST door.
 const (
-	HeaderIndex          = "Lockstep-Index"     // answer: EPOCH.INDEX of the state it saw
-	HeaderMinIndex       = "Lockstep-Min-Index" // request: EPOCH.INDEX to have seen at least
-	HeaderRegion         = "Lockstep-Region"    // request: the region, default the first served one
-	HeaderAccount        = "Lockstep-Account"   // request: the account whose trust anchors a client certificate is for, default the operator account
-	HeaderRequestID      = "X-Request-Id"       // answer: finds the request in the node's log and audit
-	HeaderIdempotencyKey = "Idempotency-Key"    // request: makes a repeated write one write
+	HeaderIndex    = "Lockstep-Index"     // response: EPOCH.INDEX of the state that served the request
+	HeaderMinIndex = "Lockstep-Min-Index" // request: minimum EPOCH.INDEX that the node must have reached
+	HeaderRegion   = "Lockstep-Region"    // request: the region; defaults to the first served region
+	// HeaderAccount is a request header that selects the account whose trust anchors verify the client certificate. The
+	// default is the operator account.
+	HeaderAccount        = "Lockstep-Account"
+	HeaderRequestID      = "X-Request-Id"    // response: identifies the request in the node's log and audit trail
+	HeaderIdempotencyKey = "Idempotency-Key" // request: makes a retried write take effect only once
 )

@@ -4,14 +4,21 @@ import "github.com/lockstep-kms/lockstep/kms"
 
 func secretRoutes() []Route {
 	return []Route{
-		of(kms.OpGetSecret, "GET", "/v1/secrets/{secret}/value", "Answers a value of a secret."),
-		of(kms.OpPutSecret, "POST", "/v1/secrets/{secret}/value", "Adds a version to a secret, and creates the secret if there is none."),
-		of(kms.OpListSecrets, "GET", "/v1/secrets", "Lists the names of secrets.", "Returns one page of the names of secrets."),
-		of(kms.OpDescribeSecret, "GET", "/v1/secrets/{secret}", "Describes a secret and its versions, without their values."),
-		of(kms.OpUpdateSecret, "PUT", "/v1/secrets/{secret}", "Changes the settings of a secret."),
-		of(kms.OpDeleteSecretVersions, "POST", "/v1/secrets/{secret}/delete-versions", "Hides versions of a secret until they are undeleted."),
-		of(kms.OpUndeleteSecretVersions, "POST", "/v1/secrets/{secret}/undelete-versions", "Makes deleted versions of a secret readable again."),
-		of(kms.OpDestroySecretVersions, "POST", "/v1/secrets/{secret}/destroy-versions", "Destroys versions of a secret, at once and for good."),
-		of(kms.OpDestroySecret, "DELETE", "/v1/secrets/{secret}", "Destroys a secret with all its versions, at once and for good."),
+		opRoute(kms.OpGetSecret, "GET", "/v1/secrets/{secret}/value", "Answers a value of a secret."),
+		opRoute(kms.OpPutSecret, "POST", "/v1/secrets/{secret}/value",
+			"Adds a version to a secret, and creates the secret if there is none."),
+		opRoute(kms.OpListSecrets, "GET", "/v1/secrets", "Lists the names of secrets.",
+			"Returns one page of the names of secrets."),
+		opRoute(kms.OpDescribeSecret, "GET", "/v1/secrets/{secret}",
+			"Describes a secret and its versions, without their values."),
+		opRoute(kms.OpUpdateSecret, "PUT", "/v1/secrets/{secret}", "Changes the settings of a secret."),
+		opRoute(kms.OpDeleteSecretVersions, "POST", "/v1/secrets/{secret}/delete-versions",
+			"Hides versions of a secret until they are undeleted."),
+		opRoute(kms.OpUndeleteSecretVersions, "POST", "/v1/secrets/{secret}/undelete-versions",
+			"Makes deleted versions of a secret readable again."),
+		opRoute(kms.OpDestroySecretVersions, "POST", "/v1/secrets/{secret}/destroy-versions",
+			"Destroys versions of a secret, at once and for good."),
+		opRoute(kms.OpDestroySecret, "DELETE", "/v1/secrets/{secret}",
+			"Destroys a secret with all its versions, at once and for good."),
 	}
 }

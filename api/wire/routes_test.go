@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Names of the outside contract that do not follow the rule, or that the rule does not reach.
-var named = map[*kms.Operation][]string{
+// specialRoutes lists the public routes that do not follow the naming rule, or that the rule does not cover.
+var specialRoutes = map[*kms.Operation][]string{
 	kms.OpGetSecret:              {"GET /v1/secrets/{secret}/value"},
 	kms.OpPutSecret:              {"POST /v1/secrets/{secret}/value"},
 	kms.OpListSecrets:            {"GET /v1/secrets"},
@@ -89,7 +89,7 @@ var named = map[*kms.Operation][]string{
 
 var (
 	wordEnd   = regexp.MustCompile(`([a-z0-9])([A-Z])`)
-	wordAfter = regexp.MustCompile(`([A-Z])([A-Z][a-z])`) // an abbreviation
+	wordAfter = regexp.MustCompile(`([A-Z])([A-Z][a-z])`) // matches the end of an abbreviation
 )
 
 // kebab turns GenerateDataKey into generate-data-key and OpenIDConnect into open-id-connect.
@@ -97,8 +97,9 @@ func kebab(name string) string {
 	return strings.ToLower(wordAfter.ReplaceAllString(wordEnd.ReplaceAllString(name, "$1-$2"), "$1-$2"))
 }
 
-// families are what operations on identities, policies, providers and key stores stand under: the first one whose word is in
-// the operation's name. noun is what Create, Get, List, Update and Delete name, if they do.
+// families lists the path prefixes for operations on identities, policies, providers and key stores. An operation
+// belongs to the first family whose word is in its name. noun is the resource name in the family's Create, Get, List,
+// Update and Delete operations, if it has them.
 var families = []struct{ word, noun, all, one string }{
 	{"CustomKeyStore", "CustomKeyStore", "/v1/custom-key-stores", "/v1/custom-key-stores/{store}"},
 	{"ForUser", "", "", "/v1/users/{name}"},
@@ -112,8 +113,8 @@ var families = []struct{ word, noun, all, one string }{
 	{"Polic", "Policy", "/v1/policies", "/v1/policies/{policy}"},
 }
 
-// ruled is where the rule puts an operation.
-func ruled(op *kms.Operation) string {
+// routeByRule returns the route that the naming rule gives an operation.
+func routeByRule(op *kms.Operation) string {
 	method := "POST"
 	if strings.HasPrefix(op.Name, "Get") && op != kms.OpGetParametersForImport || strings.HasPrefix(op.Name, "List") {
 		method = "GET"
@@ -142,20 +143,21 @@ func ruled(op *kms.Operation) string {
 	return ""
 }
 
-// Paths are part of the outside contract: an operation stands under its key, named as AWS names it in
-// kebab-case, with GET where it only reads, unless the contract names it otherwise. One on identities stands under
-// its user, group, role, policy or provider, one on key stores under its store; what makes, describes, lists, updates or deletes one of those is a
-// method of its path. GetParametersForImport makes a token, so that it is no read although it changes nothing that
-// is kept.
+// TestPathsFollowTheRule checks the paths, which are part of the public API. Except for specialRoutes, an operation's
+// path is below its key and has its AWS name in kebab-case, with GET if it only reads.
+//
+// An operation on identities is below its user, group, role, policy or provider, and an operation on key stores is
+// below its store. Creating, describing, listing, updating and deleting these resources are HTTP methods on the
+// resource's path. GetParametersForImport creates a token, so it is not a GET, although it changes no stored state.
 func TestPathsFollowTheRule(t *testing.T) {
 	got := map[*kms.Operation][]string{}
 	for _, r := range operationRoutes() {
 		got[r.Operation] = append(got[r.Operation], r.Method+" "+r.Path)
 	}
 	for _, op := range kms.Operations {
-		want := named[op]
+		want := specialRoutes[op]
 		if want == nil {
-			want = []string{ruled(op)}
+			want = []string{routeByRule(op)}
 		}
 		if strings.Join(got[op], ", ") != strings.Join(want, ", ") {
 			t.Errorf("%s is at %q, want %q", op.Name, got[op], want)
@@ -166,7 +168,8 @@ func TestPathsFollowTheRule(t *testing.T) {
 	}
 }
 
-// The path variables of a route are fields of its request, or the door would leave them out.
+// TestPathVariablesAreFields checks that every path variable of a route is a field of its request. Otherwise the door
+// would ignore the variable.
 func TestPathVariablesAreFields(t *testing.T) {
 	variable := regexp.MustCompile(`\{(\w+)\}`)
 	for _, r := range operationRoutes() {
@@ -182,7 +185,8 @@ func TestPathVariablesAreFields(t *testing.T) {
 	}
 }
 
-// Only what proves the caller by its request is open beside the system routes.
+// TestOpenOperations checks that, apart from the system routes, only the operation that carries its own proof of
+// identity is open to unauthenticated callers.
 func TestOpenOperations(t *testing.T) {
 	for _, r := range operationRoutes() {
 		if r.Open != (r.Operation == kms.OpAssumeRoleWithWebIdentity) {

@@ -7,102 +7,113 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// HealthAnswer says what a node can do now. Reason is empty when it can do everything.
+// HealthAnswer reports which requests a node can serve now. If the node can serve all requests, Reason is empty.
 type HealthAnswer struct {
-	Initialized    bool    `json:"initialized"`
-	Sealed         bool    `json:"sealed"`
-	Leader         bool    `json:"leader"` // this node leads
-	LeaderName     string  `json:"leader_name"`
-	CanServeCrypto bool    `json:"can_serve_crypto"`
-	CanWrite       bool    `json:"can_write"`
-	Reason         string  `json:"reason"`
-	AppliedIndex   uint64  `json:"applied_index"`
-	LagSeconds     float64 `json:"lag_seconds"` // age of its view of the state; -1: not confirmed since its start
-	Version        string  `json:"version"`
-	Name           string  `json:"name"` // this node's
-	FIPS           bool    `json:"fips"` // the FIPS 140-3 mode is on
+	Initialized    bool   `json:"initialized"`
+	Sealed         bool   `json:"sealed"`
+	Leader         bool   `json:"leader"` // whether this node is the leader
+	LeaderName     string `json:"leader_name"`
+	CanServeCrypto bool   `json:"can_serve_crypto"`
+	CanWrite       bool   `json:"can_write"`
+	Reason         string `json:"reason"`
+	AppliedIndex   uint64 `json:"applied_index"`
+	// LagSeconds is the age in seconds of the node's view of the cluster state, or -1 if the view has not been
+	// confirmed since the node started.
+	LagSeconds float64 `json:"lag_seconds"`
+	Version    string  `json:"version"`
+	Name       string  `json:"name"` // the name of this node
+	FIPS       bool    `json:"fips"` // whether FIPS 140-3 mode is on
 
-	// Warning says what an operator should look after soon, as sentences with "; " between them.
+	// Warning describes problems that an operator should look into soon, as sentences separated by "; ".
 	Warning string `json:"warning,omitempty"`
 
-	// Level is how the cluster stands between two releases, as far as this node knows; nil from release 1.
+	// Level is the cluster's format level and the progress of an upgrade, as far as this node knows. It is absent if
+	// the node runs release 1.
 	Level *kms.LevelAnswer `json:"level,omitempty"`
 
-	// Backup is the state of this node's scheduled backups; nil when it makes none.
+	// Backup is the state of this node's scheduled backups. It is absent if the node makes none.
 	Backup *ceremony.BackupAnswer `json:"backup,omitempty"`
 
-	// AutoUnseal is whether this node would unseal by itself after a restart; empty when it has no provider for that.
+	// AutoUnseal says whether this node would unseal itself after a restart. It is empty if the node has no auto-unseal
+	// provider.
 	AutoUnseal ceremony.AutoUnseal `json:"auto_unseal,omitempty"`
 
-	// UnsealClusters are the ids of the clusters that have to be up for this node to unseal by itself, this one first. So two clusters
-	// that unseal each other can notice it. It is a pointer since programs compare answers with ==.
+	// UnsealClusters lists the ids of the clusters that must be up for this node to unseal itself, starting with its
+	// own cluster. The list lets two clusters detect that they depend on each other. The Go field is a pointer so that
+	// responses stay comparable with ==.
 	UnsealClusters *[]string `json:"unseal_clusters,omitempty"`
 }
 
-// SealStatus says whether a node is sealed and how far the current unseal attempt is. Threshold and
-// Shares are 0 before init; AttemptLabel and ExpiresAt are empty when no attempt runs.
+// SealStatus reports whether a node is sealed and the progress of the current unseal attempt. Before initialization,
+// Threshold and Shares are 0. AttemptLabel and ExpiresAt are empty if no attempt is in progress.
 type SealStatus struct {
 	Initialized  bool       `json:"initialized"`
 	Sealed       bool       `json:"sealed"`
 	Threshold    int        `json:"threshold"`
 	Shares       int        `json:"shares"`
 	Progress     int        `json:"progress"`
-	AttemptLabel string     `json:"attempt_label,omitempty"` // 4 characters
+	AttemptLabel string     `json:"attempt_label,omitempty"` // a 4-character label of the current unseal attempt
 	ExpiresAt    *time.Time `json:"expires_at,omitempty"`
-	Opening      bool       `json:"opening,omitzero"` // the node needs no more shares, and is decrypting its records
+	// Opening says that the node needs no more shares and is decrypting its records.
+	Opening bool `json:"opening,omitzero"`
 }
 
-// InitRequest asks for the cluster's keys: Shares pieces, of which Threshold unseal.
+// InitRequest initializes the cluster's keys. It sets the number of key shares to create (Shares) and the number needed
+// to unseal (Threshold).
 type InitRequest struct {
-	Shares     int                 `json:"shares"`
-	Threshold  int                 `json:"threshold"`
-	Recipients []string            `json:"recipients,omitempty"` // public keys of age or SSH, one for each share, which is a file of age then
+	Shares    int `json:"shares"`
+	Threshold int `json:"threshold"`
+	// Recipients is a list of age or SSH public keys, one for each share. Each share is then returned as an age file
+	// encrypted to its recipient.
+	Recipients []string            `json:"recipients,omitempty"`
 	InitToken  kms.SensitiveString `json:"init_token,omitempty"`
-	Again      bool                `json:"again,omitempty"` // replace an answer that was lost
+	// Again repeats the initialization, to replace a response that was lost.
+	Again bool `json:"again,omitempty"`
 }
 
-// InitAnswer carries, this once, the key shares and the first access key.
+// InitAnswer carries the key shares and the first access key. They are returned only once.
 type InitAnswer struct {
 	Shares          []kms.SensitiveString `json:"shares"`
 	AccessKeyID     string                `json:"access_key_id"`
 	SecretAccessKey kms.SensitiveString   `json:"secret_access_key"`
 }
 
-// UnsealRequest submits one share; AttemptID, when set, must be that of the running attempt.
+// UnsealRequest submits one key share. If AttemptID is set, it must be the id of the attempt in progress.
 type UnsealRequest struct {
 	Share     kms.SensitiveString `json:"share"`
-	Cluster   bool                `json:"cluster,omitempty"` // relay to every sealed member
+	Cluster   bool                `json:"cluster,omitempty"` // whether to relay the share to every sealed member
 	AttemptID string              `json:"attempt_id,omitempty"`
 }
 
-// UnsealAnswer is the seal status after a share; only who submitted learns the attempt's id.
+// UnsealAnswer is the seal status after a share was submitted. Only callers who submit a share learn the attempt's id.
 type UnsealAnswer struct {
 	SealStatus
 	AttemptID string `json:"attempt_id,omitempty"`
 }
 
-// CancelUnsealRequest names the attempt to forget.
+// CancelUnsealRequest names the unseal attempt to cancel.
 type CancelUnsealRequest struct {
 	Attempt string `json:"-" query:"attempt" is:"required"`
 }
 
-// RootAccessKeyRequest carries a threshold of the present key shares.
+// RootAccessKeyRequest carries enough current key shares to reach the threshold.
 type RootAccessKeyRequest struct {
 	KeyShares []kms.SensitiveString `json:"key_shares"`
 }
 
-// RootAccessKeyAnswer carries, this once, the only access key of the operator account's root.
+// RootAccessKeyAnswer carries the new access key of the operator account's root, which replaces all earlier keys. The
+// secret is returned only once.
 type RootAccessKeyAnswer struct {
 	AccessKeyID     string              `json:"access_key_id"`
 	SecretAccessKey kms.SensitiveString `json:"secret_access_key"`
 }
 
-// ErrorBody is the body of every answer that is not a success.
+// ErrorBody is the body of every error response.
 type ErrorBody struct {
 	Error ErrorDetail `json:"error"`
 }
 
-// ErrorDetail is one refusal or failure. Reason stands beside codes of class unavailable.
+// ErrorDetail describes an error. For error codes of the class "unavailable", Reason is also set.
 type ErrorDetail struct {
 	Code      kms.Code `json:"code"`
 	Message   string   `json:"message"`

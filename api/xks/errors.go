@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// failure is an error name of the specification with its HTTP status.
+// failure is an error name from the XKS specification, with its HTTP status.
 type failure struct {
 	name   string
 	status int
@@ -31,19 +31,19 @@ var (
 	dependencyTimeout    = failure{"DependencyTimeoutException", http.StatusServiceUnavailable}
 	internal             = failure{"InternalException", http.StatusInternalServerError}
 
-	// methodNotAllowed has the status that the specification demands; it has no name for it.
+	// methodNotAllowed has the status that the specification requires. The specification defines no error name for it.
 	methodNotAllowed = failure{"UnsupportedOperationException", http.StatusMethodNotAllowed}
 )
 
-// failureOf returns the failure that a code is here: by its own meaning where the specification has that, else by its
-// class.
+// failureOf maps an error code to an XKS failure. It uses the direct equivalent if the specification has one, and
+// otherwise maps by the code's class.
 func failureOf(c kms.Code) failure {
 	switch c {
 	case kms.CodeInvalidCiphertext, kms.CodeIncorrectKey:
 		return invalidCiphertext
 	case kms.CodeInvalidKeyUsage:
 		return invalidKeyUsage
-	case kms.CodeInvalidKeyID: // no key can have it
+	case kms.CodeInvalidKeyID: // No key can have this ID.
 		return keyNotFound
 	case kms.CodeUnsupported, kms.CodeLevelNotTaken:
 		return unsupported
@@ -63,7 +63,7 @@ func failureOf(c kms.Code) failure {
 		return methodNotAllowed
 	case kms.ClassState:
 		return invalidState
-	case kms.ClassTooLarge: // more than the specification asks of a proxy
+	case kms.ClassTooLarge: // The request is larger than the specification requires a proxy to support.
 		return unsupported
 	case kms.ClassThrottled:
 		return throttling
@@ -73,11 +73,11 @@ func failureOf(c kms.Code) failure {
 	return internal
 }
 
-// maxMessage is the most characters of an errorMessage.
+// maxMessage is the maximum length of an errorMessage, in characters.
 const maxMessage = 511
 
-// message makes a message what the specification asks for: short, and of printable ASCII characters.
-func message(s string) string {
+// sanitizeMessage truncates s and limits it to printable ASCII, as the specification requires.
+func sanitizeMessage(s string) string {
 	s = strings.Map(func(c rune) rune {
 		if c < ' ' || c > '~' {
 			return '?'
@@ -92,9 +92,9 @@ func (d *Door) refuse(w http.ResponseWriter, q *http.Request, r *gate.Result, er
 }
 
 func (d *Door) fail(w http.ResponseWriter, q *http.Request, r *gate.Result, err error, f failure) {
-	body, _ := json.Marshal(struct { // of ASCII only: it cannot fail
+	body, _ := json.Marshal(struct { // Marshalling ASCII strings cannot fail.
 		Name    string `json:"errorName"`
 		Message string `json:"errorMessage"`
-	}{f.name, message(kms.AsError(err).Message)})
+	}{f.name, sanitizeMessage(kms.AsError(err).Message)})
 	d.edge.Write(w, q, f.status, contentType, r, err, body)
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/lockstep-kms/lockstep/service/crypto"
 )
 
-// The requests as the specification has them. AWS KMS may add members, which are skipped.
+// The requests, as defined by the specification. AWS KMS may add fields, which are ignored.
 type (
-	// words is requestMetadata. What is in it is opaque.
-	words struct {
+	// requestMetadata is the request field of the same name. Its values are opaque.
+	requestMetadata struct {
 		AWSPrincipalARN string `json:"awsPrincipalArn"`
 		AWSSourceVPC    string `json:"awsSourceVpc"`
 		AWSSourceVPCE   string `json:"awsSourceVpce"`
@@ -22,39 +22,39 @@ type (
 	}
 
 	plainRequest struct {
-		Words words `json:"requestMetadata"`
+		Words requestMetadata `json:"requestMetadata"`
 	}
 
 	encryptRequest struct {
-		Words     words         `json:"requestMetadata"`
-		Data      []byte        `json:"additionalAuthenticatedData"`
-		Plaintext kms.Sensitive `json:"plaintext"`
-		Algorithm string        `json:"encryptionAlgorithm"`
-		Integrity string        `json:"ciphertextDataIntegrityValueAlgorithm"`
+		Words     requestMetadata `json:"requestMetadata"`
+		Data      []byte          `json:"additionalAuthenticatedData"`
+		Plaintext kms.Sensitive   `json:"plaintext"`
+		Algorithm string          `json:"encryptionAlgorithm"`
+		Integrity string          `json:"ciphertextDataIntegrityValueAlgorithm"`
 	}
 
 	decryptRequest struct {
-		Words      words  `json:"requestMetadata"`
-		Data       []byte `json:"additionalAuthenticatedData"`
-		Ciphertext []byte `json:"ciphertext"`
-		Metadata   []byte `json:"ciphertextMetadata"`
-		IV         []byte `json:"initializationVector"`
-		Tag        []byte `json:"authenticationTag"`
-		Algorithm  string `json:"encryptionAlgorithm"`
+		Words      requestMetadata `json:"requestMetadata"`
+		Data       []byte          `json:"additionalAuthenticatedData"`
+		Ciphertext []byte          `json:"ciphertext"`
+		Metadata   []byte          `json:"ciphertextMetadata"`
+		IV         []byte          `json:"initializationVector"`
+		Tag        []byte          `json:"authenticationTag"`
+		Algorithm  string          `json:"encryptionAlgorithm"`
 	}
 )
 
-// The answers.
+// The responses.
 type (
 	healthAnswer struct {
-		FleetSize int      `json:"xksProxyFleetSize"`
-		Vendor    string   `json:"xksProxyVendor"`
-		Model     string   `json:"xksProxyModel"`
-		EKMVendor string   `json:"ekmVendor"`
-		EKMs      []member `json:"ekmFleetDetails"`
+		FleetSize int          `json:"xksProxyFleetSize"`
+		Vendor    string       `json:"xksProxyVendor"`
+		Model     string       `json:"xksProxyModel"`
+		EKMVendor string       `json:"ekmVendor"`
+		EKMs      []ekmDetails `json:"ekmFleetDetails"`
 	}
 
-	member struct {
+	ekmDetails struct {
 		ID     string `json:"id"`
 		Model  string `json:"model"`
 		Health string `json:"healthStatus"`
@@ -79,14 +79,14 @@ type (
 	}
 )
 
-// required is a member that a request must have.
-type required struct {
+// requiredField records whether a request has a field that it must have.
+type requiredField struct {
 	name  string
 	given bool
 }
 
-// read decodes a body and refuses one that lacks what it must have.
-func read(body []byte, into any, must func() []required) error {
+// decodeBody decodes a request body and rejects it if a required field is missing.
+func decodeBody(body []byte, into any, must func() []requiredField) error {
 	if err := door.DecodeExtensible(body, into); err != nil {
 		return err
 	}
@@ -98,78 +98,82 @@ func read(body []byte, into any, must func() []required) error {
 	return nil
 }
 
-// oneOf refuses every word but the one that version 1 of the specification knows.
-func oneOf(name, given, known string) error {
+// checkOnlyValue rejects any value other than known, the only value that version 1 of the specification defines.
+func checkOnlyValue(name, given, known string) error {
 	if given != known {
 		return kms.Errorf(kms.CodeValidation, "The only %s is %s.", name, known)
 	}
 	return nil
 }
 
-// always are the members of requestMetadata that every request has, ofKeys those of requests about keys, ofUses those of
-// requests that use one.
-func (m *words) always() []required {
-	return []required{{"requestMetadata.kmsRequestId", m.KMSRequestID != ""}, {"requestMetadata.kmsOperation", m.KMSOperation != ""}}
+// requiredAlways returns the metadata fields that every request needs. The methods below add the fields for requests
+// about a key and for requests that use a key.
+func (m *requestMetadata) requiredAlways() []requiredField {
+	return []requiredField{{"requestMetadata.kmsRequestId", m.KMSRequestID != ""},
+		{"requestMetadata.kmsOperation", m.KMSOperation != ""}}
 }
 
-func (m *words) ofKeys() []required {
-	return append(m.always(), required{"requestMetadata.awsPrincipalArn", m.AWSPrincipalARN != ""})
+func (m *requestMetadata) requiredForKey() []requiredField {
+	return append(m.requiredAlways(), requiredField{"requestMetadata.awsPrincipalArn", m.AWSPrincipalARN != ""})
 }
 
-func (m *words) ofUses(more ...required) []required {
-	return append(append(m.ofKeys(), required{"requestMetadata.kmsKeyArn", m.KMSKeyARN != ""}), more...)
+func (m *requestMetadata) requiredForKeyUse(more ...requiredField) []requiredField {
+	return append(append(m.requiredForKey(), requiredField{"requestMetadata.kmsKeyArn", m.KMSKeyARN != ""}), more...)
 }
 
 func decodeHealth(body []byte, _ string) (any, error) {
 	var q plainRequest
-	err := read(body, &q, q.Words.always)
+	err := decodeBody(body, &q, q.Words.requiredAlways)
 	return &crypto.XKSHealthRequest{XKS: crypto.XKS(q.Words)}, err
 }
 
 func decodeMetadata(body []byte, key string) (any, error) {
 	var q plainRequest
-	err := read(body, &q, q.Words.ofKeys)
+	err := decodeBody(body, &q, q.Words.requiredForKey)
 	return &crypto.XKSDescribeRequest{XKS: crypto.XKS(q.Words), KeyID: key}, err
 }
 
 func decodeEncrypt(body []byte, key string) (any, error) {
 	var q encryptRequest
-	err := read(body, &q, func() []required {
-		return q.Words.ofUses(required{"plaintext", q.Plaintext != nil}, required{"encryptionAlgorithm", q.Algorithm != ""})
+	err := decodeBody(body, &q, func() []requiredField {
+		return q.Words.requiredForKeyUse(requiredField{"plaintext", q.Plaintext != nil},
+			requiredField{"encryptionAlgorithm", q.Algorithm != ""})
 	})
 	if err == nil {
-		err = oneOf("encryptionAlgorithm", q.Algorithm, "AES_GCM")
+		err = checkOnlyValue("encryptionAlgorithm", q.Algorithm, "AES_GCM")
 	}
 	if err == nil && q.Integrity != "" {
-		err = oneOf("ciphertextDataIntegrityValueAlgorithm", q.Integrity, "SHA_256")
+		err = checkOnlyValue("ciphertextDataIntegrityValueAlgorithm", q.Integrity, "SHA_256")
 	}
 	return &crypto.XKSEncryptRequest{XKS: crypto.XKS(q.Words), KeyID: key, Plaintext: q.Plaintext, Data: q.Data, Integrity: q.Integrity != ""}, err
 }
 
 func decodeDecrypt(body []byte, key string) (any, error) {
 	var q decryptRequest
-	err := read(body, &q, func() []required {
-		return q.Words.ofUses(required{"ciphertext", q.Ciphertext != nil}, required{"initializationVector", q.IV != nil},
-			required{"authenticationTag", q.Tag != nil}, required{"encryptionAlgorithm", q.Algorithm != ""})
+	err := decodeBody(body, &q, func() []requiredField {
+		return q.Words.requiredForKeyUse(requiredField{"ciphertext", q.Ciphertext != nil},
+			requiredField{"initializationVector", q.IV != nil},
+			requiredField{"authenticationTag", q.Tag != nil}, requiredField{"encryptionAlgorithm", q.Algorithm != ""})
 	})
 	if err == nil {
-		err = oneOf("encryptionAlgorithm", q.Algorithm, "AES_GCM")
+		err = checkOnlyValue("encryptionAlgorithm", q.Algorithm, "AES_GCM")
 	}
 	return &crypto.XKSDecryptRequest{XKS: crypto.XKS(q.Words), KeyID: key, Ciphertext: q.Ciphertext, Metadata: q.Metadata, IV: q.IV, Tag: q.Tag, Data: q.Data}, err
 }
 
-// maxMembers is how many entries ekmFleetDetails may have.
+// maxMembers is the maximum number of entries in ekmFleetDetails.
 const maxMembers = 10
 
 const vendor = "Lockstep"
 
-// health lists the members as external key managers: each is a proxy and a key manager in one. Every tenant may ask: it is
-// told how many there are and how they are, not which ids and releases they have.
+// health lists the members as external key managers, because each member is both a proxy and a key manager. Any tenant
+// may call it, so it reveals the number and health of the members, but not their IDs or versions.
 func (d *Door) health(answer any) any {
 	members := answer.(*crypto.XKSHealth).Members
-	a := healthAnswer{FleetSize: len(members), Vendor: vendor, Model: vendor + " " + d.version, EKMVendor: vendor, EKMs: []member{}}
+	a := healthAnswer{FleetSize: len(members), Vendor: vendor, Model: vendor + " " + d.version, EKMVendor: vendor,
+		EKMs: []ekmDetails{}}
 	for i, m := range members[:min(len(members), maxMembers)] {
-		one := member{ID: strconv.Itoa(i + 1), Model: vendor, Health: "ACTIVE"}
+		one := ekmDetails{ID: strconv.Itoa(i + 1), Model: vendor, Health: "ACTIVE"}
 		if m.Sealed || !m.Healthy {
 			one.Health = "UNAVAILABLE"
 		}
@@ -178,8 +182,8 @@ func (d *Door) health(answer any) any {
 	return a
 }
 
-// metadata describes a key in the words of PKCS #11; one that is not symmetric in ours, which AWS KMS takes for no key
-// that it can use.
+// metadata describes a symmetric key in PKCS #11 terms. Other keys are described in Lockstep's own terms, which AWS KMS
+// treats as an unusable key.
 func (d *Door) metadata(answer any) any {
 	k := answer.(*kms.KeyAnswer).Key
 	a := metadataAnswer{KeySpec: string(k.KeySpec), KeyUsage: []string{string(k.KeyUsage)}, KeyStatus: "DISABLED"}

@@ -1,16 +1,18 @@
-// Package xks is the door for AWS KMS itself: an XKS proxy, through which keys of this cluster are the external keys
-// of an external key store. It speaks version 1 of the "External Key Store Proxy API Specification",
-// https://github.com/aws/aws-kms-xksproxy-api-spec, at
+// Package xks is the door that AWS KMS itself calls. It is an XKS proxy, which lets this cluster's keys serve as the
+// external keys of an AWS external key store. It implements version 1 of the "External Key Store Proxy API
+// Specification", https://github.com/aws/aws-kms-xksproxy-api-spec, at these paths:
 //
 //	POST /xks/{region}/kms/xks/v1/health
 //	POST /xks/{region}/kms/xks/v1/keys/{key id}/metadata, /encrypt, /decrypt
 //
-// The path names the region of this cluster that the keys are in. The signature is scoped to the region that AWS KMS calls from, which may
-// be another one. The access key says whose keys they are and what may be done with them.
+// The path names the cluster's region that holds the keys. The signature is scoped to the region from which AWS KMS
+// calls, which may be different. The access key determines the account that owns the keys and the operations that are
+// allowed.
 //
-// It promises that a request that is not exactly understood reaches no key. A request that has to wait for the cluster is answered within
-// answerWithin, since AWS KMS waits 250 ms. Identity, rights and state are the service's. The invariant that matters most: what a request
-// says of the AWS principal behind it proves nothing.
+// A request that is not fully understood never reaches a key. A request that has to wait for the cluster gets a
+// response within responseTimeout, because AWS KMS waits only 250 ms. Authentication, authorization and key state
+// checks are left to the service. The most important invariant is that a request's claims about the AWS principal
+// behind it are never trusted.
 package xks
 
 import (
@@ -30,17 +32,17 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// answerWithin is how long a request waits for anything but a processor: the 250 ms that AWS KMS waits, less one
-// round trip of the 35 ms that the specification recommends at most, and some room.
-const answerWithin = 200 * time.Millisecond
+// responseTimeout limits how long a request may wait, other than for CPU time. It is the 250 ms that AWS KMS waits,
+// minus the maximum round trip of 35 ms that the specification recommends, minus a margin.
+const responseTimeout = 200 * time.Millisecond
 
 const prefix = "/xks/"
 
-// Config is what New needs.
+// Config configures the XKS door.
 type Config struct {
 	Edge    *aws.Edge
-	Regions []string // served
-	Version string   // of the product, for GetHealthStatus
+	Regions []string // the regions served
+	Version string   // product version, for GetHealthStatus
 }
 
 // Door serves the XKS proxy API. It is safe for concurrent use.
@@ -53,26 +55,26 @@ type Door struct {
 // New returns the door.
 func New(c Config) *Door { return &Door{edge: c.Edge, regions: c.Regions, version: c.Version} }
 
-// Mount adds every path under /xks/ to r: what is none of the API is refused as the API says, too.
+// Mount routes every path under /xks/ to the door, so that unknown paths are also rejected in the XKS error format.
 func (d *Door) Mount(r *mux.Router) { r.PathPrefix(prefix).HandlerFunc(d.serve) }
 
-// api is one of the four operations.
-type api struct {
+// endpoint is one of the four XKS operations.
+type endpoint struct {
 	operation *kms.Operation
 	decode    func(body []byte, key string) (any, error)
-	answer    func(d *Door, answer any) any
+	respond   func(d *Door, answer any) any
 }
 
 var (
-	health   = &api{kms.OpGetCallerIdentity, decodeHealth, (*Door).health}
-	metadata = &api{kms.OpDescribeKey, decodeMetadata, (*Door).metadata}
-	encrypt  = &api{kms.OpEncrypt, decodeEncrypt, (*Door).encrypted}
-	decrypt  = &api{kms.OpDecrypt, decodeDecrypt, (*Door).decrypted}
+	health   = &endpoint{kms.OpGetCallerIdentity, decodeHealth, (*Door).health}
+	metadata = &endpoint{kms.OpDescribeKey, decodeMetadata, (*Door).metadata}
+	encrypt  = &endpoint{kms.OpEncrypt, decodeEncrypt, (*Door).encrypted}
+	decrypt  = &endpoint{kms.OpDecrypt, decodeDecrypt, (*Door).decrypted}
 )
 
-// find returns the operation at a path as it was sent, with the region and the key that the path names. The key need
-// not be one of ours: the service refuses it, once the caller is known.
-func (d *Door) find(path string) (a *api, region, key string) {
+// find returns the endpoint for an escaped path, along with the region and key that the path names. It does not check
+// that the key exists; the service does so after it has authenticated the caller.
+func (d *Door) find(path string) (a *endpoint, region, key string) {
 	region, rest, _ := strings.Cut(strings.TrimPrefix(path, prefix), "/")
 	rest, ours := strings.CutPrefix(rest, "kms/xks/v1/")
 	if !ours || !slices.Contains(d.regions, region) {
@@ -86,17 +88,17 @@ func (d *Door) find(path string) (a *api, region, key string) {
 	if !ours || !isKeyID(key) {
 		return nil, "", ""
 	}
-	return map[string]*api{"metadata": metadata, "encrypt": encrypt, "decrypt": decrypt}[name], region, key
+	return map[string]*endpoint{"metadata": metadata, "encrypt": encrypt, "decrypt": decrypt}[name], region, key
 }
 
-// isKeyID reports whether s is an externalKeyId.
+// isKeyID reports whether s is a well-formed externalKeyId.
 func isKeyID(s string) bool {
-	return s != "" && len(s) <= 128 && only(s, func(c byte) bool {
+	return s != "" && len(s) <= 128 && allBytes(s, func(c byte) bool {
 		return isLower(c) || isDigit(c) || c >= 'A' && c <= 'Z' || strings.IndexByte("-_.", c) >= 0
 	})
 }
 
-func only(s string, is func(byte) bool) bool {
+func allBytes(s string, is func(byte) bool) bool {
 	for i := range len(s) {
 		if !is(s[i]) {
 			return false
@@ -109,7 +111,7 @@ func isLower(c byte) bool { return c >= 'a' && c <= 'z' }
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
 func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
-	ctx, cancel := context.WithTimeout(q.Context(), answerWithin)
+	ctx, cancel := context.WithTimeout(q.Context(), responseTimeout)
 	defer cancel()
 	a, region, key := d.find(q.URL.EscapedPath())
 	switch {
@@ -141,7 +143,7 @@ func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 		d.refuse(w, q, result, err)
 		return
 	}
-	out, err := json.Marshal(a.answer(d, result.Answer))
+	out, err := json.Marshal(a.respond(d, result.Answer))
 	defer clear(out)
 	gate.WipeAnswer(result.Answer)
 	if err != nil {
@@ -154,12 +156,13 @@ func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 
 const contentType = "application/json"
 
-// scopeOf is what a signature may be scoped to: the region is the one that AWS KMS calls from, any that could be one.
-// Of a request of AWS KMS it covers no more than the host, the time and the body.
+// scopeOf returns the scopes that a request's signature may have. Any well-formed region is accepted, because it is the
+// region from which AWS KMS calls. AWS KMS signs only the host, the time and the body.
 func scopeOf(q *http.Request) *aws.Scope {
 	s := &aws.Scope{Name: "xks", Services: []string{"kms-xks-proxy"}, Regions: []string{}}
 	region := sigv4.Region(q.Header)
-	if region != "" && len(region) <= 64 && only(region, func(c byte) bool { return isLower(c) || isDigit(c) || c == '-' }) {
+	if region != "" && len(region) <= 64 &&
+		allBytes(region, func(c byte) bool { return isLower(c) || isDigit(c) || c == '-' }) {
 		s.Regions = append(s.Regions, region)
 	}
 	return s

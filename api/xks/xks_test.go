@@ -20,7 +20,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// fake is a service that keeps the call and answers as told.
+// fake is a service that records the call and returns a preset result.
 type fake struct {
 	call     *gate.Call
 	deadline time.Time
@@ -60,7 +60,7 @@ const said = `"requestMetadata":{"awsPrincipalArn":"p","awsSourceVpc":"v","awsSo
 
 var saidWords = crypto.XKS{AWSPrincipalARN: "p", AWSSourceVPC: "v", AWSSourceVPCE: "e", KMSKeyARN: "k", KMSOperation: "o", KMSRequestID: "r", KMSViaService: "s"}
 
-// The examples of the specification and what becomes of them.
+// The examples from the specification are translated into the expected calls.
 func TestRequests(t *testing.T) {
 	key := "/xks/eu-west-1/kms/xks/v1/keys/1234abcd-12ab-34cd-56ef-1234567890ab/"
 	const id = "1234abcd-12ab-34cd-56ef-1234567890ab"
@@ -106,13 +106,13 @@ func TestRequests(t *testing.T) {
 			fmt.Sprint(c.Auth.Services, c.Auth.Regions) != "[kms-xks-proxy] [us-west-2]" || c.RequestID == "" {
 			t.Errorf("%s: %+v", row.path, c)
 		}
-		if left := time.Until(f.deadline); f.deadline.IsZero() || left > answerWithin {
+		if left := time.Until(f.deadline); f.deadline.IsZero() || left > responseTimeout {
 			t.Errorf("%s: the service may take %s", row.path, left)
 		}
 	}
 }
 
-// What is malformed reaches no key: the service is told, for its record.
+// A malformed request never reaches a key, but the service is notified so that it can audit the request.
 func TestMalformed(t *testing.T) {
 	const encrypt = "/xks/us-east-1/kms/xks/v1/keys/k/encrypt"
 	const decrypt = "/xks/us-east-1/kms/xks/v1/keys/k/decrypt"
@@ -158,7 +158,7 @@ func TestMalformed(t *testing.T) {
 func TestPaths(t *testing.T) {
 	d := New(Config{Regions: []string{"us-east-1", "eu-west-1"}})
 	type found struct {
-		a           *api
+		a           *endpoint
 		region, key string
 	}
 	for path, want := range map[string]found{
@@ -188,7 +188,7 @@ func TestPaths(t *testing.T) {
 	}
 }
 
-// A signature may be scoped to any region, but to one.
+// A signature may be scoped to any region, but it must name a region.
 func TestScope(t *testing.T) {
 	for credential, want := range map[string]string{
 		"AKIA/20261009/eu-west-3/kms-xks-proxy/aws4_request":   "[eu-west-3]",
@@ -206,7 +206,7 @@ func TestScope(t *testing.T) {
 	}
 }
 
-// Every code is an error name of the specification, with its status.
+// Every error code maps to an error name from the specification, with that name's status.
 func TestErrors(t *testing.T) {
 	names := map[string]int{
 		"ValidationException": 400, "InvalidStateException": 400, "InvalidCiphertextException": 400, "InvalidKeyUsageException": 400, "AuthenticationFailedException": 401,
@@ -242,7 +242,7 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-// No more than ten entries of the fleet are shown; all are counted.
+// The health response lists at most ten nodes, but its fleet size counts all of them.
 func TestFleet(t *testing.T) {
 	a := new(Door).health(&crypto.XKSHealth{Members: make([]kms.Member, 11)}).(healthAnswer)
 	if a.FleetSize != 11 || len(a.EKMs) != 10 {
@@ -250,7 +250,8 @@ func TestFleet(t *testing.T) {
 	}
 }
 
-// FuzzDecode: what decodes has what the specification demands, and its bytes are those of the body.
+// FuzzDecode checks that a decoded request has all fields that the specification requires, and that its bytes match the
+// body.
 func FuzzDecode(f *testing.F) {
 	f.Add("{"+said+"}", byte(0))
 	f.Add("{"+said+`,"plaintext":"SGVsbG8gV29ybGQh","encryptionAlgorithm":"AES_GCM","more":[{}]}`, byte(2))
@@ -258,7 +259,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add("{"+said+`,"plaintext":"","Plaintext":"eA==","encryption\u0041lgorithm":"AES_GCM","additionalAuthenticatedData":null}`, byte(2))
 	f.Add(strings.Repeat(`{"requestMetadata":`, 100), byte(1))
 	f.Fuzz(func(t *testing.T, body string, which byte) {
-		a := []*api{health, metadata, encrypt, decrypt}[which%4]
+		a := []*endpoint{health, metadata, encrypt, decrypt}[which%4]
 		sent := []byte(body)
 		request, err := a.decode(sent, "key")
 		x := request.(interface{ Said() *crypto.XKS }).Said()
@@ -268,11 +269,11 @@ func FuzzDecode(f *testing.F) {
 			}
 			return
 		}
-		clear(sent) // nothing may point into the body
+		clear(sent) // The request must not alias the body.
 		if x.KMSRequestID == "" || x.KMSOperation == "" || a != health && x.AWSPrincipalARN == "" || (a == encrypt || a == decrypt) && x.KMSKeyARN == "" {
 			t.Fatalf("%+v of %q", x, body)
 		}
-		var again map[string]json.RawMessage // by exact names, as the door takes them
+		var again map[string]json.RawMessage // A map matches names exactly, as the door does.
 		if err := json.Unmarshal([]byte(body), &again); err != nil {
 			t.Fatalf("%q is no JSON: %v", body, err)
 		}
@@ -307,13 +308,13 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// FuzzPath: what is found is at one path only.
+// FuzzPath checks that each action is reachable at only one path.
 func FuzzPath(f *testing.F) {
 	f.Add("/xks/us-east-1/kms/xks/v1/health")
 	f.Add("/xks/us-east-1/kms/xks/v1/keys/a.b/encrypt")
 	f.Add("/xks/us-east-1/kms/xks/v1/keys/a/b/encrypt")
 	d := New(Config{Regions: []string{"us-east-1"}})
-	names := map[*api]string{metadata: "metadata", encrypt: "encrypt", decrypt: "decrypt"}
+	names := map[*endpoint]string{metadata: "metadata", encrypt: "encrypt", decrypt: "decrypt"}
 	f.Fuzz(func(t *testing.T, path string) {
 		a, region, key := d.find(prefix + strings.TrimPrefix(path, prefix))
 		if a == nil {

@@ -1,20 +1,22 @@
-// Package chain is the form of an audit trail that makes it tamper-evident: how a record names the one before it, how a head
-// is signed, what a checkpoint says, how the files are named, and how a line is read.
+// Package chain defines the format that makes an audit trail tamper-evident: how a record links to the previous record,
+// how a head is signed, what a checkpoint contains, how the files are named, and how a line is parsed.
 //
-// The records of a node form one hash chain across restarts. A line of the trail ends with its place in the chain, inside
-// the last member of the record, additionalEventData:
+// The records of a node form one hash chain across restarts. Each line of the trail ends with its link, inside the
+// record's last field, additionalEventData:
 //
 //	... ,"seq":77,"prev":"<43 characters>","hash":"<43 characters>"}}
 //
-//	seq   position of the record in the node's chain, from 1; each record has the one before it plus 1
-//	prev  hash of the line before; 32 zero bytes for the first record of all
-//	hash  SHA-256 of every byte of the line before ,"hash":" in base64url without padding (RFC 4648), as is prev
+//	seq   position of the record in the node's chain; starts at 1 and increases by 1
+//	prev  hash of the previous line; 32 zero bytes for the very first record
+//	hash  SHA-256 of all bytes of the line before ,"hash":"
 //
-// So each line proves its own bytes: what the hash does not cover can have only one form. The hash also proves every line before it, and a
-// signed hash, a head, proves them all. The package promises that a line has one reading: if ReadLink accepts a link and it Fits its line,
-// AppendLink writes it byte for byte.
+// Both hashes are in base64url without padding (RFC 4648).
 //
-// The invariant that matters most: a line is hashed as it is written, so nothing may touch it afterwards.
+// Each line thus authenticates its own bytes, because the part that the hash does not cover has only one valid form.
+// The hash also covers all earlier lines, so a signed hash, called a head, authenticates all of them. A link has
+// exactly one encoding: if ReadLink accepts a link and it Fits its line, AppendLink reproduces it byte for byte.
+//
+// The most important invariant is that a line is hashed exactly as it is written, so nothing may modify it afterwards.
 package chain
 
 import (
@@ -28,15 +30,15 @@ import (
 	"time"
 )
 
-// Hash is that of a line. The zero value stands before the first record.
+// Hash is the SHA-256 hash of a line. The zero value precedes the first record.
 type Hash [sha256.Size]byte
 
 // String returns the hash in base64url without padding.
 func (h Hash) String() string { return base64.RawURLEncoding.EncodeToString(h[:]) }
 
-// ParseHash reads what String returns, and nothing else: the decoder would pass over line breaks within.
+// ParseHash parses the output of String and accepts nothing else. The base64 decoder alone would skip line breaks.
 func ParseHash(s string) (h Hash, err error) {
-	if len(s) != hashText {
+	if len(s) != hashTextLen {
 		return h, errHash
 	}
 	if n, err := base64.RawURLEncoding.Strict().Decode(h[:], []byte(s)); err != nil || n != len(h) {
@@ -47,35 +49,36 @@ func ParseHash(s string) (h Hash, err error) {
 
 var errHash = errors.New("a hash is 43 characters of base64url")
 
-// Link is a record's place in the chain, as its line says.
+// Link is a record's position in the chain, as stated in its line.
 type Link struct {
 	Seq  uint64
-	Prev Hash // of the line before
-	Hash Hash // of the line
+	Prev Hash // hash of the previous line
+	Hash Hash // hash of this line
 }
 
 const (
-	hashText = 43 // characters of a hash
-	seqKey   = `,"seq":`
-	prevKey  = `,"prev":"`
-	hashKey  = `,"hash":"`
-	end      = `}}`
+	hashTextLen = 43 // length of an encoded hash
+	seqKey      = `,"seq":`
+	prevKey     = `,"prev":"`
+	hashKey     = `,"hash":"`
+	lineEnd     = `}}`
 
-	unhashed = len(hashKey) + hashText + len(`"`) + len(end) // bytes at the end of a line that its hash does not cover
+	// bytes at the end of a line that its hash does not cover
+	unhashedLen = len(hashKey) + hashTextLen + len(`"`) + len(lineEnd)
 
-	// LinkSize is the most bytes that AppendLink appends.
-	LinkSize = len(seqKey) + 20 + len(prevKey) + hashText + len(`"`) + unhashed
+	// LinkSize is the maximum number of bytes that AppendLink appends.
+	LinkSize = len(seqKey) + 20 + len(prevKey) + hashTextLen + len(`"`) + unhashedLen
 )
 
-// AppendLink ends the record that begins at b[start], whose last object, additionalEventData, is open and has a member already. It
-// returns the hash of the line.
+// AppendLink completes the record that starts at b[start] and returns the hash of the line. The record's last object,
+// additionalEventData, must still be open and must already have a field.
 func AppendLink(b []byte, start int, seq uint64, prev Hash) ([]byte, Hash) {
 	b = append(b, seqKey...)
 	b = strconv.AppendUint(b, seq, 10)
 	b = appendHash(b, prevKey, prev)
 	hash := Hash(sha256.Sum256(b[start:]))
 	b = appendHash(b, hashKey, hash)
-	return append(b, end...), hash
+	return append(b, lineEnd...), hash
 }
 
 func appendHash(b []byte, key string, h Hash) []byte {
@@ -84,12 +87,13 @@ func appendHash(b []byte, key string, h Hash) []byte {
 	return append(b, '"')
 }
 
-// ErrNoLink says that a line does not end with a place in a chain.
+// ErrNoLink is returned for a line that does not end with a chain link.
 var ErrNoLink = errors.New("the line does not end with its place in the chain")
 
-// ReadLink reads the end of a line, which is given without its newline. Whether the hash is the line's own, Fits tells.
+// ReadLink parses the link at the end of a line, which must not include its newline. It does not verify the hash; use
+// Fits for that.
 func ReadLink(line []byte) (l Link, err error) {
-	rest, ok := bytes.CutSuffix(line, []byte(end))
+	rest, ok := bytes.CutSuffix(line, []byte(lineEnd))
 	if rest, l.Hash, err = cutHash(rest, hashKey); !ok || err != nil {
 		return Link{}, ErrNoLink
 	}
@@ -107,30 +111,32 @@ func ReadLink(line []byte) (l Link, err error) {
 	return l, nil
 }
 
-// Fits reports whether the line that l was read from is the one that was hashed.
-func (l Link) Fits(line []byte) bool { return sha256.Sum256(line[:len(line)-unhashed]) == l.Hash }
+// Fits reports whether l.Hash matches the line that l was read from.
+func (l Link) Fits(line []byte) bool { return sha256.Sum256(line[:len(line)-unhashedLen]) == l.Hash }
 
-// Ended reports whether a line that cannot be read has its end all the same: no write was torn within it.
+// Ended reports whether a line has a complete ending, even if it cannot be parsed. Such a line is not the result of a
+// torn write.
 func Ended(line []byte) bool {
-	return len(line) >= unhashed && bytes.HasPrefix(line[len(line)-unhashed:], []byte(hashKey)) && bytes.HasSuffix(line, []byte(end))
+	return len(line) >= unhashedLen && bytes.HasPrefix(line[len(line)-unhashedLen:], []byte(hashKey)) &&
+		bytes.HasSuffix(line, []byte(lineEnd))
 }
 
-// cutHash takes what appendHash wrote off the end of b.
+// cutHash removes the output of appendHash from the end of b and returns the hash.
 func cutHash(b []byte, key string) (rest []byte, h Hash, err error) {
 	b, ok := bytes.CutSuffix(b, []byte{'"'})
-	if !ok || len(b) < hashText {
+	if !ok || len(b) < hashTextLen {
 		return b, h, errHash
 	}
-	if h, err = ParseHash(string(b[len(b)-hashText:])); err != nil {
+	if h, err = ParseHash(string(b[len(b)-hashTextLen:])); err != nil {
 		return b, h, err
 	}
-	if rest, ok = bytes.CutSuffix(b[:len(b)-hashText], []byte(key)); !ok {
+	if rest, ok = bytes.CutSuffix(b[:len(b)-hashTextLen], []byte(key)); !ok {
 		return b, h, errHash
 	}
 	return rest, h, nil
 }
 
-// countDigits counts the digits at the end of b, 21 at most.
+// countDigits counts the digits at the end of b, up to 21.
 func countDigits(b []byte) (n int) {
 	for n < min(len(b), 21) && b[len(b)-1-n] >= '0' && b[len(b)-1-n] <= '9' {
 		n++
@@ -138,16 +144,16 @@ func countDigits(b []byte) (n int) {
 	return n
 }
 
-// Head is what a node signs of its chain: everything up to and including record Seq.
+// Head is the part of its chain that a node signs. It covers all records up to and including Seq.
 type Head struct {
 	Cluster string // the cluster's id, hexadecimal
 	Node    string
 	Seq     uint64
-	Hash    Hash  // of record Seq
-	Time    int64 // ms since 1970, when it was signed
+	Hash    Hash  // hash of record Seq
+	Time    int64 // signing time in milliseconds since 1970
 }
 
-// message is what is signed: a domain, then the fields, each string behind its length.
+// message returns the bytes to sign: a domain separator, then the fields, with each string prefixed by its length.
 //
 //	"lockstep audit head v1" 0 | len cluster 2 | cluster | len node 2 | node | seq 8 | hash 32 | time 8
 func (h Head) message() []byte {
@@ -169,7 +175,7 @@ func (h Head) Verify(key ed25519.PublicKey, sig []byte) bool {
 	return len(key) == ed25519.PublicKeySize && len(h.Cluster) < 1<<16 && len(h.Node) < 1<<16 && ed25519.Verify(key, h.message(), sig)
 }
 
-// Checkpoint is what a cluster says of the chains of its nodes at some time: offline, files are verified against it.
+// Checkpoint holds the anchors of all nodes of a cluster at one time. Audit files are verified against it offline.
 type Checkpoint struct {
 	ClusterID string   `json:"cluster_id"`
 	Anchors   []Anchor `json:"anchors"`
@@ -178,8 +184,8 @@ type Checkpoint struct {
 // Anchor is the latest head of a node's chain that the cluster has in its replicated state.
 type Anchor struct {
 	Node      string    `json:"node"`
-	PublicKey []byte    `json:"public_key"` // Ed25519, of the node's audit key
+	PublicKey []byte    `json:"public_key"` // Ed25519 public key of the node's audit key
 	Seq       uint64    `json:"seq"`
-	Hash      string    `json:"hash"` // as Hash.String writes it
-	Time      time.Time `json:"time"` // when the node signed it
+	Hash      string    `json:"hash"` // formatted by Hash.String
+	Time      time.Time `json:"time"` // time at which the node signed the head
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// golden is a line whose hash another program computed.
+// golden is a line whose hash was computed by another program.
 const golden = `{"additionalEventData":{"node":"n1","seq":77,"prev":"AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8","hash":"HKyw6A41TlpkxSKyxINfV4uc4RZSWQiToPikHgWI-tg"}}`
 
 func TestGoldenLine(t *testing.T) {
@@ -27,7 +27,7 @@ func TestGoldenLine(t *testing.T) {
 	}
 }
 
-// No bit of a line may be another one.
+// Flipping any bit of a line is detected.
 func TestEveryBitOfALine(t *testing.T) {
 	for i := range golden {
 		for bit := range 8 {
@@ -52,7 +52,7 @@ func TestLinkReadsBack(t *testing.T) {
 
 func FuzzReadLink(f *testing.F) {
 	f.Add([]byte(golden))
-	f.Add([]byte(golden[:len(golden)-5] + `A"}}`)) // of another line
+	f.Add([]byte(golden[:len(golden)-5] + `A"}}`)) // the hash of another line
 	f.Add([]byte(`"}}`))
 	f.Add([]byte(`,"seq":01,"prev":"AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA","hash":"AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"}}`))
 	f.Add([]byte(strings.Replace(golden, "AAECAw", "AA\nCAw", 1)))
@@ -66,7 +66,7 @@ func FuzzReadLink(f *testing.F) {
 		if fits := l.Fits(line); fits != bytes.Equal(again, line) || fits != (hash == l.Hash) {
 			t.Errorf("%q was read as %+v, fits %v, and is written %q", line, l, fits, again)
 		}
-		if body := len(line) - unhashed; !bytes.Equal(again[:body], line[:body]) {
+		if body := len(line) - unhashedLen; !bytes.Equal(again[:body], line[:body]) {
 			t.Errorf("%q was read as %+v, which is written %q", line, l, again)
 		}
 	})

@@ -2,24 +2,24 @@ package chain
 
 import "time"
 
-// Record is what is read of a record. Texts are slices of the line, or of memory of their own; nil and empty are absent. What has
-// another type than ours is absent.
+// Record holds the fields that are parsed from an audit record. The byte slices may alias the line. A nil or empty
+// slice means that the field is absent. A field with an unexpected JSON type also counts as absent.
 type Record struct {
 	At    int64 // eventTime, ms since 1970
-	Timed bool  // there is an eventTime
+	Timed bool  // whether the record has an eventTime
 
-	Name, Source, Type                    []byte // those of the event
+	Name, Source, Type                    []byte // eventName, eventSource and eventType
 	ReadOnly                              bool
 	Address, ErrorCode                    []byte
 	RequestID, EventID                    []byte
 	Account                               []byte // recipientAccountId
-	ARN, PrincipalID, AccessKeyID, Issuer []byte // of userIdentity
+	ARN, PrincipalID, AccessKeyID, Issuer []byte // from userIdentity
 	Resources                             [2]Resource
-	More                                  bool // there are more than two resources
+	More                                  bool // whether there are more than two resources
 	Listed                                Span // the value of resources
 	Details                               Span // the value of serviceEventDetails
 
-	Node []byte // of additionalEventData, when that is the last member
+	Node []byte // from additionalEventData, if that is the last field
 }
 
 // Resource is one of a record's resources.
@@ -28,18 +28,18 @@ type Resource struct {
 	At           Span
 }
 
-// Span is a part of the line.
+// Span is a byte range of the line.
 type Span struct{ From, To int }
 
-// Read reads a line, given without its newline. It is one JSON object (RFC 8259) in UTF-8, with nothing around it. Readers must not
-// differ on what a record says: in an object of which members are read, no name stands twice and none has an escape.
+// Read parses a line, given without its newline. The line must be exactly one JSON object (RFC 8259) in UTF-8. To keep
+// parsers from disagreeing about a record, the objects whose fields are read must not have duplicate or escaped names.
 func (r *Record) Read(line []byte) error {
 	*r = Record{}
 	if len(line) == 0 || line[0] != '{' {
 		return ErrNoObject
 	}
 	s := scanner{b: line}
-	for name := range s.members {
+	for name := range s.fields {
 		r.Node = nil
 		switch string(name) {
 		case "eventTime":
@@ -70,11 +70,11 @@ func (r *Record) Read(line []byte) error {
 			r.Listed.To = s.i
 		case "serviceEventDetails":
 			r.Details.From = s.i
-			for range s.members {
+			for range s.fields {
 			}
 			r.Details.To = s.i
 		case "additionalEventData":
-			for name := range s.members {
+			for name := range s.fields {
 				if string(name) == "node" {
 					r.Node = s.text()
 				}
@@ -88,7 +88,7 @@ func (r *Record) Read(line []byte) error {
 }
 
 func (r *Record) readIdentity(s *scanner) {
-	for name := range s.members {
+	for name := range s.fields {
 		switch string(name) {
 		case "arn":
 			r.ARN = s.text()
@@ -97,9 +97,9 @@ func (r *Record) readIdentity(s *scanner) {
 		case "accessKeyId":
 			r.AccessKeyID = s.text()
 		case "sessionContext":
-			for name := range s.members {
+			for name := range s.fields {
 				if string(name) == "sessionIssuer" {
-					for name := range s.members {
+					for name := range s.fields {
 						if string(name) == "arn" {
 							r.Issuer = s.text()
 						}
@@ -124,7 +124,7 @@ func (r *Record) readResources(s *scanner) {
 		one := &r.Resources[n]
 		n++
 		one.At.From = s.i
-		for name := range s.members {
+		for name := range s.fields {
 			switch string(name) {
 			case "ARN":
 				one.ARN = s.text()
@@ -136,9 +136,9 @@ func (r *Record) readResources(s *scanner) {
 	}
 }
 
-// parseTime reads an RFC 3339 time in ms since 1970.
+// parseTime parses an RFC 3339 time and returns it in milliseconds since 1970.
 func parseTime(b []byte) (int64, bool) {
-	if ms, ok := parseOurs(b); ok {
+	if ms, ok := parseTimeFast(b); ok {
 		return ms, true
 	}
 	t, err := time.Parse(time.RFC3339, string(b))
@@ -148,8 +148,9 @@ func parseTime(b []byte) (int64, bool) {
 	return t.UnixMilli(), true
 }
 
-// parseOurs reads 2006-01-02T15:04:05.000Z, as records have it, about ten times as fast as package time.
-func parseOurs(b []byte) (int64, bool) {
+// parseTimeFast parses the layout that records use, 2006-01-02T15:04:05.000Z. It is about ten times as fast as package
+// time.
+func parseTimeFast(b []byte) (int64, bool) {
 	const form = "0000-00-00T00:00:00.000Z"
 	if len(b) != len(form) {
 		return 0, false
@@ -168,7 +169,7 @@ func parseOurs(b []byte) (int64, bool) {
 	year, month, day := n(0, 4), n(5, 7), n(8, 10)
 	hour, minute, second := n(11, 13), n(14, 16), n(17, 19)
 	if month < 1 || month > 12 || day < 1 || day > 28 || hour > 23 || minute > 59 || second > 59 {
-		return 0, false // the last days of a month are for package time
+		return 0, false // Days after the 28th are left to package time, which validates them.
 	}
 	return time.Date(year, time.Month(month), day, hour, minute, second, n(20, 23)*1e6, time.UTC).UnixMilli(), true
 }

@@ -11,16 +11,16 @@ import (
 	"unicode/utf8"
 )
 
-// call is a record with everything that is read of one.
+// call is a record with every field that the reader extracts.
 const call = `{"eventVersion":"1.11","eventTime":"2026-11-26T20:53:13.123Z","eventID":"e","requestID":"r","eventSource":"lockstep","eventName":"Encrypt","sourceIPAddress":"10.0.0.1",` +
 	`"userIdentity":{"type":"AssumedRole","principalId":"AROA:s","arn":"arn:aws:sts::1:assumed-role/a/s","accountId":"1","accessKeyId":"ASIA","sessionContext":{"sessionIssuer":{"type":"Role","arn":"arn:aws:iam::1:role/a"}}},` +
 	`"requestParameters":{"a":[-0.5e+3,{"b":"\"é\u0001"}]},"resources":[{"ARN":"k1","accountId":"1","type":"AWS::KMS::Key"},{"ARN":"k2","accountId":"2"}],"errorCode":"denied","readOnly":true,` +
 	`"eventType":"AwsServiceEvent","recipientAccountId":"1","serviceEventDetails":{"x":null},"additionalEventData":{"node":"n1","index":"1.2","seq":1,"prev":"x"}}`
 
-// find returns the value that encoding/json finds at a path; nil: none.
+// find returns the value that encoding/json finds at a path, or nil if there is none.
 func find(value []byte, path string) []byte {
 	for name := range strings.FieldsSeq(path) {
-		if len(name) == 1 { // an index
+		if len(name) == 1 { // an array index
 			var list []json.RawMessage
 			_ = json.Unmarshal(value, &list)
 			value = append(list, nil, nil, nil)[name[0]-'0']
@@ -40,8 +40,8 @@ func text(value []byte) string {
 	return s
 }
 
-// distinct reports whether every name of an object stands there once, and is plain.
-func distinct(value []byte) bool {
+// hasDistinctNames reports whether every field name of an object is unique, not empty, and ASCII without escapes.
+func hasDistinctNames(value []byte) bool {
 	d := json.NewDecoder(bytes.NewReader(value))
 	if start, _ := d.Token(); start != json.Delim('{') {
 		return true
@@ -58,7 +58,7 @@ func distinct(value []byte) bool {
 	return true
 }
 
-// FuzzRecord holds the reader to encoding/json. The bounds alone may make a difference.
+// FuzzRecord compares the reader with encoding/json. They may differ only because of the reader's limits.
 func FuzzRecord(f *testing.F) {
 	golden, err := os.ReadFile("../testdata/records.jsonl")
 	if err != nil {
@@ -83,7 +83,7 @@ func FuzzRecord(f *testing.F) {
 		var compact bytes.Buffer
 		ok := json.Compact(&compact, line) == nil && bytes.Equal(compact.Bytes(), line) && line[0] == '{' && utf8.Valid(line)
 		for _, path := range []string{"", "userIdentity", "userIdentity sessionContext", "userIdentity sessionContext sessionIssuer", "resources 0", "resources 1", "serviceEventDetails", "additionalEventData"} {
-			ok = ok && distinct(find(line, path))
+			ok = ok && hasDistinctNames(find(line, path))
 		}
 		var r Record
 		if err := r.Read(line); ok != (err == nil) {

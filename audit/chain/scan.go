@@ -6,26 +6,27 @@ import (
 	"unicode/utf8"
 )
 
-// What a line that is no record is.
+// The errors for a line that is not a valid record.
 var (
 	ErrNoObject = errors.New("the line is not one JSON object without blanks")
 	ErrText     = errors.New("the line is not UTF-8")
 	ErrNames    = errors.New("the line names a member twice, or with an escape")
 )
 
-// Bounds of what is read. In records of ours 5 objects and lists stand in each other, and 30 names are kept at once.
+// Limits of the scanner. Lockstep's own records nest 5 levels deep and need 30 names to be remembered at once.
 const (
 	maxDepth = 64
 	maxNames = 40
 )
 
-// scanner reads JSON (RFC 8259) without blanks. After an error it stands at the end of the line, where nothing can be read.
+// scanner reads JSON (RFC 8259) that has no whitespace between tokens. After an error it is positioned at the end of
+// the line, so all further reads fail.
 type scanner struct {
-	b     []byte
-	i     int
-	err   error
-	names [maxNames][]byte // of the objects around i whose members are read
-	named int
+	b        []byte
+	i        int
+	err      error
+	names    [maxNames][]byte // field names seen so far in the enclosing objects
+	numNames int
 }
 
 func (s *scanner) peek() byte {
@@ -42,28 +43,29 @@ func (s *scanner) fail(err error) {
 	s.i = len(s.b)
 }
 
-// members yields the name of each member of the object at which s stands. The loop reads the value, or it is skipped. What is no
-// object has no members.
-func (s *scanner) members(yield func(name []byte) bool) {
+// fields yields the name of each field of the object at the current position. If the loop body does not read the value,
+// it is skipped. A value that is not an object has no fields.
+func (s *scanner) fields(yield func(name []byte) bool) {
 	if s.peek() != '{' {
 		s.skip(0)
 		return
 	}
-	first := s.named
+	first := s.numNames
 	for more := s.open('}'); more; more = s.next('}') {
 		name := s.name()
-		if len(name) == 0 || s.named == maxNames {
+		if len(name) == 0 || s.numNames == maxNames {
 			s.fail(ErrNames)
 			return
 		}
-		for _, n := range s.names[first:s.named] {
-			if len(n) == len(name) && n[0] == name[0] && string(n) == string(name) { // the first two are cheap, and mostly enough
+		for _, n := range s.names[first:s.numNames] {
+			// The first two comparisons are cheap and usually decide.
+			if len(n) == len(name) && n[0] == name[0] && string(n) == string(name) {
 				s.fail(ErrNames)
 				return
 			}
 		}
-		s.names[s.named] = name
-		s.named++
+		s.names[s.numNames] = name
+		s.numNames++
 		value := s.i
 		if !yield(name) {
 			return
@@ -72,10 +74,10 @@ func (s *scanner) members(yield func(name []byte) bool) {
 			s.skip(0)
 		}
 	}
-	s.named = first
+	s.numNames = first
 }
 
-// text reads a value and returns what it says, if it is a string.
+// text reads a value and returns its content if it is a string, or nil otherwise.
 func (s *scanner) text() []byte {
 	if s.peek() != '"' {
 		s.skip(0)
@@ -86,11 +88,11 @@ func (s *scanner) text() []byte {
 		return text
 	}
 	var text string
-	_ = json.Unmarshal(s.b[from:s.i], &text) // what is wrong with it is noted
+	_ = json.Unmarshal(s.b[from:s.i], &text) // quoted has already recorded any error.
 	return []byte(text)
 }
 
-// skip reads any value.
+// skip skips a value of any type.
 func (s *scanner) skip(depth int) {
 	if depth == maxDepth {
 		s.fail(ErrNoObject)
@@ -118,7 +120,7 @@ func (s *scanner) skip(depth int) {
 	}
 }
 
-// open goes into an object or a list, and reports whether there is something in it.
+// open enters an object or array and reports whether it has any content.
 func (s *scanner) open(end byte) bool {
 	s.i++
 	if s.peek() != end {
@@ -139,7 +141,7 @@ func (s *scanner) next(end byte) bool {
 	return c == ','
 }
 
-// name reads a member up to its value. It returns nil for a name that is not plain.
+// name reads a field's name and the colon after it. It returns nil unless the name is ASCII without escapes.
 func (s *scanner) name() []byte {
 	if s.peek() != '"' {
 		s.fail(ErrNoObject)
@@ -154,20 +156,21 @@ func (s *scanner) name() []byte {
 	return name
 }
 
-// special marks the bytes that do not stand for themselves in a string, or not alone.
-var special = func() (t [256]bool) {
+// specialByte marks the bytes that end the fast path in a string: control characters, quotes, backslashes and non-ASCII
+// bytes.
+var specialByte = func() (t [256]bool) {
 	for c := range t {
 		t[c] = c < ' ' || c == '"' || c == '\\' || c >= utf8.RuneSelf
 	}
 	return t
 }()
 
-// quoted reads a string and returns what is between its quotes, if that is plain: ASCII without escapes.
+// quoted reads a string. It returns the content only if the string is plain, which means ASCII without escapes.
 func (s *scanner) quoted() (text []byte, plain bool) {
 	s.i++
 	rest := s.b[s.i:]
 	for n, c := range rest {
-		if !special[c] {
+		if !specialByte[c] {
 			continue
 		}
 		if c == '"' {
@@ -176,12 +179,12 @@ func (s *scanner) quoted() (text []byte, plain bool) {
 		}
 		break
 	}
-	s.odd()
+	s.skipComplexString()
 	return nil, false
 }
 
-// odd reads a string that is not plain; s stands behind its first quote.
-func (s *scanner) odd() {
+// skipComplexString skips and validates a string that is not plain. s must be positioned after the opening quote.
+func (s *scanner) skipComplexString() {
 	from := s.i - 1
 	for s.i < len(s.b) && s.b[s.i] != '"' {
 		if s.b[s.i] == '\\' {

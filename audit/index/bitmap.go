@@ -6,14 +6,14 @@ import (
 	"math/bits"
 )
 
-func value(column *[columnSize]byte, row int) uint32 {
-	return binary.LittleEndian.Uint32(column[width*row:])
+func columnValue(column *[columnSize]byte, row int) uint32 {
+	return binary.LittleEndian.Uint32(column[valueSize*row:])
 }
 
 // bitmap is a set of rows of a chunk.
 type bitmap [maxRows / 64]uint64
 
-// fill makes it the first n rows.
+// fill sets b to the first n rows.
 func (b *bitmap) fill(n int) {
 	for i := range b {
 		switch left := n - 64*i; {
@@ -42,7 +42,7 @@ func (b *bitmap) and(o *bitmap) {
 	}
 }
 
-// last returns the greatest row below n; -1 when there is none.
+// last returns the highest row below n, or -1 if there is none.
 func (b *bitmap) last(n int) int {
 	for i := (n - 1) / 64; i >= 0 && n > 0; i-- {
 		w := b[i]
@@ -56,8 +56,8 @@ func (b *bitmap) last(n int) int {
 	return -1
 }
 
-// match adds the rows of among whose value under mask is want, and may add others. Two values are compared at a time: mostly
-// none of many is right.
+// match adds the rows of among whose masked value equals want. It may also add matching rows that are not in among. It
+// compares two values per word and skips eight rows at once, because most rows do not match.
 func (b *bitmap) match(column *[columnSize]byte, among *bitmap, want, mask uint32) {
 	const half, low = 0x80000000_80000000, 0x7fffffff_7fffffff
 	w, m := uint64(want)<<32|uint64(want), uint64(mask)<<32|uint64(mask)
@@ -65,14 +65,14 @@ func (b *bitmap) match(column *[columnSize]byte, among *bitmap, want, mask uint3
 		if among[i] == 0 {
 			continue
 		}
-		rows := column[64*width*i:][:64*width]
+		rows := column[64*valueSize*i:][:64*valueSize]
 		for row := 0; row < 64; row += 8 {
-			c := rows[width*row:][:8*width]
+			c := rows[valueSize*row:][:8*valueSize]
 			x0 := binary.LittleEndian.Uint64(c[0:])&m ^ w
 			x1 := binary.LittleEndian.Uint64(c[8:])&m ^ w
 			x2 := binary.LittleEndian.Uint64(c[16:])&m ^ w
 			x3 := binary.LittleEndian.Uint64(c[24:])&m ^ w
-			// The high bit of a half of x&low + low | x is 0 if the half is.
+			// In x&low + low | x, the high bit of a 32-bit half is 0 only if that half of x is 0.
 			all := (x0&low + low | x0) & (x1&low + low | x1) & (x2&low + low | x2) & (x3&low + low | x3)
 			if all&half == half {
 				continue
@@ -82,19 +82,19 @@ func (b *bitmap) match(column *[columnSize]byte, among *bitmap, want, mask uint3
 	}
 }
 
-// pick is match for few rows.
-func (b *bitmap) pick(column *[columnSize]byte, among *bitmap, want, mask uint32) {
+// matchSparse is like match, but is faster when among has few rows.
+func (b *bitmap) matchSparse(column *[columnSize]byte, among *bitmap, want, mask uint32) {
 	for i, w := range among {
 		for ; w != 0; w &= w - 1 {
 			row := bits.TrailingZeros64(w)
-			if value(column, 64*i+row)&mask == want {
+			if columnValue(column, 64*i+row)&mask == want {
 				b[i] |= 1 << row
 			}
 		}
 	}
 }
 
-// zeros returns bit 0 if the lower half of x is 0, and bit 1 if the upper one is.
+// zeros sets bit 0 of the result if the lower half of x is 0, and bit 1 if the upper half is 0.
 func zeros(x uint64) uint64 {
 	const half, low = 0x80000000_80000000, 0x7fffffff_7fffffff
 	z := ^(x&low + low | x) & half

@@ -12,20 +12,20 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// The columns of a chunk. Those of one filter stand together.
+// The columns of a chunk. The columns that one filter searches are adjacent.
 const (
 	colOffset = iota
 	colTime
-	colPrincipal // 2: arn, session issuer's arn
+	colPrincipal // 2 columns: arn and the session issuer's arn
 	_
-	colPrincipalID // 2: principalId, accessKeyId
+	colPrincipalID // 2 columns: principalId and accessKeyId
 	_
-	colAccount // 3: recipientAccountId, accountId of both resources
+	colAccount // 3 columns: recipientAccountId and the accountId of both resources
 	_
 	_
-	colResource // 2
+	colResource // 2 columns: the ARN of both resources
 	_
-	colEvent // readOnly is its lowest bit
+	colEvent // The lowest bit is readOnly.
 	colSource
 	colError
 	colRequestID
@@ -35,19 +35,19 @@ const (
 
 const (
 	maxRows    = 4096
-	width      = 4 // bytes of a value
-	columnSize = maxRows * width
+	valueSize  = 4 // bytes per column value
+	columnSize = maxRows * valueSize
 
 	magic      = "LSAIDX01"
 	fileHeader = len(magic) + 32
 	headerSize = 136
 )
 
-var table = crc32.MakeTable(crc32.Castagnoli)
+var crcTable = crc32.MakeTable(crc32.Castagnoli)
 
 var errDamaged = errors.New("the index is damaged")
 
-// hashText is what the columns hold of a text: FNV-1a, which is stable across releases.
+// hashText returns the column value for a text. It uses FNV-1a, which is stable across releases.
 func hashText(b []byte) uint32 {
 	if len(b) == 0 {
 		return 0
@@ -59,7 +59,7 @@ func hashText(b []byte) uint32 {
 	return max(h, 1)
 }
 
-// hashEvent makes room for readOnly in the lowest bit. No name has hash 0 or 1 but an absent one.
+// hashEvent hashes an event name and stores readOnly in the lowest bit. Only an absent name gives 0 or 1.
 func hashEvent(name []byte, readOnly bool) uint32 {
 	h := hashText(name) &^ 1
 	if h == 0 && len(name) > 0 {
@@ -71,26 +71,26 @@ func hashEvent(name []byte, readOnly bool) uint32 {
 	return h
 }
 
-// chunk describes rows that stand in the index file, or in a tail. Immutable once it is written.
+// chunk describes a group of rows in the index file or in a tail. It is immutable once it has been written.
 type chunk struct {
-	at              int64 // place of the header in the index file
+	at              int64 // offset of the header in the index file
 	rows            int
-	skipped         uint32 // lines that are no records
-	start, end      int64  // of the lines in the log file
+	skipped         uint32 // number of lines that are not records
+	start, end      int64  // byte range of the lines in the audit file
 	base            int64  // time to which column 1 is relative
-	least, greatest int64  // times of the rows
-	before          int64  // greatest time of the rows before; math.MinInt64: there are none
-	zero            uint32 // a bit for each column that is 0 in every row: it need not be read
+	least, greatest int64  // earliest and latest time of the rows
+	before          int64  // latest time of all earlier rows; math.MinInt64 if there are none
+	zero            uint32 // bit set of the columns that are all zeros and need not be read
 	sums            [columns]uint32
 }
 
-// high is the time of the chunk's last row as a position.
-func (c *chunk) high() int64 { return max(c.before, c.greatest) }
+// lastPositionTime returns the position time of the chunk's last row, which is the latest time so far.
+func (c *chunk) lastPositionTime() int64 { return max(c.before, c.greatest) }
 
 // size is the length of the chunk in the index file.
-func (c *chunk) size() int64 { return headerSize + int64(columns*width*c.rows) }
+func (c *chunk) size() int64 { return headerSize + int64(columns*valueSize*c.rows) }
 
-// appendHeader appends the header, with the checksums that are there.
+// appendHeader appends the header. The column checksums must already be set.
 func (c *chunk) appendHeader(b []byte) []byte {
 	start := len(b)
 	le := binary.LittleEndian
@@ -104,14 +104,14 @@ func (c *chunk) appendHeader(b []byte) []byte {
 	for _, s := range c.sums {
 		b = le.AppendUint32(b, s)
 	}
-	return le.AppendUint32(b, crc32.Checksum(b[start:], table))
+	return le.AppendUint32(b, crc32.Checksum(b[start:], crcTable))
 }
 
-// readHeader reads the header of the chunk that follows on last; nil last: the first one.
+// readHeader parses the header of the chunk that follows last. For the first chunk, last is nil.
 func readHeader(b []byte, at int64, last *chunk) (*chunk, error) {
 	le := binary.LittleEndian
 	sum := len(b) - 4
-	if len(b) != headerSize || le.Uint32(b[sum:]) != crc32.Checksum(b[:sum], table) {
+	if len(b) != headerSize || le.Uint32(b[sum:]) != crc32.Checksum(b[:sum], crcTable) {
 		return nil, errDamaged
 	}
 	n := func(i int) int64 { return int64(le.Uint64(b[8+8*i:])) }
@@ -121,7 +121,7 @@ func readHeader(b []byte, at int64, last *chunk) (*chunk, error) {
 	}
 	start, before := int64(0), int64(math.MinInt64)
 	if last != nil {
-		start, before = last.end, last.high()
+		start, before = last.end, last.lastPositionTime()
 	}
 	if c.rows < 1 || c.rows > maxRows || c.start < start || c.end <= c.start || c.before != before {
 		return nil, errDamaged
@@ -129,7 +129,8 @@ func readHeader(b []byte, at int64, last *chunk) (*chunk, error) {
 	return c, nil
 }
 
-// tail is a chunk that is being filled. Rows are added by the goroutine that has the index's turn. Rows that are there do not change.
+// tail is a chunk that is still being filled. Only the goroutine that holds the index's turn adds rows. Existing rows
+// never change.
 type tail struct {
 	chunk
 	data [columns][columnSize]byte
@@ -139,7 +140,7 @@ func newTail(start, before int64) *tail {
 	return &tail{chunk: chunk{at: -1, start: start, end: start, before: before, least: math.MaxInt64, greatest: math.MinInt64, zero: 1<<columns - 1}}
 }
 
-// fits reports whether a row can be added: offset and time are 4 bytes each.
+// fits reports whether another row can be added. The row's relative offset and time must each fit in 4 bytes.
 func (t *tail) fits(offset, at int64) bool {
 	delta := at - t.base
 	return t.rows < maxRows && offset-t.start <= math.MaxUint32 && (t.rows == 0 || delta >= math.MinInt32 && delta <= math.MaxInt32)
@@ -152,7 +153,7 @@ func (t *tail) add(rec *chain.Record, offset int64) {
 	}
 	account, first, second := hashText(rec.Account), hashText(rec.Resources[0].Account), hashText(rec.Resources[1].Account)
 	if first == account {
-		first = 0 // a search looks into all three, and columns of zeros are not read
+		first = 0 // A search checks all three account columns, and all-zero columns are not read.
 	}
 	if second == account || second == first {
 		second = 0
@@ -168,59 +169,61 @@ func (t *tail) add(rec *chain.Record, offset int64) {
 		if v != 0 {
 			t.zero &^= 1 << c
 		}
-		binary.LittleEndian.PutUint32(t.data[c][width*t.rows:], v)
+		binary.LittleEndian.PutUint32(t.data[c][valueSize*t.rows:], v)
 	}
 	t.least, t.greatest = min(t.least, rec.At), max(t.greatest, rec.At)
 	t.rows++
 }
 
-// appendChunk appends the chunk as it stands in the index file.
+// appendChunk appends the chunk in the format of the index file.
 func (t *tail) appendChunk(b []byte) []byte {
 	for c := range t.sums {
-		t.sums[c] = crc32.Checksum(t.data[c][:width*t.rows], table)
+		t.sums[c] = crc32.Checksum(t.data[c][:valueSize*t.rows], crcTable)
 	}
 	b = t.appendHeader(b)
 	for c := range t.data {
-		b = append(b, t.data[c][:width*t.rows]...)
+		b = append(b, t.data[c][:valueSize*t.rows]...)
 	}
 	return b
 }
 
-// written returns the chunk as it was written at a place of the index file.
+// written returns the description of the chunk after it has been written at offset at of the index file.
 func (t *tail) written(at int64) *chunk {
 	return &chunk{at: at, rows: t.rows, skipped: t.skipped, start: t.start, end: t.end, base: t.base, least: t.least, greatest: t.greatest, before: t.before, zero: t.zero, sums: t.sums}
 }
 
-// window reads columns of one chunk after the other into buffers of its own.
-type window struct {
-	file *os.File // the index file
-	tail *tail
-	c    *chunk
-	have uint32 // a bit for each column in data
-	data [columns][columnSize]byte
+// columnReader reads the columns of one chunk at a time into its own buffers.
+type columnReader struct {
+	file   *os.File // the index file
+	tail   *tail
+	c      *chunk
+	loaded uint32 // bit set of the columns loaded into data
+	data   [columns][columnSize]byte
 }
 
-// open turns to another chunk of an index file, or with t to the first rows of a tail.
-func (w *window) open(file *os.File, t *tail, c *chunk) { w.file, w.tail, w.c, w.have = file, t, c, 0 }
+// open switches to chunk c of an index file or, if t is not nil, to the first rows of that tail.
+func (w *columnReader) open(file *os.File, t *tail, c *chunk) {
+	w.file, w.tail, w.c, w.loaded = file, t, c, 0
+}
 
-// column returns a column; what is behind its last row is anything.
-func (w *window) column(i int) (*[columnSize]byte, error) {
+// column returns column i. The bytes after its last row are undefined.
+func (w *columnReader) column(i int) (*[columnSize]byte, error) {
 	data := &w.data[i]
-	if w.have&(1<<i) != 0 {
+	if w.loaded&(1<<i) != 0 {
 		return data, nil
 	}
-	n := width * w.c.rows
+	n := valueSize * w.c.rows
 	if w.tail != nil {
 		copy(data[:n], w.tail.data[i][:n])
 	} else if err := w.read(data[:n], i); err != nil {
 		return nil, err
 	}
-	w.have |= 1 << i
+	w.loaded |= 1 << i
 	return data, nil
 }
 
-// read reads a column of a chunk and checks it.
-func (w *window) read(data []byte, i int) error {
+// read reads a column from the index file and verifies its checksum.
+func (w *columnReader) read(data []byte, i int) error {
 	c := w.c
 	if _, err := w.file.ReadAt(data, c.at+headerSize+int64(i*len(data))); err != nil {
 		if errors.Is(err, io.EOF) {
@@ -228,7 +231,7 @@ func (w *window) read(data []byte, i int) error {
 		}
 		return fmt.Errorf("audit index: %w", err)
 	}
-	if crc32.Checksum(data, table) != c.sums[i] {
+	if crc32.Checksum(data, crcTable) != c.sums[i] {
 		return errDamaged
 	}
 	return nil

@@ -13,21 +13,24 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/seekgzip"
 )
 
-// A file that logrotate(8), or anybody, compressed can be read from its beginning only, and a search wants lines from all over it. So
-// there is a copy of it beside its index, compressed so that every place can be read. It is made outside of the turn: until it is there
-// searches leave the file out, and say so.
+// A file that logrotate(8) or another program compressed can only be read sequentially, but a search needs random
+// access. The index therefore keeps a seekable compressed copy next to the file's index. The copy is made without
+// holding the index's turn. Until it exists, searches skip the file and report that they did.
 
 const (
-	torn      = ".tmp"      // ends the name of a copy that is not whole yet
-	copyAgain = time.Minute // after one that failed: all of a large file may have been read for it
+	tempSuffix = ".tmp" // suffix of an incomplete copy
+	// A failed copy is retried only after this delay, because each attempt may read all of a large file.
+	copyRetryDelay = time.Minute
 )
 
-// wanted is a copy that is to be made.
-type wanted struct{ from, to string }
+// copyJob is a copy that has to be made.
+type copyJob struct{ from, to string }
 
-func (f *logFile) copyPath() string { return strings.TrimSuffix(f.index, suffix) + chain.Compressed }
+func (f *logFile) copyPath() string {
+	return strings.TrimSuffix(f.index, indexSuffix) + chain.Compressed
+}
 
-// useCopy makes the copy what is read, and reports whether there is one.
+// useCopy switches f to its seekable copy and reports whether the copy exists.
 func (f *logFile) useCopy() bool {
 	file, err := seekgzip.Open(f.copyPath())
 	if err != nil {
@@ -42,24 +45,24 @@ func (f *logFile) useCopy() bool {
 	return true
 }
 
-// makeCopies makes those that the last listing missed, and reports whether there is one more.
+// makeCopies makes the copies that the last listing found missing, and reports whether it made any.
 func (x *Index) makeCopies(ctx context.Context) (made bool) {
 	select {
-	case x.turn <- struct{}{}:
+	case x.lock <- struct{}{}:
 	case <-ctx.Done():
 		return false
 	}
-	all, again := x.wanted, time.Since(x.failed) >= copyAgain
-	<-x.turn
+	all, again := x.pendingCopies, time.Since(x.copyFailedAt) >= copyRetryDelay
+	<-x.lock
 	if !again {
 		return false
 	}
 	for _, w := range all {
 		err := w.make(ctx)
 		if err != nil && ctx.Err() == nil && !errors.Is(err, os.ErrNotExist) {
-			x.turn <- struct{}{}
-			x.failed = time.Now()
-			<-x.turn
+			x.lock <- struct{}{}
+			x.copyFailedAt = time.Now()
+			<-x.lock
 			x.log.Warn("the audit trail cannot be searched whole: a compressed file cannot be copied", "file", w.from, "error", err)
 		}
 		made = made || err == nil
@@ -67,7 +70,7 @@ func (x *Index) makeCopies(ctx context.Context) (made bool) {
 	return made
 }
 
-func (w wanted) make(ctx context.Context) error {
+func (w copyJob) make(ctx context.Context) error {
 	from, err := seekgzip.Open(w.from)
 	if err != nil {
 		return err
@@ -80,7 +83,7 @@ func (w wanted) make(ctx context.Context) error {
 	if err := os.MkdirAll(filepath.Dir(w.to), 0o700); err != nil {
 		return err
 	}
-	to, err := os.CreateTemp(filepath.Dir(w.to), "*"+torn)
+	to, err := os.CreateTemp(filepath.Dir(w.to), "*"+tempSuffix)
 	if err != nil {
 		return err
 	}
@@ -94,9 +97,10 @@ func (w wanted) make(ctx context.Context) error {
 	return err
 }
 
-// removeTorn removes what an end of the process left of a copy.
-func (x *Index) removeTorn() {
-	names, _ := filepath.Glob(filepath.Join(x.dir, "*"+torn)) // a name with a pattern in it keeps what it has
+// removePartialCopies removes the incomplete copies left behind when the process exited.
+func (x *Index) removePartialCopies() {
+	// If the directory name is an invalid pattern, nothing is removed.
+	names, _ := filepath.Glob(filepath.Join(x.dir, "*"+tempSuffix))
 	for _, name := range names {
 		_ = os.Remove(name)
 	}

@@ -18,13 +18,13 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/platform"
 )
 
-// maxLine is the longest line, in bytes, that is looked at; records of ours are far shorter.
+// maxLine is the length in bytes of the longest line that is indexed. Lockstep's records are far shorter.
 const maxLine = 1 << 20
 
-// errMoved says that a path names another file than it did.
+// errMoved means that a path now refers to a different file.
 var errMoved = errors.New("the audit file was moved")
 
-// inode is which file it is, whatever its name.
+// inode identifies a file independently of its name.
 type inode struct{ dev, ino uint64 }
 
 func inodeOf(info fs.FileInfo) inode {
@@ -34,30 +34,31 @@ func inodeOf(info fs.FileInfo) inode {
 
 // logFile is one file of the trail and its index. A copy of the struct is a stable snapshot, because the files are append-only.
 type logFile struct {
-	path   string // of what is read: the file of the trail, or a copy, see copies
-	inode  inode  // of what is read
-	source inode  // of the file of the trail
-	zipped int64  // bytes of the file of the trail, if that is compressed; 0: it is plain
-	whole  bool   // it is compressed, and all of it was read: nothing will be added
+	path           string // the file to read: the trail file itself, or a seekable copy of it (see makeCopies)
+	inode          inode  // inode of the file at path
+	source         inode  // inode of the trail file
+	compressedSize int64  // size of the trail file if it is compressed; 0 if it is plain
+	fullyRead      bool   // the file is compressed and fully read, so nothing more will be added
 
-	modified time.Time // of the file of the trail, when it was looked at
-	checked  time.Time // when that was; the same modification time says something only if this is later by settle
+	modified time.Time // modification time of the trail file at the last check
+	// time of the last check; an unchanged modification time is trusted only if this is at least settleTime later
+	checked time.Time
 
 	index string   // path of the index file
-	hash  [32]byte // of the first record's line
-	seq   uint64   // of the first record; 0: it has none
+	hash  [32]byte // hash of the first record's line
+	seq   uint64   // sequence number of the first record; 0 if it has none
 
-	first   int64    // time of the first row; noTime before there is one
-	end     int64    // what was read; the start of a line unless skipping
-	long    bool     // end is within a line that is too long
-	chunks  []*chunk // in the index file
-	size    int64    // of the index file; 0: it is to be made
-	tail    *tail    // rows after the chunks; nil: none yet
-	partial *chunk   // of a copy: what tail had; nil: no rows
-	skipped int64    // lines that are no records, those of tail aside
+	first      int64    // time of the first row; noTime until there is a row
+	end        int64    // offset up to which the file was read; the start of a line unless inLongLine
+	inLongLine bool     // end is inside a line that is too long
+	chunks     []*chunk // chunks stored in the index file
+	size       int64    // size of the index file; 0 if it has to be created
+	tail       *tail    // rows that follow the chunks; nil if there are none yet
+	partial    *chunk   // in a snapshot, the rows that tail had at that time; nil if it had none
+	skipped    int64    // lines that are not records, excluding those counted in tail
 }
 
-// id stands for the file in a Position.
+// id returns the number that identifies the file in a Position.
 func (f *logFile) id() uint64 {
 	var id uint64
 	for _, b := range f.hash[:8] {
@@ -66,7 +67,8 @@ func (f *logFile) id() uint64 {
 	return id
 }
 
-// openLog finds out which file of a trail stands at path; nil while it has no record. Its index is not loaded yet.
+// openLog identifies the trail file at path by its first record. It returns nil if the file has no record yet. It does
+// not load the file's index.
 func openLog(path, dir string, info fs.FileInfo) (*logFile, error) {
 	file, err := seekgzip.Open(path)
 	if err != nil {
@@ -82,20 +84,20 @@ func openLog(path, dir string, info fs.FileInfo) (*logFile, error) {
 	}
 	f := &logFile{path: path, inode: inodeOf(info), source: inodeOf(info), hash: sha256.Sum256(line), first: noTime}
 	if zipped, ours := file.Compressed(); zipped {
-		f.zipped = info.Size()
+		f.compressedSize = info.Size()
 		if !ours {
-			f.path = "" // it cannot be read at any place
+			f.path = "" // The file does not support random access.
 		}
 	}
 	if link, err := chain.ReadLink(line); err == nil {
 		f.seq = link.Seq
 	}
-	f.index = filepath.Join(dir, fmt.Sprintf("%020d-%x%s", f.seq, f.hash[:8], suffix))
+	f.index = filepath.Join(dir, fmt.Sprintf("%020d-%x%s", f.seq, f.hash[:8], indexSuffix))
 	return f, nil
 }
 
-// firstRecord returns the line of the first record, without its newline; nil when the file does not begin with '{' or has none in
-// its first maxLine bytes.
+// firstRecord returns the line of the first record, without its newline. It returns nil if the file does not begin with
+// '{' or has no record in its first maxLine bytes.
 func firstRecord(file io.ReaderAt) ([]byte, error) {
 	for size := 4096; ; size *= 4 {
 		b := make([]byte, size)
@@ -118,12 +120,13 @@ func firstRecord(file io.ReaderAt) ([]byte, error) {
 	}
 }
 
-// forget begins the index anew.
-func (f *logFile) forget() {
-	f.first, f.end, f.long, f.chunks, f.size, f.tail, f.skipped, f.whole = noTime, 0, false, nil, 0, nil, 0, false
+// reset discards the file's index, so that it is rebuilt from the start.
+func (f *logFile) reset() {
+	f.first, f.end, f.inLongLine, f.chunks, f.size, f.tail, f.skipped, f.fullyRead = noTime, 0, false, nil, 0, nil, 0,
+		false
 }
 
-// load takes what the index file has, as far as it is whole. An error means that there is nothing to be taken.
+// load reads the index file up to its last complete chunk. An error means that none of the index file is usable.
 func (f *logFile) load() error {
 	log, err := seekgzip.Open(f.path)
 	if err != nil {
@@ -165,9 +168,9 @@ func (f *logFile) load() error {
 	}
 	f.first, f.end = f.chunks[0].base, last.end
 	if !endsLine(log, last.end) {
-		return errDamaged // this is not the file that was indexed
+		return errDamaged // This is not the file that was indexed.
 	}
-	f.whole = f.zipped > 0 && f.end == logSize
+	f.fullyRead = f.compressedSize > 0 && f.end == logSize
 	return nil
 }
 
@@ -177,11 +180,12 @@ func (f *logFile) add(c *chunk) {
 	f.skipped += int64(c.skipped)
 }
 
-var buffers = sync.Pool{New: func() any { return new([maxLine]byte) }}
+var lineBufferPool = sync.Pool{New: func() any { return new([maxLine]byte) }}
 
-// follow reads what was added to the file, until ctx ends. A torn line at the end waits for its newline.
+// follow indexes the lines that were appended to the file, until it reaches the end or ctx ends. An incomplete last
+// line is left until its newline arrives.
 func (f *logFile) follow(ctx context.Context) error {
-	if f.whole {
+	if f.fullyRead {
 		return nil
 	}
 	file, err := seekgzip.Open(f.path)
@@ -192,46 +196,46 @@ func (f *logFile) follow(ctx context.Context) error {
 	if info, err := file.Stat(); err != nil || inodeOf(info) != f.inode {
 		return errMoved
 	}
-	if f.end > 0 && !f.long && !endsLine(file, f.end) {
-		f.inode, f.source = inode{}, inode{} // it was written anew under its name
+	if f.end > 0 && !f.inLongLine && !endsLine(file, f.end) {
+		f.inode, f.source = inode{}, inode{} // The file was rewritten under the same name.
 		return errMoved
 	}
-	buf := buffers.Get().(*[maxLine]byte)
-	defer buffers.Put(buf)
+	buf := lineBufferPool.Get().(*[maxLine]byte)
+	defer lineBufferPool.Put(buf)
 	for ctx.Err() == nil {
 		n, err := file.ReadAt(buf[:], f.end)
 		if n == 0 || err != nil && err != io.EOF {
 			if err == io.EOF {
-				f.whole, err = f.zipped > 0, nil
+				f.fullyRead, err = f.compressedSize > 0, nil
 			}
 			return err
 		}
-		read, failed := f.lines(buf[:n])
+		read, failed := f.indexLines(buf[:n])
 		if failed != nil {
 			return failed
 		}
 		switch {
 		case read > 0:
 		case n < len(buf):
-			f.whole = f.zipped > 0
+			f.fullyRead = f.compressedSize > 0
 			return nil
-		default: // one line fills the buffer
-			f.long = true
+		default: // A single line fills the whole buffer.
+			f.inLongLine = true
 			f.end += int64(n)
 		}
 	}
 	return nil
 }
 
-// endsLine reports whether a line ends before a place of the file.
+// endsLine reports whether the byte before offset at is a newline.
 func endsLine(file io.ReaderAt, at int64) bool {
 	var b [1]byte
 	_, err := file.ReadAt(b[:], at-1)
 	return err == nil && b[0] == '\n'
 }
 
-// lines takes the whole lines of b, which stands in the file at end, and returns how many bytes they are.
-func (f *logFile) lines(b []byte) (read int, err error) {
+// indexLines indexes the complete lines of b, which was read at offset f.end. It returns the number of bytes consumed.
+func (f *logFile) indexLines(b []byte) (read int, err error) {
 	var rec chain.Record
 	for {
 		n := bytes.IndexByte(b[read:], '\n')
@@ -240,14 +244,14 @@ func (f *logFile) lines(b []byte) (read int, err error) {
 		}
 		line := b[read : read+n]
 		if f.tail == nil {
-			f.renew()
+			f.startTail()
 		}
-		known := !f.long && rec.Read(line) == nil && rec.Timed
+		known := !f.inLongLine && rec.Read(line) == nil && rec.Timed
 		if f.tail.rows == maxRows || known && !f.tail.fits(f.end, rec.At) {
 			if err := f.flush(); err != nil {
 				return read, err
 			}
-			f.renew()
+			f.startTail()
 		}
 		if known {
 			if f.first == noTime {
@@ -257,22 +261,23 @@ func (f *logFile) lines(b []byte) (read int, err error) {
 		} else {
 			f.tail.skipped++
 		}
-		f.long = false
+		f.inLongLine = false
 		read += n + 1
 		f.end += int64(n) + 1
 		f.tail.end = f.end
 	}
 }
 
-// renew begins a tail at the end of what was read. It counts the skipped lines of one without rows, which is not written.
-func (f *logFile) renew() {
+// startTail starts a new tail at the current read offset. A tail without rows is never written, so its count of skipped
+// lines is carried over.
+func (f *logFile) startTail() {
 	skipped := uint32(0)
 	if f.tail != nil {
 		skipped = f.tail.skipped
 	}
 	before := int64(noTime)
 	if n := len(f.chunks); n > 0 {
-		before = f.chunks[n-1].high()
+		before = f.chunks[n-1].lastPositionTime()
 	}
 	f.tail = newTail(f.end, before)
 	f.tail.skipped = skipped
@@ -294,15 +299,15 @@ func (f *logFile) flush() error {
 		}
 	}
 	file, err := os.OpenFile(f.index, flags, 0o600)
-	if errors.Is(err, fs.ErrNotExist) && f.size > 0 { // somebody deleted it: it is made again
-		f.forget()
+	if errors.Is(err, fs.ErrNotExist) && f.size > 0 { // The index file was deleted, so rebuild it.
+		f.reset()
 		return errMoved
 	}
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	if err := file.Truncate(f.size); err != nil { // what is behind is torn
+	if err := file.Truncate(f.size); err != nil { // Anything beyond f.size is left from an incomplete write.
 		return err
 	}
 	if _, err := file.WriteAt(t.appendChunk(b), f.size); err != nil {
@@ -313,8 +318,9 @@ func (f *logFile) flush() error {
 	return nil
 }
 
-// copy returns the file as it is now. Its tail goes on to grow: only the rows that partial tells of may be read.
-func (f *logFile) copy() *logFile {
+// snapshot returns a copy of f in its current state. The shared tail keeps growing, so a reader may use only the rows
+// that partial describes.
+func (f *logFile) snapshot() *logFile {
 	now := *f
 	if f.tail != nil && f.tail.rows > 0 {
 		now.partial = f.tail.written(-1)
@@ -324,16 +330,16 @@ func (f *logFile) copy() *logFile {
 	return &now
 }
 
-// high is the greatest time of the rows.
-func (f *logFile) high() int64 {
+// maxTime returns the latest time of any row.
+func (f *logFile) maxTime() int64 {
 	if f.partial != nil {
-		return f.partial.high()
+		return f.partial.lastPositionTime()
 	}
 	if f.tail != nil && f.tail.rows > 0 {
-		return f.tail.high()
+		return f.tail.lastPositionTime()
 	}
 	if n := len(f.chunks); n > 0 {
-		return f.chunks[n-1].high()
+		return f.chunks[n-1].lastPositionTime()
 	}
 	return noTime
 }

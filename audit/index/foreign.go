@@ -6,40 +6,41 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// What an account is told of another account's call on something of its own: that it was used, when, how, and by which account and
-// principal id. The names, keys, addresses and words of the caller are the caller's.
+// This file defines what an account sees of another account's call on one of its resources: the time, the operation,
+// and the caller's account and principal id. The caller's user name, access key, address and parameters are left out.
 
-// withheld replaces the error of a call that names keys in two accounts, since the error may concern the other account's key.
-const withheld = "withheld"
+// withheldErrorCode replaces the error of a call that names keys in two accounts, since the error may concern the other
+// account's key.
+const withheldErrorCode = "withheld"
 
-// foreign reports whether the record is of a call of another account than that which looks.
-func (q *Query) foreign(rec *chain.Record) bool {
+// isForeign reports whether the record is of a call from an account other than q.Visible.
+func (q *Query) isForeign(rec *chain.Record) bool {
 	return !q.All && len(rec.Account) > 0 && string(rec.Account) != q.Visible
 }
 
-// told returns the fields of a record that the query may match. Hidden fields must not be searchable.
-func (q *Query) told(rec *chain.Record) chain.Record {
+// visibleFields returns the fields of a record that the query may match. Hidden fields must not be searchable.
+func (q *Query) visibleFields(rec *chain.Record) chain.Record {
 	t := *rec
 	for i := range t.Resources {
 		if r := &t.Resources[i]; q.hides(rec, r) {
 			*r = chain.Resource{}
 		}
 	}
-	if q.foreign(rec) {
+	if q.isForeign(rec) {
 		t.ARN, t.Issuer, t.AccessKeyID, t.Address = nil, nil, nil, nil
 		if len(t.ErrorCode) > 0 && string(t.Name) == "ReEncrypt" {
-			t.ErrorCode = []byte(withheld)
+			t.ErrorCode = []byte(withheldErrorCode)
 		}
 	}
 	return t
 }
 
-// foreignLine is what is shown of such a record, in CloudTrail's shape of calls from another account.
+// foreignLine is the redacted form of another account's call, in CloudTrail's format for cross-account calls.
 type foreignLine struct {
 	EventVersion string `json:"eventVersion"`
 	EventTime    string `json:"eventTime"`
 	EventID      string `json:"eventID"`
-	RequestID    string `json:"requestID,omitempty"` // the node's, and what the last use of a key names
+	RequestID    string `json:"requestID,omitempty"` // assigned by the node; a key's last use also refers to it
 	EventSource  string `json:"eventSource"`
 	EventName    string `json:"eventName"`
 	Region       string `json:"awsRegion"`
@@ -48,7 +49,7 @@ type foreignLine struct {
 		PrincipalID string `json:"principalId,omitempty"`
 		AccountID   string `json:"accountId"`
 	} `json:"userIdentity"`
-	Parameters *struct{}         `json:"requestParameters"` // null
+	Parameters *struct{}         `json:"requestParameters"` // always null
 	Response   json.RawMessage   `json:"responseElements"`
 	Resources  []json.RawMessage `json:"resources,omitempty"`
 	ErrorCode  string            `json:"errorCode,omitempty"`
@@ -56,21 +57,23 @@ type foreignLine struct {
 	EventType  string            `json:"eventType"`
 	Recipient  string            `json:"recipientAccountId"`
 
-	Additional struct { // its place in the trail, by which who follows it goes on
+	Additional struct { // the record's position in the trail, from which a reader that follows the trail resumes
 		Node string `json:"node"`
 		Seq  uint64 `json:"seq"`
 	} `json:"additionalEventData"`
 }
 
-// foreignly returns a line as the other account is shown it; nil when it cannot be read.
-func (q *Query) foreignly(line []byte, rec *chain.Record) []byte {
+// redactForeign returns the line of another account's call as a foreignLine, or nil if the line cannot be parsed.
+func (q *Query) redactForeign(line []byte, rec *chain.Record) []byte {
 	var r foreignLine
 	if json.Unmarshal(line, &r) != nil {
 		return nil
 	}
-	t := q.told(rec)
+	t := q.visibleFields(rec)
 	r.Parameters = nil
-	if r.EventName != "AssumeRole" { // that made a session of the account that looks, whose calls it has to trace to who made it
+	// AssumeRole keeps its response, because the viewing account must be able to trace the session's calls to its
+	// creator.
+	if r.EventName != "AssumeRole" {
 		r.Response = nil
 	}
 	r.Identity.Type, r.Identity.AccountID = "AWSAccount", string(rec.Account)
@@ -87,11 +90,12 @@ func (q *Query) foreignly(line []byte, rec *chain.Record) []byte {
 	return out
 }
 
-// Show returns a line that was found elsewhere as it is shown; nil when it is not, or is not what is looked for.
+// Show applies the query's redaction to a line that was found on another node. It returns nil if the line must not be
+// shown or does not match the query.
 func (q *Query) Show(line []byte) []byte {
 	var rec chain.Record
 	if rec.Read(line) != nil || !q.matches(&rec) {
 		return nil
 	}
-	return q.shown(line, &rec)
+	return q.redact(line, &rec)
 }

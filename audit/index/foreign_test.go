@@ -9,19 +9,22 @@ import (
 	"testing"
 )
 
-// callOf is a record of account 2 that used a key of account 1 and one of its own: everything in it but times, ids and names of
-// events is private to one of them.
-const callOf = `{"eventVersion":"1.11","eventTime":"2026-11-26T20:53:13.123Z","eventID":"event","requestID":"request","eventSource":"kms.amazonaws.com","eventName":"ReEncrypt",` +
+// crossAccountRecord is a record of a call by account 2 that used its own key and a key of account 1. Everything in it
+// except times, IDs and event names is private to one of the two accounts.
+const crossAccountRecord = `{"eventVersion":"1.11","eventTime":"2026-11-26T20:53:13.123Z","eventID":"event",` +
+	`"requestID":"request","eventSource":"kms.amazonaws.com","eventName":"ReEncrypt",` +
 	`"awsRegion":"us-east-1","sourceIPAddress":"private-address","userAgent":"private-agent","userIdentity":{"type":"AssumedRole","principalId":"AROA:s","arn":"arn:private-session","accountId":"2",` +
 	`"accessKeyId":"private-access-key","sessionContext":{"sessionIssuer":{"type":"Role","arn":"arn:private-role"}}},"requestParameters":{"keyId":"alias/private-alias"},` +
 	`"responseElements":{"x":"private-response"},"resources":[{"ARN":"arn:own","accountId":"1","type":"AWS::KMS::Key"},{"ARN":"arn:private-key","accountId":"2"}]ERROR,"readOnly":true,` +
 	`"eventType":"AwsApiCall","recipientAccountId":"2","tlsDetails":{"tlsVersion":"TLSv1.3","clientProvidedHostHeader":"private-host"},"additionalEventData":{"node":"n1","traceId":"private-trace","seq":1,"prev":""}}`
 
-// The owner of a key is told that another account used it, when and who by principal id, and can ask for nothing else.
+// The owner of a key sees that another account used it, when, and the caller's principal ID. The owner cannot search by
+// any other detail.
 func TestForeignCalls(t *testing.T) {
 	for name, failed := range map[string]string{"done": "", "failed": `,"errorCode":"private-error","errorMessage":"private-message"`} {
 		path := filepath.Join(t.TempDir(), "audit.jsonl")
-		if err := os.WriteFile(path, []byte(strings.Replace(callOf, "ERROR", failed, 1)+"\n"), 0o600); err != nil {
+		if err := os.WriteFile(path, []byte(strings.Replace(crossAccountRecord, "ERROR", failed, 1)+"\n"),
+			0o600); err != nil {
 			t.Fatal(err)
 		}
 		x := Open(Options{Path: path})
@@ -51,7 +54,7 @@ func TestForeignCalls(t *testing.T) {
 			len(resources) != 1 || resources[0].(map[string]any)["ARN"] != "arn:own" || (m["errorCode"] != nil) != (failed != "") {
 			t.Errorf("%s: %s", name, lines[0])
 		}
-		// What another node has cut already is shown as it is.
+		// A record that another node has already redacted is shown unchanged.
 		if q := (Query{Visible: "1"}); string(q.Show(lines[0])) != string(lines[0]) {
 			t.Errorf("%s: shown again: %s", name, q.Show(lines[0]))
 		}

@@ -19,65 +19,67 @@ import (
 )
 
 const (
-	suffix       = ".idx"
-	defaultEvery = 200 * time.Millisecond
-	restFactor   = 5 // looks are so much rarer while they find nothing; a search looks for itself
-	// settle is how long after a change of the directory it is listed again each time: a file system's clock is coarse, and
-	// a write may end in a file that was just moved.
-	settle = 2 * time.Second
+	indexSuffix         = ".idx"
+	defaultPollInterval = 200 * time.Millisecond
+	// Polls are this many times less frequent while they find nothing. A search always polls first.
+	idlePollFactor = 5
+	// settleTime is how long after a change the directory is listed again on every poll. File system timestamps are
+	// coarse, and a write may still land in a file that was just moved.
+	settleTime = 2 * time.Second
 )
 
-// ErrBehind says that the index had not read the whole trail when the context of a search ended: it is being made. What was
-// read is kept, so a later search gets further.
+// ErrBehind means that the context of a search ended before the index had read the whole trail, because the index is
+// still being built. Progress is kept, so a later search gets further.
 var ErrBehind = errors.New("the index has not read the whole trail yet")
 
 // Options configures Open.
 type Options struct {
-	Path   string        // of the active file of the sink
-	Every  time.Duration // between looks at the files; default 200 ms
-	Logger *slog.Logger  // nil: silent
+	Path   string        // path of the sink's active file
+	Every  time.Duration // interval between polls of the files; default 200 ms
+	Logger *slog.Logger  // nil disables logging
 }
 
 // Index is the index of one file sink's trail. It is safe for concurrent use.
 type Index struct {
-	path, dir string // immutable: of the active file and of the index files
-	log       *slog.Logger
-	cancel    context.CancelFunc
-	done      chan struct{} // closed when the follower has ended
-	stirred   atomic.Bool   // a look has found something to read
+	path, dir  string // immutable; the active file, and the directory of the index files
+	log        *slog.Logger
+	cancel     context.CancelFunc
+	done       chan struct{} // closed when the run goroutine has exited
+	sawNewData atomic.Bool   // a poll has found new data
 
-	turn   chan struct{} // capacity 1: holds who may touch what follows
-	files  []*logFile    // oldest first
-	active inode         // what path named when the directory was listed; zero: nothing
-	listed time.Time     // when that was
-	change time.Time     // modification time of the directory then
-	stale  bool          // it has to be listed again
-	unread error         // why something of the trail could not be read the last time; nil: all of it was
-	held   error         // why index files could not be written, whose rows are kept in memory, or removed; nil: they were
-	wanted []wanted      // copies that are to be made
-	failed time.Time     // when one could not be made
+	lock          chan struct{} // a lock, as a channel of capacity 1; guards the fields below
+	files         []*logFile    // oldest first
+	active        inode         // the file at path when the directory was last listed; zero if there was none
+	listed        time.Time     // time of that listing
+	dirModTime    time.Time     // modification time of the directory at that listing
+	stale         bool          // the directory must be listed again
+	readErr       error         // why part of the trail could not be read in the last update, or nil
+	writeErr      error         // why index files could not be written (their rows stay in memory) or removed, or nil
+	pendingCopies []copyJob     // seekable copies that still have to be made
+	copyFailedAt  time.Time     // when making a copy last failed
 }
 
-// Open starts to follow the files of a sink. What cannot be read or written is told by Search and in the log.
+// Open starts indexing the files of a sink in the background. Read and write errors are reported by Search and in the
+// log.
 func Open(o Options) *Index {
 	if o.Every == 0 {
-		o.Every = defaultEvery
+		o.Every = defaultPollInterval
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	x := &Index{path: o.Path, dir: o.Path + ".index", log: o.Logger, cancel: cancel, done: make(chan struct{}),
-		turn: make(chan struct{}, 1)}
+		lock: make(chan struct{}, 1)}
 	go x.run(ctx, o.Every)
 	return x
 }
 
-// Close ends the following. A search that is under way ends by itself, and so does the following when its file system
-// hangs: it is not waited for longer than 2 s.
+// Close stops the background indexing. A search in progress finishes on its own. If the file system hangs, Close waits
+// at most 2 s for the indexing goroutine.
 func (x *Index) Close() error {
 	x.cancel()
-	limit := time.NewTimer(settle)
+	limit := time.NewTimer(settleTime)
 	defer limit.Stop()
 	select {
 	case <-x.done:
@@ -87,10 +89,10 @@ func (x *Index) Close() error {
 	}
 }
 
-// run follows the files until ctx ends.
+// run keeps the index up to date until ctx ends.
 func (x *Index) run(ctx context.Context, every time.Duration) {
 	defer close(x.done)
-	x.removeTorn()
+	x.removePartialCopies()
 	var said string
 	for {
 		err := x.update(ctx)
@@ -106,8 +108,8 @@ func (x *Index) run(ctx context.Context, every time.Duration) {
 			continue
 		}
 		period := every
-		if !x.stirred.Swap(false) {
-			period *= restFactor
+		if !x.sawNewData.Swap(false) {
+			period *= idlePollFactor
 		}
 		select {
 		case <-ctx.Done():
@@ -117,16 +119,16 @@ func (x *Index) run(ctx context.Context, every time.Duration) {
 	}
 }
 
-// update brings the index up to what the files have now, as far as they can be read.
+// update brings the index up to date with the files, as far as they can be read.
 func (x *Index) update(ctx context.Context) error {
 	select {
-	case x.turn <- struct{}{}:
+	case x.lock <- struct{}{}:
 	case <-ctx.Done():
 		return ErrBehind
 	}
-	defer func() { <-x.turn }()
+	defer func() { <-x.lock }()
 	err := x.catchUp(ctx)
-	for _, trouble := range []error{x.unread, x.held} {
+	for _, trouble := range []error{x.readErr, x.writeErr} {
 		if err == nil {
 			err = trouble
 		}
@@ -134,15 +136,15 @@ func (x *Index) update(ctx context.Context) error {
 	return err
 }
 
-// snapshot brings the index up to what the files have now and returns copies of them, oldest first. They are whole unless something
-// could not be read.
+// snapshot brings the index up to date and returns snapshots of the files, oldest first. whole is false if part of the
+// trail could not be read.
 func (x *Index) snapshot(ctx context.Context) (copies []*logFile, whole bool, err error) {
 	select {
-	case x.turn <- struct{}{}:
+	case x.lock <- struct{}{}:
 	case <-ctx.Done():
 		return nil, false, ErrBehind
 	}
-	defer func() { <-x.turn }()
+	defer func() { <-x.lock }()
 	if err := x.catchUp(ctx); err != nil {
 		return nil, false, err
 	}
@@ -152,20 +154,21 @@ func (x *Index) snapshot(ctx context.Context) (copies []*logFile, whole bool, er
 	copies = make([]*logFile, 0, len(x.files))
 	for _, f := range x.files {
 		if f.first != noTime {
-			copies = append(copies, f.copy())
+			copies = append(copies, f.snapshot())
 		}
 	}
-	return copies, x.unread == nil, nil
+	return copies, x.readErr == nil, nil
 }
 
-// catchUp lists the directory if it changed, and reads what was added to the files, which may be moved meanwhile. The turn is held.
+// catchUp lists the directory if it has changed, and indexes the data that was added to the files. It retries if a file
+// is moved in the meantime. The caller holds x.lock.
 func (x *Index) catchUp(ctx context.Context) error {
-	err := x.try(ctx)
+	err := x.catchUpOnce(ctx)
 	for range 3 {
-		if !passing(err) {
+		if !isTransient(err) {
 			break
 		}
-		err = x.try(ctx)
+		err = x.catchUpOnce(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("audit index: %w", err)
@@ -173,11 +176,11 @@ func (x *Index) catchUp(ctx context.Context) error {
 	return nil
 }
 
-// passing reports whether an error comes of files that were just moved or removed.
-func passing(err error) bool { return errors.Is(err, errMoved) || errors.Is(err, fs.ErrNotExist) }
+// isTransient reports whether err was caused by a file that was just moved or removed.
+func isTransient(err error) bool { return errors.Is(err, errMoved) || errors.Is(err, fs.ErrNotExist) }
 
-// try is one attempt of catchUp.
-func (x *Index) try(ctx context.Context) error {
+// catchUpOnce makes one attempt of catchUp.
+func (x *Index) catchUpOnce(ctx context.Context) error {
 	info, err := os.Stat(x.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -192,47 +195,50 @@ func (x *Index) try(ctx context.Context) error {
 		return err
 	}
 	active := x.find(now)
-	quiet := !x.stale && now == x.active && dir.ModTime().Equal(x.change) && x.listed.Sub(x.change).Abs() > settle
+	quiet := !x.stale && now == x.active && dir.ModTime().Equal(x.dirModTime) &&
+		x.listed.Sub(x.dirModTime).Abs() > settleTime
 	if quiet && (active == nil) == (now == inode{}) && (active == nil || size >= active.end) {
 		if active == nil || size == active.end {
 			return nil
 		}
-		err = x.missing(active.path, active.follow(ctx))
+		err = x.noteUnreadable(active.path, active.follow(ctx))
 	} else {
-		x.listed, x.change, x.active, x.unread, x.held = time.Now(), dir.ModTime(), now, nil, nil
+		x.listed, x.dirModTime, x.active, x.readErr, x.writeErr = time.Now(), dir.ModTime(), now, nil, nil
 		if err = x.list(); err == nil {
 			err = x.readAll(ctx)
 		}
 	}
-	x.stirred.Store(true)
-	x.stale = err != nil || x.unread != nil || x.held != nil || ctx.Err() != nil
+	x.sawNewData.Store(true)
+	x.stale = err != nil || x.readErr != nil || x.writeErr != nil || ctx.Err() != nil
 	slices.SortFunc(x.files, func(a, b *logFile) int {
 		return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(a.seq, b.seq), cmp.Compare(a.id(), b.id()))
 	})
 	return err
 }
 
-// missing notes that a file cannot be read, which keeps nobody from the rest of the trail. It returns the errors that pass.
-func (x *Index) missing(path string, err error) error {
-	if err == nil || passing(err) {
+// noteUnreadable records that a file cannot be read and returns nil, so that the rest of the trail stays searchable. It
+// returns transient errors unchanged.
+func (x *Index) noteUnreadable(path string, err error) error {
+	if err == nil || isTransient(err) {
 		return err
 	}
-	x.unread = fmt.Errorf("%s: %w", filepath.Base(path), err)
+	x.readErr = fmt.Errorf("%s: %w", filepath.Base(path), err)
 	return nil
 }
 
-// readAll reads what was added to the files. Of rotated ones, to which nothing will be added, it writes the last rows.
+// readAll indexes the data that was added to the files. It also flushes the last rows of rotated files, which will not
+// grow any more.
 func (x *Index) readAll(ctx context.Context) error {
 	for _, f := range x.files {
 		err := f.follow(ctx)
 		if err == nil && f.inode != x.active && ctx.Err() == nil {
-			if err := f.flush(); passing(err) {
+			if err := f.flush(); isTransient(err) {
 				return err
 			} else if err != nil {
-				x.held = err
+				x.writeErr = err
 			}
 		}
-		if err := x.missing(f.path, err); err != nil {
+		if err := x.noteUnreadable(f.path, err); err != nil {
 			return err
 		}
 	}
@@ -248,13 +254,14 @@ func (x *Index) find(i inode) *logFile {
 	return nil
 }
 
-// list finds the files of the trail, and removes the index files of those that are gone.
+// list finds the files of the trail, and removes the index files whose trail file is gone.
 func (x *Index) list() error {
 	entries, err := os.ReadDir(filepath.Dir(x.path))
 	if err != nil {
 		return err
 	}
-	names := []string{filepath.Base(x.path)} // first, so that a copy does not stand in its place
+	// The active file comes first, so that a duplicate of it cannot take its place.
+	names := []string{filepath.Base(x.path)}
 	for _, e := range entries {
 		if _, _, ok := chain.Rotated(x.path, e.Name()); ok && e.Type().IsRegular() {
 			names = append(names, e.Name())
@@ -265,23 +272,24 @@ func (x *Index) list() error {
 		known[f.source] = f
 	}
 	var files []*logFile
-	x.wanted = nil
+	x.pendingCopies = nil
 	seen := map[string]bool{}
 	for _, name := range names {
-		f, err := x.file(filepath.Join(filepath.Dir(x.path), name), known)
+		f, err := x.logFileAt(filepath.Join(filepath.Dir(x.path), name), known)
 		if errors.Is(err, fs.ErrNotExist) && name == names[0] {
 			continue
 		}
-		if err := x.missing(name, err); err != nil {
-			return err // of a file that was renamed since the directory was read, the index would be swept away
+		if err := x.noteUnreadable(name, err); err != nil {
+			return err // Stop here, or the index of a file that was just renamed would be removed.
 		}
 		if f == nil || seen[f.index] {
 			continue
 		}
 		seen[f.index] = true
 		if f.path == "" && !f.useCopy() {
-			x.wanted = append(x.wanted, wanted{filepath.Join(filepath.Dir(x.path), name), f.copyPath()})
-			_ = x.missing(name, errors.New("it was compressed by another program: a copy is being made in which every place can be read"))
+			x.pendingCopies = append(x.pendingCopies, copyJob{filepath.Join(filepath.Dir(x.path), name), f.copyPath()})
+			_ = x.noteUnreadable(name,
+				errors.New("it was compressed by another program: a seekable copy is being made"))
 			continue
 		}
 		if f.source != f.inode {
@@ -289,21 +297,22 @@ func (x *Index) list() error {
 		}
 		if known[f.source] != f {
 			if err := f.load(); err != nil {
-				f.forget()
+				f.reset()
 			}
 		}
 		files = append(files, f)
 	}
 	x.files = files
-	if x.unread != nil {
-		return nil // whose index which file is, is not known
+	if x.readErr != nil {
+		return nil // Skip the sweep, because it is not known which index files belong to the unreadable files.
 	}
-	x.held = x.sweep(seen)
+	x.writeErr = x.sweep(seen)
 	return nil
 }
 
-// file returns what stands at path: a file that is known already, or one whose index is loaded; nil when it is no trail.
-func (x *Index) file(path string, known map[inode]*logFile) (*logFile, error) {
+// logFileAt returns the trail file at path, either from known or newly opened. It returns nil if the file is not part
+// of a trail.
+func (x *Index) logFileAt(path string, known map[inode]*logFile) (*logFile, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
@@ -312,10 +321,12 @@ func (x *Index) file(path string, known map[inode]*logFile) (*logFile, error) {
 		return nil, nil
 	}
 	f := known[inodeOf(info)]
-	if f == nil || f.zipped == 0 && info.Size() < f.end || f.zipped > 0 && info.Size() != f.zipped {
+	if f == nil || f.compressedSize == 0 && info.Size() < f.end || f.compressedSize > 0 &&
+		info.Size() != f.compressedSize {
 		return openLog(path, x.dir, info)
 	}
-	if !f.modified.Equal(info.ModTime()) || f.checked.Sub(f.modified) <= settle { // another file may have got the inode of one that is gone
+	// A new file may have reused the inode of a deleted file.
+	if !f.modified.Equal(info.ModTime()) || f.checked.Sub(f.modified) <= settleTime {
 		now, err := openLog(path, x.dir, info)
 		if err != nil || now == nil || now.hash != f.hash {
 			return now, err
@@ -323,13 +334,13 @@ func (x *Index) file(path string, known map[inode]*logFile) (*logFile, error) {
 		f.modified, f.checked = info.ModTime(), x.listed
 	}
 	if f.source != f.inode {
-		path = "" // the copy may have been deleted, or made again
+		path = "" // The copy may have been deleted or recreated.
 	}
 	f.path = path
 	return f, nil
 }
 
-// sweep removes the index files that belong to no file.
+// sweep removes the index files and copies that belong to no trail file.
 func (x *Index) sweep(used map[string]bool) error {
 	entries, err := os.ReadDir(x.dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -340,7 +351,7 @@ func (x *Index) sweep(used map[string]bool) error {
 	}
 	for _, e := range entries {
 		path := filepath.Join(x.dir, e.Name())
-		if (strings.HasSuffix(path, suffix) || strings.HasSuffix(path, chain.Compressed)) && !used[path] {
+		if (strings.HasSuffix(path, indexSuffix) || strings.HasSuffix(path, chain.Compressed)) && !used[path] {
 			if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
@@ -349,32 +360,32 @@ func (x *Index) sweep(used map[string]bool) error {
 	return nil
 }
 
-// forget makes the index of a file anew, which turned out to be damaged, unless somebody did since.
-func (x *Index) forget(ctx context.Context, damaged *logFile) error {
+// resetDamaged discards the damaged index of a file so that it is rebuilt, unless another search has already done so.
+func (x *Index) resetDamaged(ctx context.Context, damaged *logFile) error {
 	select {
-	case x.turn <- struct{}{}:
+	case x.lock <- struct{}{}:
 	case <-ctx.Done():
 		return ErrBehind
 	}
-	defer func() { <-x.turn }()
+	defer func() { <-x.lock }()
 	for _, f := range x.files {
 		if f.hash == damaged.hash && len(f.chunks) > 0 && len(damaged.chunks) > 0 && f.chunks[0] == damaged.chunks[0] {
 			x.log.Warn("the index of an audit file is damaged and made again", "file", f.path)
-			f.forget()
+			f.reset()
 			x.stale = true
 		}
 	}
 	return nil
 }
 
-// Stats is what the index has.
+// Stats summarizes the contents of the index.
 type Stats struct {
 	Files   int
 	Records int64
-	Skipped int64 // lines that are no records
+	Skipped int64 // lines that are not records
 }
 
-// Stats brings the index up to date and returns what it has.
+// Stats brings the index up to date and returns a summary of it.
 func (x *Index) Stats(ctx context.Context) (s Stats, err error) {
 	files, _, err := x.snapshot(ctx)
 	for _, f := range files {

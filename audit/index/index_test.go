@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-// filled is a trail of two files with n records each, and its index.
-func filled(t *testing.T, n int) (*trail, *Index) {
+// newFilledTrail returns a trail of two files with n records each, and its index.
+func newFilledTrail(t *testing.T, n int) (*trail, *Index) {
 	m := newTrail(t, t.TempDir())
 	for i := range 2 {
 		var b strings.Builder
@@ -36,48 +36,49 @@ func filled(t *testing.T, n int) (*trail, *Index) {
 
 var everything = Query{All: true, Limit: math.MaxInt, Bytes: math.MaxInt}
 
-// TestNobodys: a search for nobody finds nothing, on whatever it is forgotten to say who sees it.
+// TestNobodys checks that a query that does not say which account is searching finds nothing, whatever its filters.
 func TestNobodys(t *testing.T) {
-	m, x := filled(t, 100)
+	m, x := newFilledTrail(t, 100)
 	for _, q := range []Query{{}, {Account: "a1"}, {Error: "c1"}} {
 		q.Limit, q.Bytes = math.MaxInt, math.MaxInt
-		if got := found(t, x, q); len(got) != 0 {
+		if got := searchAll(t, x, q); len(got) != 0 {
 			t.Errorf("%+v finds %d records", q, len(got))
 		}
 		q.All = true
-		if got := found(t, x, q); len(got) == 0 || !slices.Equal(got, m.want(q)) {
+		if got := searchAll(t, x, q); len(got) == 0 || !slices.Equal(got, m.want(q)) {
 			t.Errorf("%+v finds %d records, want %d", q, len(got), len(m.want(q)))
 		}
 	}
 }
 
-// patience is a context that ends after its Err was asked some times.
-type patience struct {
+// countdownContext is a context that ends after a given number of calls to Err.
+type countdownContext struct {
 	context.Context
 	left *int
 }
 
-func (p patience) Err() error {
+func (p countdownContext) Err() error {
 	if *p.left--; *p.left < 0 {
 		return context.DeadlineExceeded
 	}
 	return nil
 }
 
-// TestEndedContext: a search that is cut short says how far it came, and going on from there neither repeats nor skips.
+// TestEndedContext checks that an interrupted search reports its position, and that resuming from there neither repeats
+// nor skips records.
 func TestEndedContext(t *testing.T) {
-	m, x := filled(t, 3*maxRows+100)
+	m, x := newFilledTrail(t, 3*maxRows+100)
 	q := Query{All: true, Error: "c1", Limit: 700, Bytes: math.MaxInt}
 	x.upToDate(t)
 	var got []string
 	short := 0
 	for q.After, short = nil, 0; ; {
 		page, err := Page{}, ErrBehind
-		for n := 1; err != nil; n++ { // as many as bringing the index up to date takes, and one for a chunk
+		for n := 1; err != nil; n++ { // Allow enough calls to update the index, plus one for a chunk.
 			left := n
-			if _, err = x.Search(patience{context.Background(), &left}, q); err == nil {
+			if _, err = x.Search(countdownContext{context.Background(), &left}, q); err == nil {
 				left = n + 1
-				page, err = x.Search(patience{context.Background(), &left}, q)
+				page, err = x.Search(countdownContext{context.Background(), &left}, q)
 			}
 			if err != nil && !errors.Is(err, ErrBehind) {
 				t.Fatal(err)
@@ -103,9 +104,9 @@ func TestEndedContext(t *testing.T) {
 	}
 }
 
-// TestBehind: a search that cannot wait for the index says so, and does not answer less.
+// TestBehind checks that a search that cannot wait for the index reports this instead of returning fewer records.
 func TestBehind(t *testing.T) {
-	_, x := filled(t, 10)
+	_, x := newFilledTrail(t, 10)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if _, err := x.Search(ctx, everything); !errors.Is(err, ErrBehind) {
@@ -113,9 +114,9 @@ func TestBehind(t *testing.T) {
 	}
 }
 
-// TestModes: others than the owner read nothing.
+// TestModes checks that only the owner can read the index files.
 func TestModes(t *testing.T) {
-	m, x := filled(t, 10)
+	m, x := newFilledTrail(t, 10)
 	x.upToDate(t)
 	dir := m.path + ".index"
 	info, err := os.Stat(dir)
@@ -131,9 +132,9 @@ func TestModes(t *testing.T) {
 	}
 }
 
-// TestReplaced: what was written anew under the same name, or cut, is read anew.
+// TestReplaced checks that a file is read again after it was truncated or replaced under the same name.
 func TestReplaced(t *testing.T) {
-	m, x := filled(t, maxRows+10)
+	m, x := newFilledTrail(t, maxRows+10)
 	x.upToDate(t)
 	lines := m.active().lines
 	for _, keep := range [][][]byte{lines[:100], lines[5:50], lines} {
@@ -141,20 +142,20 @@ func TestReplaced(t *testing.T) {
 		if err := os.WriteFile(m.path, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, want := found(t, x, everything), maxRows+10+len(keep); len(got) != want {
+		if got, want := searchAll(t, x, everything), maxRows+10+len(keep); len(got) != want {
 			t.Errorf("%d records, want %d", len(got), want)
 		}
 	}
 }
 
-// TestUnwritable: rows that cannot be written wait in memory, and are found there.
+// TestUnwritable checks that rows that cannot be written stay in memory, where searches find them.
 func TestUnwritable(t *testing.T) {
-	m, before := filled(t, 10)
+	m, before := newFilledTrail(t, 10)
 	before.Close()
 	if err := os.RemoveAll(m.path + ".index"); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(m.path+".index", nil, 0o600); err != nil { // in the way
+	if err := os.WriteFile(m.path+".index", nil, 0o600); err != nil { // This file blocks the index directory.
 		t.Fatal(err)
 	}
 	x := Open(Options{Path: m.path, Every: time.Hour})
@@ -175,8 +176,8 @@ func TestUnwritable(t *testing.T) {
 	}
 }
 
-// unprivileged lets the test go on as a user who may open only what is open to him.
-func unprivileged(t *testing.T, dir string) {
+// dropPrivileges continues the test as a user to whom file permissions apply.
+func dropPrivileges(t *testing.T, dir string) {
 	const nobody = 65534
 	if os.Geteuid() != 0 {
 		return
@@ -205,15 +206,16 @@ func unprivileged(t *testing.T, dir string) {
 	})
 }
 
-// TestUnreadable: a file that cannot be read keeps nobody from the others, and the page says that something is missing.
+// TestUnreadable checks that an unreadable file does not prevent searching the other files, and that the page reports
+// that it is incomplete.
 func TestUnreadable(t *testing.T) {
-	m, x := filled(t, 10) // 10 in a rotated file, 10 in the active one
+	m, x := newFilledTrail(t, 10) // 10 in a rotated file, 10 in the active one
 	x.Close()
 	old := filepath.Join(m.dir, "audit-1.jsonl")
 	if err := os.RemoveAll(m.path + ".index"); err != nil {
 		t.Fatal(err)
 	}
-	unprivileged(t, m.dir)
+	dropPrivileges(t, m.dir)
 	look := func(x *Index, want int, partial bool) {
 		t.Helper()
 		page, err := x.Search(t.Context(), everything)
@@ -230,7 +232,7 @@ func TestUnreadable(t *testing.T) {
 	fresh := Open(Options{Path: m.path, Every: time.Hour})
 	defer fresh.Close()
 	look(fresh, 20, false)
-	mode(old, 0) // one that is known already
+	mode(old, 0) // a file that is already indexed
 	if err := fresh.catchUpAgain(t); err == nil {
 		t.Error("the follower says nothing")
 	}
@@ -239,37 +241,39 @@ func TestUnreadable(t *testing.T) {
 	look(fresh, 20, false)
 
 	mode(old, 0)
-	again := Open(Options{Path: m.path, Every: time.Hour}) // one that is not
+	again := Open(Options{Path: m.path, Every: time.Hour}) // an index that does not know the file yet
 	defer again.Close()
 	look(again, 10, true)
 	mode(old, 0o600)
 	look(again, 20, false)
 }
 
-// catchUpAgain lists the directory, whatever its time says: a change of a mode does not show there.
+// catchUpAgain lists the directory regardless of its modification time, which a change of a file's mode does not
+// update.
 func (x *Index) catchUpAgain(t *testing.T) error {
 	t.Helper()
-	x.turn <- struct{}{}
+	x.lock <- struct{}{}
 	x.stale = true
-	<-x.turn
+	<-x.lock
 	return x.update(t.Context())
 }
 
-// TestEndsWithin: a search whose time ends within a chunk goes on where it stopped, and neither repeats nor skips a record.
+// TestEndsWithin checks that a search that times out within a chunk resumes where it stopped, and neither repeats nor
+// skips a record.
 func TestEndsWithin(t *testing.T) {
-	_, x := filled(t, 50)
+	_, x := newFilledTrail(t, 50)
 	var seen []int64
 	q := everything
 	q.Limit = 7
 	for pages := 0; ; pages++ {
 		left := 5 + pages%3
-		ctx := patience{t.Context(), &left}
+		ctx := countdownContext{t.Context(), &left}
 		files, _, err := x.snapshot(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		s := &search{ctx: ctx, q: q}
-		if err := s.files(files); err != nil {
+		if err := s.searchFiles(files); err != nil {
 			t.Fatal(err)
 		}
 		for _, h := range s.page.Hits {
@@ -287,16 +291,16 @@ func TestEndsWithin(t *testing.T) {
 		t.Errorf("%d records, want 100", len(seen))
 	}
 	for i := 1; i < len(seen); i++ {
-		if seen[i] >= seen[i-1] && i != 50 { // there the older file begins
+		if seen[i] >= seen[i-1] && i != 50 { // The older file begins at 50.
 			t.Errorf("record %d stands at %d, the one before at %d", i, seen[i], seen[i-1])
 		}
 	}
 }
 
-// TestCopy: a copy of a file of the trail does not show its records twice, nor hide the newer ones, and another trail's
-// records beside it are not shown at all.
+// TestCopy checks that a copy of a trail file neither duplicates its records nor hides newer records, and that records
+// of another trail in the same directory are not shown.
 func TestCopy(t *testing.T) {
-	m, x := filled(t, 10)
+	m, x := newFilledTrail(t, 10)
 	copied := append(bytes.Join(m.active().lines[:5], []byte{'\n'}), '\n')
 	other := bytes.ReplaceAll(copied, []byte(`"seq":`), []byte(`"seq":9`))
 	for name, content := range map[string][]byte{"audit-9.jsonl": copied, "audit-node2.jsonl": other, "audit.jsonl.bak": other} {
@@ -304,12 +308,13 @@ func TestCopy(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := found(t, x, everything); len(got) != 20 {
+	if got := searchAll(t, x, everything); len(got) != 20 {
 		t.Errorf("%d records, want 20", len(got))
 	}
 }
 
-// FuzzIndexFile reads an index file of any content: what is found was asked for, and stands in the trail once.
+// FuzzIndexFile reads an index file with arbitrary content. Every record found must match the query and occur once in
+// the trail.
 func FuzzIndexFile(f *testing.F) {
 	var b strings.Builder
 	m := newTrail(f, f.TempDir())
@@ -337,7 +342,7 @@ func FuzzIndexFile(f *testing.F) {
 		}
 		x := Open(Options{Path: m.path, Every: time.Hour})
 		defer x.Close()
-		got := found(t, x, Query{All: true, Event: "E1", Limit: 3, Bytes: math.MaxInt})
+		got := searchAll(t, x, Query{All: true, Event: "E1", Limit: 3, Bytes: math.MaxInt})
 		rest := slices.Clone(want)
 		for _, line := range got {
 			i := slices.Index(rest, line)
@@ -354,7 +359,7 @@ func BenchmarkMatch(b *testing.B) {
 		b.Run(fmt.Sprint(rows), func(b *testing.B) {
 			var column [columnSize]byte
 			for i := range rows {
-				column[width*i] = 7
+				column[valueSize*i] = 7
 			}
 			var set, all bitmap
 			all.fill(maxRows)
@@ -366,12 +371,13 @@ func BenchmarkMatch(b *testing.B) {
 	}
 }
 
-// TestTimeNeverGoesBack: a call that began before others and is recorded after them, in the next file even, has their place in time.
+// TestTimeNeverGoesBack checks a call that began before other calls but is recorded after them, even in the next file.
+// It is ordered at the time of those calls.
 func TestTimeNeverGoesBack(t *testing.T) {
 	m := newTrail(t, t.TempDir())
 	first := m.now
 	line := func(at int64) string {
-		m.now = at - 1 // to which record adds what is picked of 40, less 10
+		m.now = at - 1 // record adds the picked number (11) minus 10.
 		return m.record(func(n int) int { return min(11, n-1) }) + "\n"
 	}
 	m.write(line(first+10) + line(first+1000))
@@ -393,13 +399,14 @@ func TestTimeNeverGoesBack(t *testing.T) {
 	for _, after := range []Position{{Time: first + 995}, {Time: first + 1000}, {Time: first + 1000, With: true}} {
 		q := everything
 		q.After = &after
-		if got, want := found(t, x, q), m.want(q); !slices.Equal(got, want) {
+		if got, want := searchAll(t, x, q), m.want(q); !slices.Equal(got, want) {
 			t.Errorf("after %d: %d records, want %d", after.Time-first, len(got), len(want))
 		}
 	}
 }
 
-// BenchmarkSearch looks for pages of 50 in a trail of 400,000 records: for what many have, and for what the newest do not.
+// BenchmarkSearch searches a trail of 400,000 records for pages of 50. It searches for common values and for values
+// that the newest records lack.
 func BenchmarkSearch(b *testing.B) {
 	m := newTrail(b, b.TempDir())
 	random := rand.New(rand.NewPCG(1, 2))

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestMain trades memory for time: these tests make much garbage beside a small heap.
+// TestMain trades memory for speed, because these tests produce a lot of garbage with a small live heap.
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(800)
 	m.Run()

@@ -24,12 +24,12 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/seekgzip"
 )
 
-// trail is a directory with the files of a sink, and what they hold.
+// trail is a directory with the files of a sink, and a model of their contents.
 type trail struct {
 	t     rapid.TB
 	dir   string
 	path  string
-	files []*trailFile // the active one last, if there is one
+	files []*trailFile // The active file, if any, is last.
 	torn  string       // the start of the active file's next line
 	seq   uint64
 	now   int64
@@ -39,7 +39,7 @@ type trail struct {
 type trailFile struct {
 	name  string
 	lines [][]byte
-	read  []chain.Record // untimed: no record
+	read  []chain.Record // An entry without a time stands for a line that is not a record.
 }
 
 func newTrail(t rapid.TB, dir string) *trail {
@@ -55,7 +55,7 @@ func (m *trail) active() *trailFile {
 	return f
 }
 
-// write appends bytes to the active file and takes the lines that became whole.
+// write appends bytes to the active file and adds the completed lines to the model.
 func (m *trail) write(text string) {
 	m.t.Helper()
 	a := m.active()
@@ -78,7 +78,7 @@ func (m *trail) write(text string) {
 	}
 }
 
-// record renders a record with values of small ranges; some of them are rare.
+// record renders a record with values from small ranges. Some of the values are rare.
 func (m *trail) record(pick func(n int) int) string {
 	m.seq++
 	m.made++
@@ -118,7 +118,7 @@ func (m *trail) rotate(name string) {
 	a.name = name
 }
 
-// compress does to a rotated file what the node does, or what logrotate does.
+// compress compresses a rotated file the way the node does, or the way logrotate does.
 func (m *trail) compress(f *trailFile, ours bool) (done func()) {
 	m.t.Helper()
 	path := filepath.Join(m.dir, f.name)
@@ -131,7 +131,7 @@ func (m *trail) compress(f *trailFile, ours bool) (done func()) {
 		err = seekgzip.Write(&b, bytes.NewReader(text), int64(len(text)), func() error { return nil })
 	} else {
 		w := gzip.NewWriter(&b)
-		_, _ = w.Write(text) // into memory
+		_, _ = w.Write(text) // A write to memory cannot fail.
 		err = w.Close()
 	}
 	if err := errors.Join(err, os.WriteFile(path+chain.Compressed, b.Bytes(), 0o600)); err != nil {
@@ -143,8 +143,8 @@ func (m *trail) compress(f *trailFile, ours bool) (done func()) {
 	}
 }
 
-// copied has the index make the copies that it wants.
-func (x *Index) copied(t rapid.TB) {
+// awaitCopies lets the index make the copies that it needs.
+func (x *Index) awaitCopies(t rapid.TB) {
 	t.Helper()
 	for {
 		page, err := x.Search(context.Background(), Query{All: true})
@@ -158,7 +158,7 @@ func (x *Index) copied(t rapid.TB) {
 	}
 }
 
-// want returns the lines that a query finds, newest first, by looking at every one.
+// want returns the lines that match a query, newest first, by scanning every line.
 func (m *trail) want(q Query) (lines []string) {
 	type entry struct {
 		f     *trailFile
@@ -200,7 +200,7 @@ func (m *trail) want(q Query) (lines []string) {
 	return lines
 }
 
-// shownByMap is a line as it is shown to an account: of a refused call without the resources of others.
+// shownByMap returns a line as an account sees it. The record of a refused call omits the resources of other accounts.
 func shownByMap(t rapid.TB, line []byte, q Query) string {
 	var m map[string]any
 	if err := json.Unmarshal(line, &m); err != nil {
@@ -228,8 +228,8 @@ func shownByMap(t rapid.TB, line []byte, q Query) string {
 	return strings.Replace(string(line), `,"resources":[`+list+"]", with, 1)
 }
 
-// found walks through the pages of a query.
-func found(t rapid.TB, x *Index, q Query) (lines []string) {
+// searchAll returns the lines on all pages of a query.
+func searchAll(t rapid.TB, x *Index, q Query) (lines []string) {
 	t.Helper()
 	for {
 		page, err := x.Search(context.Background(), q)
@@ -254,7 +254,7 @@ func randomQuery(t *rapid.T, m *trail) Query {
 		if rapid.IntRange(0, 2).Draw(t, name) > 0 {
 			return ""
 		}
-		return prefix + fmt.Sprint(rapid.IntRange(0, n).Draw(t, name)) // the last one is absent
+		return prefix + fmt.Sprint(rapid.IntRange(0, n).Draw(t, name)) // The last value occurs in no record.
 	}
 	q := Query{Limit: rapid.IntRange(1, 2000).Draw(t, "limit"), Bytes: rapid.IntRange(1000, 1<<20).Draw(t, "bytes"),
 		Principal: text("principal", rapid.SampledFrom([]string{"p", "AK"}).Draw(t, "kind"), 9), Key: text("key", "k", 20), Event: text("event", "E", 4),
@@ -279,7 +279,7 @@ func randomQuery(t *rapid.T, m *trail) Query {
 	return q
 }
 
-// TestModel holds the index to looking at every line, through whatever happens to the files.
+// TestModel compares the index with a scan of every line while the files change in every possible way.
 func TestModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		dir, err := os.MkdirTemp("", "index")
@@ -292,7 +292,7 @@ func TestModel(t *testing.T) {
 		x := open()
 		defer func() { x.Close() }()
 		seed := rapid.Uint64().Draw(t, "seed")
-		pick := func(n int) int { // rapid's own draws are too slow for so many
+		pick := func(n int) int { // rapid's own draws are too slow for so many values.
 			seed = seed*6364136223846793005 + 1442695040888963407
 			return int(seed >> 33 % uint64(n))
 		}
@@ -338,11 +338,11 @@ func TestModel(t *testing.T) {
 					return
 				}
 				done := m.compress(f, rapid.Bool().Draw(t, "ours"))
-				if got, want := len(found(t, x, everything)), len(m.want(everything)); got != want {
+				if got, want := len(searchAll(t, x, everything)), len(m.want(everything)); got != want {
 					t.Fatalf("%d records with both files there, want %d", got, want)
 				}
 				done()
-				x.copied(t)
+				x.awaitCopies(t)
 			},
 			"remove": func(t *rapid.T) {
 				if len(m.files) > 0 && m.files[0].name != "audit.jsonl" {
@@ -360,8 +360,8 @@ func TestModel(t *testing.T) {
 					os.Remove(name)
 				}
 				if len(names) > 0 {
-					found(t, x, everything) // which finds out
-					x.copied(t)
+					searchAll(t, x, everything) // The search notices the change.
+					x.awaitCopies(t)
 				}
 			},
 			"damage": func(t *rapid.T) { x.upToDate(t); m.damage(t) },
@@ -373,7 +373,7 @@ func TestModel(t *testing.T) {
 			},
 			"search": func(t *rapid.T) {
 				q := randomQuery(t, m)
-				got, want := found(t, x, q), m.want(q)
+				got, want := searchAll(t, x, q), m.want(q)
 				if !slices.Equal(got, want) {
 					t.Fatalf("%+v: %d records, %d are there\n%s", q, len(got), len(want), difference(got, want))
 				}
@@ -381,13 +381,13 @@ func TestModel(t *testing.T) {
 		})
 		x.upToDate(t)
 		names, _ := filepath.Glob(filepath.Join(m.path+".index", "*"))
-		if len(names) > 2*len(m.files)+1 { // some with copies
+		if len(names) > 2*len(m.files)+1 { // Some files also have a copy.
 			t.Fatalf("%d index files for %d files", len(names), len(m.files))
 		}
 	})
 }
 
-// damage hurts an index file.
+// damage corrupts an index file.
 func (m *trail) damage(t *rapid.T) {
 	names, _ := filepath.Glob(filepath.Join(m.path+".index", "*.idx"))
 	if len(names) == 0 {
@@ -434,7 +434,8 @@ func difference(got, want []string) string {
 	return "one has more: " + rest[0]
 }
 
-// TestConcurrent searches while records are added and the file is rotated: what was written before a search is found.
+// TestConcurrent searches while records are added and the file is rotated. A search must find every record written
+// before it began.
 func TestConcurrent(t *testing.T) {
 	m := newTrail(t, t.TempDir())
 	x := Open(Options{Path: m.path, Every: time.Millisecond})
@@ -471,7 +472,7 @@ func TestConcurrent(t *testing.T) {
 		}
 		m.write(b.String())
 		id := fmt.Sprintf("e%d", m.made)
-		if got := found(t, x, Query{All: true, EventID: id, Limit: 2}); len(got) != 1 {
+		if got := searchAll(t, x, Query{All: true, EventID: id, Limit: 2}); len(got) != 1 {
 			t.Fatalf("%d records of %s after it was written", len(got), id)
 		}
 		if i%10 == 9 {
@@ -485,7 +486,7 @@ func TestConcurrent(t *testing.T) {
 		}
 	}
 	all := Query{All: true, Limit: 1000, Bytes: math.MaxInt}
-	if got, want := found(t, x, all), m.want(all); !slices.Equal(got, want) {
+	if got, want := searchAll(t, x, all), m.want(all); !slices.Equal(got, want) {
 		t.Errorf("%d records, %d are there", len(got), len(want))
 	}
 }

@@ -16,13 +16,14 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/seekgzip"
 )
 
-// noTime stands before every time.
+// noTime is earlier than every real time.
 const noTime = math.MinInt64
 
-// Query says which records are looked for. An empty field asks for nothing; of several, all are asked for.
+// Query selects records. An empty field is ignored, and a record must match all other fields.
 type Query struct {
-	From, To  int64  // eventTime, ms since 1970, both included; To 0: no end
-	Principal string // ARN of the caller or of the role of its session; what does not begin with "arn:", its principal id or access key id
+	From, To int64 // inclusive range of eventTime in Unix milliseconds; a To of 0 means no end
+	// ARN of the caller or of its session's role; without the prefix "arn:", a principal id or access key id
+	Principal string
 	Key       string // ARN of a resource
 	Event     string // eventName
 	Source    string // sourceIPAddress
@@ -32,45 +33,50 @@ type Query struct {
 	Account   string // recipientAccountId, or the account of a resource
 	ReadOnly  *bool
 
-	// Visible is the account to whom a record has to belong in the sense of Account besides, and that is shown it; without one
-	// and without All nothing is found. All lets every record be found, those that belong to nobody too, and shows it whole.
-	// Of a refused call, resources of other accounts are neither shown nor found by Key or Account: that they are there is not
-	// told to who may not use them. Of another account's call on something of its own, little is shown: see foreignLine.
+	// Visible is the account that views the records. A record must belong to this account, in the same sense as for
+	// Account. All instead makes every record visible in full, including the records that belong to no account. If
+	// neither is set, nothing is found.
+	//
+	// For a refused call, the resources of other accounts are not shown and do not match Key or Account, so that a
+	// caller cannot learn that they exist. Another account's call on one of Visible's resources is redacted (see
+	// foreignLine).
 	Visible string
 	All     bool
 
-	After *Position // nil: from the newest
-	Limit int       // of records
-	Bytes int       // of their lines, but for the first one
+	After *Position // where to resume; nil starts at the newest record
+	Limit int       // maximum number of records
+	Bytes int       // maximum total size of the lines; the first line is always returned
 }
 
-// Position is a place in a trail, newest records first. It compares, no more: one that never was is harmless.
+// Position is a point in a trail, which is ordered newest first. Positions are only compared, so an invalid position is
+// harmless.
 type Position struct {
-	Time   int64  // the time of the place, ms since 1970; see the package's notes on order
-	File   uint64 // which file; 0: the place is before the records of Time
-	Offset int64  // of the record's line in it
-	With   bool   // with File 0: the records of Time come after it
+	Time   int64  // in Unix milliseconds; see the notes on order in the package documentation
+	File   uint64 // id of the file; 0 means that the position is only a time
+	Offset int64  // offset of the record's line in the file
+	With   bool   // if File is 0, the search resumes with the records at Time instead of skipping them
 }
 
-// Hit is one record.
+// Hit is one record that matches a query.
 type Hit struct {
-	Line []byte // as it stands in the file, without its newline
-	Time int64  // eventTime, ms since 1970
+	Line []byte // the record's line, without its newline
+	Time int64  // eventTime, in Unix milliseconds
 	At   Position
 }
 
-// Page is what a search found, newest first.
+// Page holds the results of a search, newest first.
 type Page struct {
 	Hits []Hit
-	// More is where a search goes on that stopped for its limits or for the end of its context: everything that comes
-	// before it was looked at. Nil: there is nothing more.
+	// More is where to resume a search that stopped because of its limits or its context. Everything newer has been
+	// searched. More is nil if the search is complete.
 	More *Position
-	// Partial says that something of the trail could not be read, so that there may be records that were not found.
+	// Partial means that part of the trail could not be read, so matching records may be missing.
 	Partial bool
 }
 
-// Search looks for records. It first brings the index up to date. When ctx ends after that, the page has what was found until
-// then. What cannot be read is left out. The errors are ErrBehind, and those of the directory and of the index files.
+// Search brings the index up to date and returns the records that match q. If ctx ends after the update, the page holds
+// the records found so far. Unreadable records are skipped. The error is ErrBehind, or an error from reading the
+// directory or the index files.
 func (x *Index) Search(ctx context.Context, q Query) (Page, error) {
 	if q.Limit = max(q.Limit, 1); !q.All && q.Visible == "" {
 		return Page{}, nil
@@ -81,7 +87,7 @@ func (x *Index) Search(ctx context.Context, q Query) (Page, error) {
 			return Page{}, err
 		}
 		s := &search{ctx: ctx, q: q, predicates: q.compile(), page: Page{Partial: !whole}}
-		err = s.files(files)
+		err = s.searchFiles(files)
 		if err == nil {
 			return s.page, nil
 		}
@@ -90,30 +96,30 @@ func (x *Index) Search(ctx context.Context, q Query) (Page, error) {
 		}
 		switch {
 		case errors.Is(err, errDamaged):
-			if err := x.forget(ctx, s.log); err != nil {
+			if err := x.resetDamaged(ctx, s.log); err != nil {
 				return Page{}, err
 			}
-		case passing(err): // rotated, or removed, since
+		case isTransient(err): // The file was rotated or removed in the meantime.
 		default:
 			return Page{}, err
 		}
 	}
 }
 
-// predicate asks that one of some columns that stand together has a value.
+// predicate requires that at least one of count adjacent columns has a given value.
 type predicate struct {
-	column, count int
-	want, mask    uint32
-	asked, held   int // rows of which it was asked so far, and of which it was true
+	column, count   int
+	want, mask      uint32
+	tested, matched int // rows tested so far, and rows that matched
 }
 
-// cost is how many columns are read for making the rows fewer by a factor of e. A chunk is done with when no row is left, so
-// what comes to that by the fewest columns is asked first.
+// cost estimates the number of columns that p reads to reduce the candidate rows by a factor of e. A chunk is finished
+// as soon as no row is left, so the cheapest predicate is applied first.
 func (p *predicate) cost() float64 {
-	return float64(p.count) / -math.Log((float64(p.held)+0.5)/(float64(p.asked)+1))
+	return float64(p.count) / -math.Log((float64(p.matched)+0.5)/(float64(p.tested)+1))
 }
 
-// compile returns what is asked of the columns, what few records have first.
+// compile converts the query to column predicates, with the most selective first.
 func (q *Query) compile() (all []predicate) {
 	add := func(column, count int, text string) {
 		if text != "" {
@@ -150,12 +156,12 @@ func (q *Query) compile() (all []predicate) {
 	return all
 }
 
-// matches compares what the columns have hashes of.
+// matches compares the query with the record's actual values. The columns hold only hashes of them.
 func (q *Query) matches(rec *chain.Record) bool {
 	is := func(want string, texts ...[]byte) bool {
 		return want == "" || slices.ContainsFunc(texts, func(t []byte) bool { return string(t) == want })
 	}
-	told := q.told(rec)
+	told := q.visibleFields(rec)
 	rec = &told
 	r := rec.Resources
 	principals := [][]byte{rec.PrincipalID, rec.AccessKeyID}
@@ -171,15 +177,16 @@ func (q *Query) matches(rec *chain.Record) bool {
 
 func isARN(s string) bool { return strings.HasPrefix(s, "arn:") }
 
-// hides reports whether a resource of the record is not shown.
+// hides reports whether a resource of the record must be hidden from the viewing account.
 func (q *Query) hides(rec *chain.Record, r *chain.Resource) bool {
-	return !q.All && (len(rec.ErrorCode) > 0 || q.foreign(rec)) && r.At.To > 0 && string(r.Account) != q.Visible
+	return !q.All && (len(rec.ErrorCode) > 0 || q.isForeign(rec)) && r.At.To > 0 && string(r.Account) != q.Visible
 }
 
-// shown returns a copy of the line as it is shown; nil when it cannot be, since it is not of our form.
-func (q *Query) shown(line []byte, rec *chain.Record) []byte {
-	if q.foreign(rec) {
-		return q.foreignly(line, rec)
+// redact returns a copy of the line without the parts that the viewing account may not see. It returns nil if the line
+// cannot be redacted, because it is not in Lockstep's format.
+func (q *Query) redact(line []byte, rec *chain.Record) []byte {
+	if q.isForeign(rec) {
+		return q.redactForeign(line, rec)
 	}
 	const name = `,"resources":`
 	var kept []byte
@@ -206,7 +213,7 @@ func (q *Query) shown(line []byte, rec *chain.Record) []byte {
 	return append(out, line[rec.Listed.To:]...)
 }
 
-// search is one search while it runs.
+// search is the state of one running search.
 type search struct {
 	ctx        context.Context
 	q          Query
@@ -214,40 +221,40 @@ type search struct {
 	page       Page
 	bytes      int
 
-	log   *logFile       // that is looked at
-	floor int64          // the time of the places before it
-	file  *seekgzip.File // log; nil until a line is read
-	index *os.File       // its index; nil until it is needed
-	w     window
-	found bitmap
-	any   bitmap
-	times []int64 // of the places of the rows of a chunk; empty until they are needed
-	line  []byte
-	rec   chain.Record
+	log              *logFile       // the file being searched
+	floor            int64          // latest time in all older files
+	file             *seekgzip.File // the open trail file; nil until a line is read
+	index            *os.File       // the open index file; nil until it is needed
+	w                columnReader
+	found            bitmap
+	anyColumnMatches bitmap
+	times            []int64 // Position.Time of each row of the current chunk; empty until needed
+	line             []byte
+	rec              chain.Record
 }
 
-// files looks through the files, oldest first, from the last one.
-func (s *search) files(files []*logFile) error {
+// searchFiles searches the files from newest to oldest. The slice is ordered oldest first.
+func (s *search) searchFiles(files []*logFile) error {
 	floors := make([]int64, len(files))
 	floor := int64(noTime)
 	reached := s.q.After == nil || s.q.After.File == 0
 	for i, f := range files {
 		floors[i] = floor
-		floor = max(floor, f.high())
+		floor = max(floor, f.maxTime())
 		reached = reached || f.id() == s.q.After.File
 	}
-	if !reached { // its file is gone, and all that came after it
+	if !reached { // The position's file is gone, along with all older files.
 		s.q.After = &Position{Time: s.q.After.Time}
 	}
 	for i := len(files) - 1; i >= 0; i-- {
 		f := files[i]
 		if a := s.q.After; a != nil && a.File != 0 {
 			if f.id() != a.File && s.log == nil {
-				continue // newer than the position
+				continue // The file is newer than the position.
 			}
 		}
 		s.log, s.floor = f, floors[i]
-		err := s.chunks()
+		err := s.searchChunks()
 		s.close()
 		if err != nil || s.page.More != nil {
 			return err
@@ -266,48 +273,48 @@ func (s *search) close() {
 	s.file, s.index = nil, nil
 }
 
-// chunks looks through one file from its end.
-func (s *search) chunks() error {
+// searchChunks searches the current file, starting at its end.
+func (s *search) searchChunks() error {
 	f := s.log
 	if f.partial != nil {
-		if err := s.chunk(f.partial); err != nil || s.page.More != nil {
+		if err := s.searchChunk(f.partial); err != nil || s.page.More != nil {
 			return err
 		}
 	}
 	for i := len(f.chunks) - 1; i >= 0; i-- {
 		c := f.chunks[i]
-		if c.high() < s.q.From {
-			return nil // and so is everything before it
+		if c.lastPositionTime() < s.q.From {
+			return nil // All earlier chunks are too old as well.
 		}
-		if err := s.chunk(c); err != nil || s.page.More != nil {
+		if err := s.searchChunk(c); err != nil || s.page.More != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// chunk looks through one chunk from its end.
-func (s *search) chunk(c *chunk) error {
-	if s.passed(c) {
+// searchChunk searches one chunk, starting at its end.
+func (s *search) searchChunk(c *chunk) error {
+	if s.alreadySearched(c) {
 		return nil
 	}
-	if s.ctx.Err() != nil { // everything up to the last row of this chunk was looked at
-		s.page.More = &Position{Time: max(s.floor, c.high()), File: s.log.id(), Offset: c.end}
+	if s.ctx.Err() != nil { // Everything newer than this chunk has been searched.
+		s.page.More = &Position{Time: max(s.floor, c.lastPositionTime()), File: s.log.id(), Offset: c.end}
 		return nil
 	}
 	if c.greatest < s.q.From || s.q.To != 0 && c.least > s.q.To {
 		return nil
 	}
-	if err := s.open(c); err != nil {
+	if err := s.openChunk(c); err != nil {
 		return err
 	}
-	rows, err := s.before(c)
+	rows, err := s.remainingRows(c)
 	if err != nil {
 		return err
 	}
 	s.found.fill(rows)
 	if c.least < s.q.From || s.q.To != 0 && c.greatest > s.q.To {
-		if err := s.inTime(c); err != nil {
+		if err := s.filterByTime(c); err != nil {
 			return err
 		}
 	}
@@ -317,24 +324,25 @@ func (s *search) chunk(c *chunk) error {
 			break
 		}
 		p := &s.predicates[i]
-		if err := s.ask(c, p, left); err != nil {
+		if err := s.applyPredicate(c, p, left); err != nil {
 			return err
 		}
-		p.asked += left
+		p.tested += left
 		left = s.found.count()
-		p.held += left
+		p.matched += left
 	}
-	// The next chunk is asked first for what narrowed this one for the fewest columns: the others are often not read at all.
+	// Reorder the predicates so that the next chunk starts with the cheapest. The other columns then often need not be
+	// read at all.
 	slices.SortStableFunc(s.predicates, func(a, b predicate) int { return cmp.Compare(a.cost(), b.cost()) })
 	if left == 0 {
 		return nil
 	}
-	return s.rows(c)
+	return s.readHits(c)
 }
 
-// ask keeps the rows of which a predicate is true. There are left.
-func (s *search) ask(c *chunk, p *predicate, left int) error {
-	s.any = bitmap{}
+// applyPredicate keeps the candidate rows that satisfy p. left is the current number of candidates.
+func (s *search) applyPredicate(c *chunk, p *predicate, left int) error {
+	s.anyColumnMatches = bitmap{}
 	for i := p.column; i < p.column+p.count; i++ {
 		if c.zero&(1<<i) != 0 && p.want != 0 {
 			continue
@@ -344,17 +352,17 @@ func (s *search) ask(c *chunk, p *predicate, left int) error {
 			return err
 		}
 		if left < maxRows/8 {
-			s.any.pick(column, &s.found, p.want, p.mask)
+			s.anyColumnMatches.matchSparse(column, &s.found, p.want, p.mask)
 		} else {
-			s.any.match(column, &s.found, p.want, p.mask)
+			s.anyColumnMatches.match(column, &s.found, p.want, p.mask)
 		}
 	}
-	s.found.and(&s.any)
+	s.found.and(&s.anyColumnMatches)
 	return nil
 }
 
-// passed reports whether the whole chunk is before the position from which the search goes on.
-func (s *search) passed(c *chunk) bool {
+// alreadySearched reports whether the whole chunk is newer than the position at which the search resumes.
+func (s *search) alreadySearched(c *chunk) bool {
 	a := s.q.After
 	switch {
 	case a == nil:
@@ -364,18 +372,19 @@ func (s *search) passed(c *chunk) bool {
 	case a.File != 0:
 		return false
 	default:
-		return !s.after(c.before)
+		return !s.isAfterCursor(c.before)
 	}
 }
 
-// after reports whether a place of that time comes after the position from which the search goes on, which names a time.
-func (s *search) after(at int64) bool {
+// isAfterCursor reports whether a row with time at follows the resume position in search order, that is, whether it is
+// older. The resume position must be only a time.
+func (s *search) isAfterCursor(at int64) bool {
 	at = max(at, s.floor)
 	return at < s.q.After.Time || s.q.After.With && at == s.q.After.Time
 }
 
-// before returns how many rows of the chunk come after the position from which the search goes on.
-func (s *search) before(c *chunk) (int, error) {
+// remainingRows returns the number of rows in the chunk that are older than the position at which the search resumes.
+func (s *search) remainingRows(c *chunk) (int, error) {
 	a := s.q.After
 	switch {
 	case a == nil:
@@ -389,12 +398,12 @@ func (s *search) before(c *chunk) (int, error) {
 			return 0, err
 		}
 		for i := range c.rows {
-			if c.start+int64(value(offsets, i)) >= a.Offset {
+			if c.start+int64(columnValue(offsets, i)) >= a.Offset {
 				return i, nil
 			}
 		}
 		return c.rows, nil
-	case a.File != 0 || s.after(c.high()):
+	case a.File != 0 || s.isAfterCursor(c.lastPositionTime()):
 		return c.rows, nil
 	}
 	times, err := s.w.column(colTime)
@@ -403,42 +412,42 @@ func (s *search) before(c *chunk) (int, error) {
 	}
 	high := c.before
 	for i := range c.rows {
-		high = max(high, c.base+int64(int32(value(times, i))))
-		if !s.after(high) {
+		high = max(high, c.base+int64(int32(columnValue(times, i))))
+		if !s.isAfterCursor(high) {
 			return i, nil
 		}
 	}
 	return c.rows, nil
 }
 
-// inTime keeps the rows whose times are asked for.
-func (s *search) inTime(c *chunk) error {
+// filterByTime keeps the candidate rows whose times are in the query's range.
+func (s *search) filterByTime(c *chunk) error {
 	times, err := s.w.column(colTime)
 	if err != nil {
 		return err
 	}
 	for i := range c.rows {
-		if at := c.base + int64(int32(value(times, i))); at < s.q.From || s.q.To != 0 && at > s.q.To {
+		if at := c.base + int64(int32(columnValue(times, i))); at < s.q.From || s.q.To != 0 && at > s.q.To {
 			s.found.drop(i)
 		}
 	}
 	return nil
 }
 
-// rows reads the lines of the rows that were found, from the last one.
-func (s *search) rows(c *chunk) error {
+// readHits reads the lines of the candidate rows, newest first, and adds the matches to the page.
+func (s *search) readHits(c *chunk) error {
 	s.times = s.times[:0]
 	first := s.found.last(c.rows)
 	for i := first; i >= 0; i = s.found.last(i) {
-		at, err := s.place(c, i)
+		at, err := s.position(c, i)
 		if err != nil {
 			return err
 		}
-		if i < first && s.ctx.Err() != nil { // everything behind this row was looked at
+		if i < first && s.ctx.Err() != nil { // Everything newer than this row has been searched.
 			s.page.More = &Position{Time: at.Time, File: at.File, Offset: at.Offset + 1}
 			return nil
 		}
-		line, err := s.read(c, i, at.Offset)
+		line, err := s.readLine(c, i, at.Offset)
 		if errors.Is(err, errUnreadable) {
 			s.page.Partial = true
 			continue
@@ -449,7 +458,7 @@ func (s *search) rows(c *chunk) error {
 		if s.rec.Read(line) != nil || !s.q.matches(&s.rec) {
 			continue
 		}
-		shown := s.q.shown(line, &s.rec)
+		shown := s.q.redact(line, &s.rec)
 		if shown == nil {
 			continue
 		}
@@ -464,8 +473,8 @@ func (s *search) rows(c *chunk) error {
 	return nil
 }
 
-// place returns the place of a row.
-func (s *search) place(c *chunk, row int) (Position, error) {
+// position returns the Position of a row.
+func (s *search) position(c *chunk, row int) (Position, error) {
 	offsets, err := s.w.column(colOffset)
 	if err != nil {
 		return Position{}, err
@@ -477,15 +486,15 @@ func (s *search) place(c *chunk, row int) (Position, error) {
 		}
 		at := max(s.floor, c.before)
 		for i := range row + 1 {
-			at = max(at, c.base+int64(int32(value(times, i))))
+			at = max(at, c.base+int64(int32(columnValue(times, i))))
 			s.times = append(s.times, at)
 		}
 	}
-	return Position{Time: s.times[row], File: s.log.id(), Offset: c.start + int64(value(offsets, row))}, nil
+	return Position{Time: s.times[row], File: s.log.id(), Offset: c.start + int64(columnValue(offsets, row))}, nil
 }
 
-// open turns the window to a chunk.
-func (s *search) open(c *chunk) error {
+// openChunk points the window at a chunk.
+func (s *search) openChunk(c *chunk) error {
 	if c == s.log.partial {
 		s.w.open(nil, s.log.tail, c)
 		return nil
@@ -493,7 +502,7 @@ func (s *search) open(c *chunk) error {
 	if s.index == nil {
 		var err error
 		if s.index, err = os.Open(s.log.index); err != nil {
-			if errors.Is(err, fs.ErrNotExist) { // somebody deleted it
+			if errors.Is(err, fs.ErrNotExist) { // The index file was deleted.
 				return errDamaged
 			}
 			return err
@@ -503,18 +512,18 @@ func (s *search) open(c *chunk) error {
 	return nil
 }
 
-// errUnreadable says that a line is where it was, and cannot be read.
+// errUnreadable means that the file is still in place, but the line cannot be read.
 var errUnreadable = errors.New("the audit file cannot be read")
 
-// read returns the line of a row, which stands at offset.
-func (s *search) read(c *chunk, row int, offset int64) ([]byte, error) {
+// readLine returns the line of a row, which starts at offset.
+func (s *search) readLine(c *chunk, row int, offset int64) ([]byte, error) {
 	offsets, err := s.w.column(colOffset)
 	if err != nil {
 		return nil, err
 	}
 	end := c.end
 	if row+1 < c.rows {
-		end = c.start + int64(value(offsets, row+1))
+		end = c.start + int64(columnValue(offsets, row+1))
 	}
 	if offset >= end || end > s.log.end {
 		return nil, errDamaged
@@ -522,7 +531,7 @@ func (s *search) read(c *chunk, row int, offset int64) ([]byte, error) {
 	if s.file == nil {
 		copied := s.log.source != s.log.inode
 		if s.file, err = seekgzip.Open(s.log.path); errors.Is(err, fs.ErrNotExist) {
-			if copied { // somebody deleted what stands beside the index
+			if copied { // The copy in the index directory was deleted.
 				return nil, errDamaged
 			}
 			return nil, err
@@ -536,11 +545,11 @@ func (s *search) read(c *chunk, row int, offset int64) ([]byte, error) {
 			return nil, errMoved
 		}
 	}
-	n := int(min(end-offset, maxLine+1)) // lines that are no records may stand behind it
+	n := int(min(end-offset, maxLine+1)) // The range may include following lines that are not records.
 	s.line = slices.Grow(s.line[:0], n)[:n]
 	switch _, err := s.file.ReadAt(s.line, offset); {
 	case errors.Is(err, io.EOF):
-		return nil, errMoved // it became shorter
+		return nil, errMoved // The file has become shorter.
 	case err != nil:
 		return nil, errUnreadable
 	}

@@ -1,21 +1,26 @@
-// Package seekgzip compresses files of an audit trail with gzip so that any place in them can be read without what stands before it.
+// Package seekgzip compresses audit trail files with gzip so that they can be read at any offset without decompressing
+// the data before it.
 //
-// What Write makes is a gzip file like any other: gunzip, zcat and every program that takes several members (RFC 1952) read it
-// whole. New reads plain files and gzip files of others too, the latter from their beginning only.
+// Write produces an ordinary gzip file, which gunzip, zcat and any program that supports multiple gzip members (RFC
+// 1952) can read in full. New also reads plain files, and gzip files from other programs, although it reads those only
+// sequentially.
 //
-// It promises that what is read is what was written, or an error: each member has its checksum, and so has the table. A file that
-// is cut exactly after a member is a shorter gzip file, just as a plain one can be cut after a line; the trail's chain shows that. It does not
-// promise that memory is small for a file that somebody forged: 64 MiB for a block.
+// A read returns either the data that was written or an error, because each gzip member and the table have a checksum.
+// A file that is truncated exactly after a gzip member is just a shorter gzip file, as a plain file can be truncated
+// after a line. The trail's hash chain detects that. A forged file can make the reader allocate up to 64 MiB for a
+// block.
 //
 // # Format
 //
 //	member of block 0 | ... | member of block n-1 | table
 //
-// Each block is as many bytes of the text, but for the last one: 128 KiB, or more when there would be above 16,000 blocks. The table
-// is an empty member, so that others find nothing in it. Integers are little-endian:
+// All blocks but the last hold the same number of uncompressed bytes: 128 KiB, or more if there would be over 16,000
+// blocks. The table is an empty gzip member, so other programs see no data in it. Integers are little-endian, and the
+// number after each field is its size in bytes:
 //
-//	1f 8b 08 04, 0 4, 00 ff | length of what follows 2 | "LS" | length of what follows 2 | bytes of the text 8 | of a block 4 |
-//	of each member 4 x n | CRC-32C of the three before 4 | length of the table 4 | 03 00, 0 8: nothing, compressed
+//	1f 8b 08 04, 0 4, 00 ff | length of the rest 2 | "LS" | length of the rest 2 | uncompressed size 8 | block size 4 |
+//	size of each member 4 x n | CRC-32C of the previous three 4 | length of the table 4 |
+//	03 00, 0 8: empty compressed data
 package seekgzip
 
 import (
@@ -35,22 +40,23 @@ import (
 const (
 	minBlock  = 128 << 10
 	maxBlock  = 64 << 20
-	maxBlocks = 16_000 // the extra field of a member has less than 64 KiB
+	maxBlocks = 16_000 // The table must fit in a gzip extra field, which is under 64 KiB.
 
-	tableHead  = 12 + 4 // bytes before the first number
-	tableTail  = 8 + 10 // bytes behind the last size
+	tableHead  = 12 + 4 // bytes before the uncompressed size
+	tableTail  = 8 + 10 // bytes after the last member size
 	tableFixed = tableHead + 12 + tableTail
 )
 
 var (
-	le         = binary.LittleEndian                           // immutable
-	castagnoli = crc32.MakeTable(crc32.Castagnoli)             // immutable
-	gzipMagic  = []byte{0x1f, 0x8b}                            // immutable
-	tableStart = []byte{0x1f, 0x8b, 8, 4, 0, 0, 0, 0, 0, 0xff} // immutable: a member with an extra field
-	nothing    = []byte{3, 0, 0, 0, 0, 0, 0, 0, 0, 0}          // immutable: what ends an empty member
+	le         = binary.LittleEndian               // immutable
+	castagnoli = crc32.MakeTable(crc32.Castagnoli) // immutable
+	gzipMagic  = []byte{0x1f, 0x8b}                // immutable
+	// immutable; header of a gzip member with an extra field
+	tableStart     = []byte{0x1f, 0x8b, 8, 4, 0, 0, 0, 0, 0, 0xff}
+	emptyMemberEnd = []byte{3, 0, 0, 0, 0, 0, 0, 0, 0, 0} // immutable; end of an empty gzip member
 )
 
-// Write compresses size bytes of r into w. After each block it calls pause, whose error ends it.
+// Write compresses size bytes from r into w. It calls pause after each block, and stops if pause returns an error.
 func Write(w io.Writer, r io.Reader, size int64, pause func() error) error {
 	block := int64(minBlock)
 	for (size+block-1)/block > maxBlocks {
@@ -61,7 +67,8 @@ func Write(w io.Writer, r io.Reader, size int64, pause func() error) error {
 	}
 	numbers := le.AppendUint32(le.AppendUint64(nil, uint64(size)), uint32(block))
 	var out bytes.Buffer
-	zip, err := fastgzip.NewWriterLevel(&out, fastgzip.BestSpeed) // higher levels save little more of a trail
+	// Higher levels barely improve the compression of a trail.
+	zip, err := fastgzip.NewWriterLevel(&out, fastgzip.BestSpeed)
 	if err != nil {
 		return err
 	}
@@ -82,11 +89,11 @@ func Write(w io.Writer, r io.Reader, size int64, pause func() error) error {
 			return err
 		}
 	}
-	_, err = w.Write(table(numbers))
+	_, err = w.Write(encodeTable(numbers))
 	return err
 }
 
-func table(numbers []byte) []byte {
+func encodeTable(numbers []byte) []byte {
 	b := append(make([]byte, 0, tableHead+len(numbers)+tableTail), tableStart...)
 	b = le.AppendUint16(b, uint16(4+len(numbers)+8))
 	b = append(b, "LS"...)
@@ -94,29 +101,29 @@ func table(numbers []byte) []byte {
 	b = append(b, numbers...)
 	b = le.AppendUint32(b, crc32.Checksum(numbers, castagnoli))
 	b = le.AppendUint32(b, uint32(cap(b)))
-	return append(b, nothing...)
+	return append(b, emptyMemberEnd...)
 }
 
-// Text is what a file holds, plain. It is used by one goroutine at a time.
-type Text struct {
-	file io.ReaderAt
-	disk int64 // bytes of the file
-	size int64 // of the text; -1: not known yet
+// Reader reads the uncompressed contents of a file. It is not safe for concurrent use.
+type Reader struct {
+	file     io.ReaderAt
+	diskSize int64 // size of the file on disk
+	size     int64 // uncompressed size; -1 if not known yet
 
 	zipped bool
-	block  int64   // 0: the file is not of Write
-	ends   []int64 // where the member of each block ends in the file
+	block  int64   // block size; 0 if the file was not produced by Write
+	ends   []int64 // file offset at which each block's gzip member ends
 
-	unzip *gzip.Reader
-	raw   []byte // a member
-	text  []byte // block number have, or nil
-	have  int
-	at    int64 // of a file that is not of Write: how far unzip came
+	unzip       *gzip.Reader
+	raw         []byte // buffer for one compressed member
+	text        []byte // uncompressed contents of block loadedBlock, or nil
+	loadedBlock int
+	at          int64 // uncompressed offset that unzip has reached, in a file not produced by Write
 }
 
-// New reads a file of size bytes, which may be plain or compressed.
-func New(file io.ReaderAt, size int64) (*Text, error) {
-	t := &Text{file: file, disk: size, size: size}
+// New returns a Reader for a file of size bytes, which may be plain or compressed.
+func New(file io.ReaderAt, size int64) (*Reader, error) {
+	t := &Reader{file: file, diskSize: size, size: size}
 	head := make([]byte, len(gzipMagic))
 	if _, err := file.ReadAt(head, 0); err != nil && err != io.EOF {
 		return nil, err
@@ -128,25 +135,27 @@ func New(file io.ReaderAt, size int64) (*Text, error) {
 	return t, t.readTable()
 }
 
-// readTable reads the table. A file without a whole one is not of Write, or not all of it.
-func (t *Text) readTable() error {
-	if t.disk < tableFixed {
+// readTable reads the block table. A file without a valid table was either not produced by Write or is truncated, and
+// is read sequentially.
+func (t *Reader) readTable() error {
+	if t.diskSize < tableFixed {
 		return nil
 	}
 	tail := make([]byte, tableTail)
-	if _, err := t.file.ReadAt(tail, t.disk-tableTail); err != nil {
+	if _, err := t.file.ReadAt(tail, t.diskSize-tableTail); err != nil {
 		return err
 	}
 	length := int64(le.Uint32(tail[4:]))
-	if !bytes.Equal(tail[8:], nothing) || length < tableFixed || length > min(t.disk, math.MaxUint16+32) || length%4 != tableFixed%4 {
+	if !bytes.Equal(tail[8:], emptyMemberEnd) || length < tableFixed || length > min(t.diskSize, math.MaxUint16+32) ||
+		length%4 != tableFixed%4 {
 		return nil
 	}
 	b := make([]byte, length)
-	if _, err := t.file.ReadAt(b, t.disk-length); err != nil {
+	if _, err := t.file.ReadAt(b, t.diskSize-length); err != nil {
 		return err
 	}
 	numbers := b[tableHead : length-tableTail]
-	if !bytes.Equal(b, table(numbers)) {
+	if !bytes.Equal(b, encodeTable(numbers)) {
 		return nil
 	}
 	size, block := int64(le.Uint64(numbers)), int64(le.Uint32(numbers[8:]))
@@ -163,18 +172,19 @@ func (t *Text) readTable() error {
 		end += n
 		ends = append(ends, end)
 	}
-	if end == t.disk-length {
+	if end == t.diskSize-length {
 		t.size, t.block, t.ends = size, block, ends
 	}
 	return nil
 }
 
-// Compressed reports whether the file is compressed, and ours whether it is a whole one of Write, which can be read at any place
-// at once.
-func (t *Text) Compressed() (compressed, ours bool) { return t.zipped, t.block > 0 }
+// Compressed reports whether the file is compressed. ours reports whether it is a complete file from Write, which
+// supports random access.
+func (t *Reader) Compressed() (compressed, ours bool) { return t.zipped, t.block > 0 }
 
-// Size returns how many bytes the text has. Of a compressed file that is not of Write it reads all.
-func (t *Text) Size() (int64, error) {
+// Size returns the uncompressed size. For a compressed file that Write did not produce, it has to decompress the whole
+// file.
+func (t *Reader) Size() (int64, error) {
 	if t.size >= 0 {
 		return t.size, nil
 	}
@@ -186,7 +196,7 @@ func (t *Text) Size() (int64, error) {
 }
 
 // ReadAt implements io.ReaderAt.
-func (t *Text) ReadAt(b []byte, at int64) (n int, err error) {
+func (t *Reader) ReadAt(b []byte, at int64) (n int, err error) {
 	switch {
 	case !t.zipped:
 		return t.file.ReadAt(b, at)
@@ -219,9 +229,9 @@ func (t *Text) ReadAt(b []byte, at int64) (n int, err error) {
 	return n, nil
 }
 
-// load reads a block.
-func (t *Text) load(i int) error {
-	if t.text != nil && t.have == i {
+// load decompresses block i into t.text.
+func (t *Reader) load(i int) error {
+	if t.text != nil && t.loadedBlock == i {
 		return nil
 	}
 	from := int64(0)
@@ -242,20 +252,21 @@ func (t *Text) load(i int) error {
 		text = make([]byte, min(t.block, t.size))
 	}
 	text = text[:min(t.block, t.size-int64(i)*t.block)]
-	if err := t.begin(bytes.NewReader(t.raw)); err != nil {
+	if err := t.resetGzip(bytes.NewReader(t.raw)); err != nil {
 		return err
 	}
 	if _, err := io.ReadFull(t.unzip, text); err != nil {
 		return noEOF(err)
 	}
-	if n, err := t.unzip.Read(make([]byte, 1)); n != 0 || err != io.EOF { // which compares the checksum
+	// Reading to the end also verifies the checksum.
+	if n, err := t.unzip.Read(make([]byte, 1)); n != 0 || err != io.EOF {
 		return errors.Join(errors.New("a block of the compressed file has another length than its table says"), err)
 	}
-	t.text, t.have = text, i
+	t.text, t.loadedBlock = text, i
 	return nil
 }
 
-func (t *Text) begin(r io.Reader) (err error) {
+func (t *Reader) resetGzip(r io.Reader) (err error) {
 	if t.unzip == nil {
 		t.unzip, err = gzip.NewReader(r)
 	} else {
@@ -264,11 +275,12 @@ func (t *Text) begin(r io.Reader) (err error) {
 	return noEOF(err)
 }
 
-// skipTo goes to a place of a file that is read from its beginning only; io.EOF when that is behind it.
-func (t *Text) skipTo(at int64) error {
+// skipTo advances to offset at in a file that can only be read sequentially. It returns io.EOF if the offset is past
+// the end.
+func (t *Reader) skipTo(at int64) error {
 	if t.unzip == nil || at < t.at {
 		t.at = 0
-		if err := t.begin(io.NewSectionReader(t.file, 0, t.disk)); err != nil {
+		if err := t.resetGzip(io.NewSectionReader(t.file, 0, t.diskSize)); err != nil {
 			return err
 		}
 	}
@@ -284,9 +296,9 @@ func noEOF(err error) error {
 	return err
 }
 
-// File is a Text and the file that has it.
+// File is a Reader together with its open file.
 type File struct {
-	*Text
+	*Reader
 	file *os.File
 }
 
@@ -298,7 +310,7 @@ func Open(path string) (*File, error) {
 	}
 	info, err := f.Stat()
 	if err == nil {
-		var t *Text
+		var t *Reader
 		if t, err = New(f, info.Size()); err == nil {
 			return &File{t, f}, nil
 		}
@@ -307,7 +319,7 @@ func Open(path string) (*File, error) {
 	return nil, fmt.Errorf("%s: %w", path, err)
 }
 
-// Stat returns what the file system says of the file.
+// Stat returns the FileInfo of the underlying file.
 func (f *File) Stat() (os.FileInfo, error) { return f.file.Stat() }
 
 // Close closes the file.

@@ -19,9 +19,9 @@ func must(t testing.TB, errs ...error) {
 	}
 }
 
-func goOn() error { return nil }
+func neverStop() error { return nil }
 
-// lines makes a text of n bytes that looks like a trail.
+// lines returns n bytes of text that looks like a trail.
 func lines(n int) []byte {
 	var b bytes.Buffer
 	for i := 0; b.Len() < n; i++ {
@@ -33,7 +33,7 @@ func lines(n int) []byte {
 func packed(t testing.TB, text []byte) []byte {
 	t.Helper()
 	var out bytes.Buffer
-	must(t, Write(&out, bytes.NewReader(text), int64(len(text)), goOn))
+	must(t, Write(&out, bytes.NewReader(text), int64(len(text)), neverStop))
 	return out.Bytes()
 }
 
@@ -46,7 +46,7 @@ func zipped(t testing.TB, text []byte) []byte {
 	return out.Bytes()
 }
 
-// Whatever compressed a file, or nothing, each place of it reads the same, and every program reads it whole.
+// A file reads the same at every offset whether it is plain, packed or gzipped, and any gzip program can read it whole.
 func TestAnyPlace(t *testing.T) {
 	for _, size := range []int{0, 1, minBlock - 1, minBlock, minBlock + 1, 3*minBlock + 77} {
 		text := lines(size)
@@ -79,7 +79,7 @@ func TestAnyPlace(t *testing.T) {
 	}
 }
 
-// A bit that changed is an error, and so is an end that is missing, unless whole members remain: never another text.
+// A flipped bit is an error. So is truncation, unless it leaves whole gzip members. Damage never yields different text.
 func TestDamage(t *testing.T) {
 	text := lines(2*minBlock + 5)
 	for name, file := range map[string][]byte{"packed": packed(t, text), "gzip": zipped(t, text)} {
@@ -93,7 +93,7 @@ func TestDamage(t *testing.T) {
 			return b[:n], err
 		}
 		for range 300 {
-			i := 10 + rand.IntN(len(file)-10) // the head of the first member has what nobody reads
+			i := 10 + rand.IntN(len(file)-10) // The header of the first gzip member has fields that are not read.
 			bad := bytes.Clone(file)
 			bad[i] ^= 1 << rand.IntN(8)
 			if all, err := read(bad); err == io.EOF && !bytes.Equal(all, text) {
@@ -110,17 +110,17 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// Write ends when it is told to, and when there is less than was said.
+// Write stops when its callback fails, and when the input is shorter than the given size.
 func TestWriteFails(t *testing.T) {
 	text := lines(3 * minBlock)
 	stop := errors.New("stop")
 	if err := Write(io.Discard, bytes.NewReader(text), int64(len(text)), func() error { return stop }); err != stop {
 		t.Errorf("told to stop: %v", err)
 	}
-	if err := Write(io.Discard, bytes.NewReader(text), int64(len(text))+1, goOn); err != io.ErrUnexpectedEOF {
+	if err := Write(io.Discard, bytes.NewReader(text), int64(len(text))+1, neverStop); err != io.ErrUnexpectedEOF {
 		t.Errorf("a file that became shorter: %v", err)
 	}
-	if err := Write(io.Discard, bytes.NewReader(text), maxBlocks*maxBlock+1, goOn); err == nil {
+	if err := Write(io.Discard, bytes.NewReader(text), maxBlocks*maxBlock+1, neverStop); err == nil {
 		t.Error("a text that no table holds is taken")
 	}
 }
@@ -141,7 +141,7 @@ func TestOpen(t *testing.T) {
 	}
 }
 
-// FuzzNew reads what anybody may have put there.
+// FuzzNew reads a file with arbitrary content.
 func FuzzNew(f *testing.F) {
 	f.Add(packed(f, lines(minBlock+10)), int64(minBlock))
 	f.Add(packed(f, nil), int64(0))

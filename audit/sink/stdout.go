@@ -9,17 +9,17 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 )
 
-// WriterSink is an audit.Sink that writes to a stream, one write a batch. Whoever reads the stream decides about durability: Write
-// returns when the stream took the bytes. A pipe that nobody reads makes it hang, which the audit.Log notices; one whose reader has
-// gone makes it fail.
+// WriterSink is an audit.Sink that writes each batch to a stream in a single write. Write returns once the stream has
+// accepted the bytes, so durability is up to the stream's reader. Write blocks on a pipe that is not being read, which
+// audit.Log detects, and fails on a pipe whose reader is gone.
 type WriterSink struct {
 	name string
 	to   io.WriteCloser
-	torn bool // owned by Write: the last write left a part of a line
+	torn bool // owned by Write; the last write left an incomplete line
 }
 
-// OpenStdout makes a sink of standard output. It writes to a descriptor of its own: a process that writes to descriptor 1 when nobody
-// reads that any more is ended by SIGPIPE, see os/signal, and a sink must not take the node with it.
+// OpenStdout returns a sink that writes to standard output through a separate descriptor. A write to descriptor 1 after
+// its reader is gone would kill the process with SIGPIPE (see os/signal), and a failing sink must not stop the node.
 func OpenStdout() (*WriterSink, error) {
 	out, err := platform.Stdout()
 	if err != nil {
@@ -35,7 +35,8 @@ func newWriterSink(name string, to io.WriteCloser) *WriterSink {
 // Name implements audit.Sink.
 func (s *WriterSink) Name() string { return s.name }
 
-// Write implements audit.Sink. What a failed write has torn is ended with a newline first.
+// Write implements audit.Sink. If an earlier write failed in the middle of a line, Write first ends that line with a
+// newline.
 func (s *WriterSink) Write(b *audit.Batch) error {
 	if s.torn {
 		if _, err := s.to.Write([]byte{'\n'}); err != nil {

@@ -12,10 +12,10 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
-// stream is a writer that fails as a test says.
+// stream is a writer whose failures the test controls.
 type stream struct {
 	strings.Builder
-	take int // bytes that the next write takes; negative: all
+	take int // bytes that the next write accepts; negative means all
 	err  error
 }
 
@@ -45,7 +45,7 @@ func TestStreamEndsTornLines(t *testing.T) {
 		s := newWriterSink("stdout:", to)
 		must(t, write(s, "before"))
 		to.take, to.err = c.take, c.err
-		for range 2 { // the newline does not get through either
+		for range 2 { // The second write fails on the newline too.
 			if err := write(s, "lost 1", "lost 2"); err == nil || c.err != nil && err != c.err {
 				t.Errorf("%d bytes: %v", c.take, err)
 			}
@@ -59,7 +59,7 @@ func TestStreamEndsTornLines(t *testing.T) {
 	}
 }
 
-// A pipe that nobody reads hangs, and the Log does without it; when somebody reads again, it goes on.
+// A pipe that is not read blocks, and the Log continues without it. The sink recovers when the pipe is read again.
 func TestStreamThatHangs(t *testing.T) {
 	r, w, err := os.Pipe()
 	must(t, err)
@@ -67,11 +67,14 @@ func TestStreamThatHangs(t *testing.T) {
 	hangs := func() bool { st := l.Stats().Sinks[0]; return errors.Is(st.LastError, audit.ErrHung) }
 	wait.Until(t, "the pipe is full and its sink hangs", func() bool { must(t, l.Append(call())); return hangs() })
 	go io.Copy(io.Discard, r)
-	wait.Until(t, "the sink takes records again", func() bool { must(t, l.Append(call())); return l.Stats().Sinks[0].Healthy })
+	wait.Until(t, "the sink takes records again", func() bool {
+		must(t, l.Append(call()))
+		return l.Stats().Sinks[0].Healthy
+	})
 	must(t, l.Close())
 }
 
-// TestMain lets this program be one that writes to its standard output.
+// TestMain lets the test binary run as a child process that writes to its standard output.
 func TestMain(m *testing.M) {
 	if os.Getenv("AUDIT_TEST_STDOUT") == "" {
 		os.Exit(m.Run())
@@ -80,7 +83,7 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		os.Exit(3)
 	}
-	io.ReadAll(os.Stdin) // until the reader of standard output has gone
+	io.ReadAll(os.Stdin) // Wait until the reader of standard output has gone.
 	if write(s, "line") == nil {
 		os.Exit(4)
 	}
@@ -88,7 +91,7 @@ func TestMain(m *testing.M) {
 	os.Exit(0)
 }
 
-// A node whose standard output nobody reads any more lives on.
+// A node survives when the reader of its standard output has gone.
 func TestStdoutWithoutReader(t *testing.T) {
 	r, w, err := os.Pipe()
 	must(t, err)

@@ -21,63 +21,69 @@ import (
 type SyslogOptions struct {
 	Node    string           // HOSTNAME of the messages
 	Timeout time.Duration    // for connecting, and for writing a batch; 0 means 2 s
-	TLS     *tls.Config      // for syslog+tls; nil: the CAs of the system, no certificate of this node
+	TLS     *tls.Config      // for syslog+tls; nil means the system's CAs and no client certificate
 	Now     func() time.Time // nil means time.Now
 
-	// Renewed returns what is to be used in place of TLS for the next connection, nil for what was used before. It may be nil.
+	// Renewed returns a configuration that replaces TLS for the next connection, or nil to keep the current one. The
+	// field may be nil.
 	Renewed func() *tls.Config
 }
 
-// Bounds of a SyslogSink.
+// These are the limits of a SyslogSink.
 const (
-	syslogFirstWait = 100 * time.Millisecond // after a connection that failed; then twice as long, and so on
-	syslogLastWait  = 5 * time.Second
-	syslogUnacked   = 10 * time.Second // a connection on which nothing is acknowledged for so long is dead (RFC 5482)
-	maxDatagram     = 65507            // bytes of a datagram in IPv4 (RFC 768, RFC 791); IPv6 has 20 more
-	maxMsgID        = 32               // RFC 5424, section 6
-	defaultTimeout  = 2 * time.Second
-	keepBuffer      = 1 << 20 // bytes; a larger buffer is not kept for another batch
+	syslogMinBackoff = 100 * time.Millisecond // backoff after a failed connection; doubles with each further failure
+	syslogMaxBackoff = 5 * time.Second
+	syslogAckTimeout = 10 * time.Second // a connection without TCP acknowledgements for this long is dead (RFC 5482)
+	maxDatagram      = 65507            // maximum UDP payload in IPv4 (RFC 768, RFC 791); IPv6 allows 20 bytes more
+	maxMsgID         = 32               // RFC 5424, section 6
+	defaultTimeout   = 2 * time.Second
+	maxKeptBuffer    = 1 << 20 // largest buffer, in bytes, that is reused for another batch
 )
 
-// syslogPRI is facility 13, log audit, and severity 6, informational, and the version of the protocol.
+// syslogPRI starts every message. It encodes facility 13 (log audit), severity 6 (informational) and the protocol
+// version.
 const syslogPRI = "<110>1 "
 
-// SyslogSink is an audit.Sink that sends each record as a message of RFC 5424, whose MSG is the line:
+// SyslogSink is an audit.Sink that sends each record as an RFC 5424 message whose MSG is the record's line:
 //
 //	<110>1 EVENTTIME NODE lockstep - EVENTNAME - {"eventVersion":...}
 //
-// EVENTNAME is cut to 32 bytes. There is no byte order mark, so the MSG is MSG-ANY: what a collector stores of it is the line,
-// byte for byte, and can be verified. Over TCP and TLS messages are framed by counting octets (RFC 6587, section 3.4.1; RFC 5425);
-// over UDP each is a datagram (RFC 5426), and a batch with a record that is larger than one is refused as a whole.
+// EVENTNAME is truncated to 32 bytes. There is no byte order mark, so the MSG is MSG-ANY. A collector therefore stores
+// the line byte for byte, and the line can be verified. Over TCP and TLS, messages are framed by octet counting (RFC
+// 6587, section 3.4.1; RFC 5425). Over UDP each message is a datagram (RFC 5426), and a batch is refused as a whole if
+// any record does not fit in a datagram.
 //
-// No collector acknowledges anything. Write returns nil when the kernel has the messages: those of the last moments before
-// a connection breaks, and any datagram, may be lost without this sink ever knowing. It does see a connection that was ended before it writes,
-// and one on which nothing is acknowledged for 10 s. It connects when there is something to write, so a collector that is
-// away when the node starts is a sink that fails, and comes back by itself.
+// Collectors do not acknowledge messages, so Write returns nil once the kernel has accepted them. Any datagram, and the
+// last messages before a connection breaks, may be lost without the sink noticing. The sink does notice a connection
+// that was closed before a write, or that has had no TCP acknowledgement for 10 s.
+//
+// The sink connects only when it has something to write. If the collector is down when the node starts, the sink fails
+// at first and later recovers on its own.
 type SyslogSink struct {
 	url     URL           // immutable
 	options SyslogOptions // immutable, with defaults filled in
 
-	// All below is owned by Write.
-	tls   *tls.Config
-	conn  *collector // nil: none
-	head  []byte
-	buf   []byte
-	ends  []int         // of the messages in buf
-	wait  time.Duration // before the next connection, once this one fails; 0: none
-	retry time.Time
-	last  error // why there is no connection before retry
+	// The remaining fields are owned by Write.
+	tls     *tls.Config
+	conn    *collectorConn // nil if not connected
+	head    []byte
+	buf     []byte
+	ends    []int         // end offset of each message in buf
+	backoff time.Duration // current reconnect backoff; 0 if the last connection was healthy
+	retry   time.Time
+	lastErr error // error to return until the time retry
 }
 
-// collector is a connection. What a collector sends is thrown away: that it ends is what there is to hear.
-type collector struct {
+// collectorConn is a connection to a syslog collector. Incoming data is discarded. The connection is read only to
+// detect that it was closed.
+type collectorConn struct {
 	net.Conn
-	held  bool          // it was alive at a later Write than its first
-	ended chan struct{} // closed when reading ended; nil: not watched
-	err   error         // written before ended is closed
+	survivedWrite bool          // the connection was still alive at a Write after its first
+	ended         chan struct{} // closed when reading stops; nil if the connection is not watched
+	err           error         // written before ended is closed
 }
 
-// OpenSyslog makes a sink of one of the kinds syslog+tcp, syslog+tls and syslog+udp.
+// OpenSyslog returns a sink for a URL of kind syslog+tcp, syslog+tls or syslog+udp.
 func OpenSyslog(u URL, o SyslogOptions) *SyslogSink {
 	if o.Timeout == 0 {
 		o.Timeout = defaultTimeout
@@ -88,11 +94,11 @@ func OpenSyslog(u URL, o SyslogOptions) *SyslogSink {
 	if o.TLS == nil {
 		o.TLS = &tls.Config{}
 	}
-	return &SyslogSink{url: u, options: o, tls: forCollector(o.TLS, u)}
+	return &SyslogSink{url: u, options: o, tls: collectorTLSConfig(o.TLS, u)}
 }
 
-// forCollector completes a configuration for the collector at u.
-func forCollector(c *tls.Config, u URL) *tls.Config {
+// collectorTLSConfig returns a copy of c with the minimum version and server name set for the collector at u.
+func collectorTLSConfig(c *tls.Config, u URL) *tls.Config {
 	c = c.Clone()
 	c.MinVersion = max(c.MinVersion, tls.VersionTLS12) // RFC 9662
 	if c.ServerName == "" {
@@ -116,13 +122,13 @@ func (s *SyslogSink) Write(b *audit.Batch) error {
 		s.drop()
 		return err
 	}
-	if cap(s.buf) > keepBuffer {
+	if cap(s.buf) > maxKeptBuffer {
 		s.buf = nil
 	}
 	return nil
 }
 
-// frame puts the messages of b into buf.
+// frame formats the records of b as syslog messages in buf.
 func (s *SyslogSink) frame(b *audit.Batch) error {
 	s.buf, s.ends = s.buf[:0], s.ends[:0]
 	start := 0
@@ -143,17 +149,18 @@ func (s *SyslogSink) frame(b *audit.Batch) error {
 	return nil
 }
 
-// appendHeader appends everything of SYSLOG-MSG before MSG.
+// appendHeader appends the part of SYSLOG-MSG that precedes MSG.
 func (s *SyslogSink) appendHeader(b, line []byte) []byte {
-	b = append(append(b, syslogPRI...), textOf(line, `"eventTime":"`)...)
+	b = append(append(b, syslogPRI...), headerValue(line, `"eventTime":"`)...)
 	b = append(append(b, ' '), s.options.Node...)
-	b = append(append(b, " lockstep - "...), textOf(line, `"eventName":"`)...)
+	b = append(append(b, " lockstep - "...), headerValue(line, `"eventName":"`)...)
 	return append(b, " - "...)
 }
 
-// textOf returns the text of a member, cut to what a header may have, and "-" when there is none. A line begins with members of
-// ours, and quotes within values are escaped, so the first place that looks like the member is the member.
-func textOf(line []byte, member string) []byte {
+// headerValue returns the string value of a JSON field, truncated to the length that a syslog header allows, or "-" if
+// the field is missing. The first textual match is the real field, because a line begins with Lockstep's own fields and
+// quotes within values are escaped.
+func headerValue(line []byte, member string) []byte {
 	_, text, _ := bytes.Cut(line, []byte(member))
 	end := 0
 	for end < len(text) && end < maxMsgID && text[end] > ' ' && text[end] < 0x7f && text[end] != '"' {
@@ -165,29 +172,29 @@ func textOf(line []byte, member string) []byte {
 	return text[:end]
 }
 
-// connect sees to it that there is a connection that is not known to be dead.
+// connect ensures that there is a connection that is not known to be dead.
 func (s *SyslogSink) connect() error {
 	if c := s.conn; c != nil {
 		err, ended := c.hasEnded()
 		if !ended {
-			c.held, s.wait = c.held || c.ended != nil, 0
+			c.survivedWrite, s.backoff = c.survivedWrite || c.ended != nil, 0
 			return nil
 		}
 		s.drop()
-		// A collector that is restarted ends the connection in good order. One that ends it otherwise, or before it can have
-		// taken anything, has most likely lost what it was sent, which must not look well.
-		if !c.held || err != io.EOF {
-			return s.failed(fmt.Errorf("the collector ended the connection: %w", err))
+		// A collector that restarts closes the connection cleanly. If the connection ends in any other way, or before
+		// the collector can have accepted anything, the sent messages were probably lost, so report a failure.
+		if !c.survivedWrite || err != io.EOF {
+			return s.backOff(fmt.Errorf("the collector ended the connection: %w", err))
 		}
 	}
 	if s.options.Now().Before(s.retry) {
-		return s.last
+		return s.lastErr
 	}
 	conn, err := s.dial()
 	if err != nil {
-		return s.failed(err)
+		return s.backOff(err)
 	}
-	s.conn = &collector{Conn: conn}
+	s.conn = &collectorConn{Conn: conn}
 	if s.url.Kind != SyslogUDP {
 		s.conn.ended = make(chan struct{})
 		go s.conn.watch()
@@ -195,10 +202,10 @@ func (s *SyslogSink) connect() error {
 	return nil
 }
 
-// failed notes why there is no connection, and when there may be the next one.
-func (s *SyslogSink) failed(err error) error {
-	s.wait = min(max(2*s.wait, syslogFirstWait), syslogLastWait)
-	s.retry, s.last = s.options.Now().Add(s.wait), err
+// backOff records a connection error and sets the time of the next attempt.
+func (s *SyslogSink) backOff(err error) error {
+	s.backoff = min(max(2*s.backoff, syslogMinBackoff), syslogMaxBackoff)
+	s.retry, s.lastErr = s.options.Now().Add(s.backoff), err
 	return err
 }
 
@@ -212,7 +219,7 @@ func (s *SyslogSink) dial() (net.Conn, error) {
 	if s.url.Kind == SyslogTLS {
 		if s.options.Renewed != nil {
 			if c := s.options.Renewed(); c != nil {
-				s.tls = forCollector(c, s.url)
+				s.tls = collectorTLSConfig(c, s.url)
 			}
 		}
 		return (&tls.Dialer{NetDialer: d, Config: s.tls}).DialContext(ctx, "tcp", s.url.Addr)
@@ -220,19 +227,19 @@ func (s *SyslogSink) dial() (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", s.url.Addr)
 }
 
-// boundUnacked bounds how long what is sent may be unacknowledged, which is a quarter of an hour otherwise.
+// boundUnacked limits how long sent data may stay unacknowledged. The default is about 15 minutes.
 func boundUnacked(_, _ string, c syscall.RawConn) error {
 	var err error
 	if controlErr := c.Control(func(fd uintptr) {
-		err = platform.BoundUnacked(fd, syslogUnacked)
+		err = platform.BoundUnacked(fd, syslogAckTimeout)
 	}); controlErr != nil {
 		return controlErr
 	}
 	return err
 }
 
-// watch reads until the collector ends the connection.
-func (c *collector) watch() {
+// watch reads until the collector closes the connection.
+func (c *collectorConn) watch() {
 	defer close(c.ended)
 	var b [512]byte
 	for c.err == nil {
@@ -240,17 +247,17 @@ func (c *collector) watch() {
 	}
 }
 
-// hasEnded reports whether the collector has ended the connection, and how.
-func (c *collector) hasEnded() (error, bool) {
+// hasEnded returns the error that ended the connection, and reports whether it has ended.
+func (c *collectorConn) hasEnded() (error, bool) {
 	select {
-	case <-c.ended: // blocks for ever when nil, and default is taken
+	case <-c.ended: // A nil channel is never ready, so the default case is taken.
 		return c.err, true
 	default:
 		return nil, false
 	}
 }
 
-// send writes what frame made.
+// send writes the messages that frame prepared.
 func (s *SyslogSink) send() error {
 	if err := s.conn.SetWriteDeadline(time.Now().Add(s.options.Timeout)); err != nil {
 		return err

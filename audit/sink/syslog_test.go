@@ -82,7 +82,7 @@ func (a *authority) pool() *x509.CertPool {
 	return pool
 }
 
-// issue makes a certificate for 127.0.0.1, as a server's or a client's.
+// issue makes a server or client certificate for 127.0.0.1.
 func (a *authority) issue(t testing.TB) tls.Certificate {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -94,20 +94,20 @@ func (a *authority) issue(t testing.TB) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// syslogd is a collector: it keeps the messages that arrive.
+// syslogd is a collector that keeps the messages it receives.
 type syslogd struct {
 	t        testing.TB
 	addr     string
 	listener net.Listener   // nil over UDP
-	packets  net.PacketConn // of UDP
+	packets  net.PacketConn // for UDP
 
-	mu       sync.Mutex
-	messages []string   // guarded by mu
-	conns    []net.Conn // guarded by mu: all that there were
-	deaf     bool       // guarded by mu: what is sent is not read
+	mu         sync.Mutex
+	messages   []string   // guarded by mu
+	conns      []net.Conn // guarded by mu; every connection ever accepted
+	notReading bool       // guarded by mu; incoming data is not read
 }
 
-// listen starts a collector; addr may be of one that was closed. Over TLS cfg is not nil.
+// listen starts a collector. addr may be the address of a closed collector. cfg is not nil for TLS.
 func listen(t testing.TB, network, addr string, cfg *tls.Config) *syslogd {
 	t.Helper()
 	s := &syslogd{t: t}
@@ -138,7 +138,7 @@ func (s *syslogd) accept() {
 		}
 		s.mu.Lock()
 		s.conns = append(s.conns, c)
-		deaf := s.deaf
+		deaf := s.notReading
 		s.mu.Unlock()
 		if !deaf {
 			go s.read(c)
@@ -197,7 +197,7 @@ func (s *syslogd) wait(n int) []string {
 	return s.got()
 }
 
-// each does something with every connection that there was, and waits for the first.
+// each waits for the first connection, then calls do for every connection ever accepted.
 func (s *syslogd) each(do func(net.Conn)) {
 	s.t.Helper()
 	wait.Until(s.t, "there is a connection", func() bool {
@@ -223,19 +223,19 @@ func (s *syslogd) close() {
 	}
 }
 
-// steady is a clock that only a test moves.
-type steady struct {
+// fakeClock is a clock that only the test advances.
+type fakeClock struct {
 	mu  sync.Mutex
 	now time.Time
 }
 
-func (c *steady) read() time.Time {
+func (c *fakeClock) read() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.now
 }
 
-func (c *steady) move(d time.Duration) {
+func (c *fakeClock) move(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.now = c.now.Add(d)
@@ -284,14 +284,14 @@ func TestSyslogMessages(t *testing.T) {
 	}
 }
 
-// Where a collector goes in good order and comes back, no record is refused; where it does not, a Write says so.
+// If a collector closes cleanly and comes back, no record is refused. If it does not close cleanly, a Write fails.
 func TestSyslogCollectorGoes(t *testing.T) {
 	closes := func(c net.Conn) { c.Close() }
 	half := func(c net.Conn) { c.(*net.TCPConn).CloseWrite() }
 	reset := func(c net.Conn) { c.(*net.TCPConn).SetLinger(0); c.Close() }
 	for name, c := range map[string]struct {
 		end    func(net.Conn)
-		before int // batches before
+		before int // batches written beforehand
 		loud   bool
 	}{
 		"in good order":      {end: closes, before: 2},
@@ -301,7 +301,7 @@ func TestSyslogCollectorGoes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := listen(t, "tcp", "127.0.0.1:0", nil)
-			clock := &steady{now: time.Now()}
+			clock := &fakeClock{now: time.Now()}
 			s := openSyslog(t, SyslogTCP, d.addr, SyslogOptions{Now: clock.read})
 			for range c.before {
 				must(t, write(s, aLine))
@@ -317,7 +317,7 @@ func TestSyslogCollectorGoes(t *testing.T) {
 				if err := write(s, aLine); err == nil {
 					t.Error("it connects again at once")
 				}
-				clock.move(syslogFirstWait)
+				clock.move(syslogMinBackoff)
 				must(t, write(s, aLine))
 			}
 			d.wait(c.before + 1)
@@ -327,7 +327,7 @@ func TestSyslogCollectorGoes(t *testing.T) {
 
 func TestSyslogCollectorIsAway(t *testing.T) {
 	d := listen(t, "tcp", "127.0.0.1:0", nil)
-	clock := &steady{now: time.Now()}
+	clock := &fakeClock{now: time.Now()}
 	s := openSyslog(t, SyslogTCP, d.addr, SyslogOptions{Now: clock.read})
 	d.close()
 	dials := 0
@@ -341,23 +341,23 @@ func TestSyslogCollectorIsAway(t *testing.T) {
 		}
 		clock.move(100 * time.Millisecond)
 	}
-	if dials < 6 || dials > 12 || s.wait != syslogLastWait {
-		t.Errorf("%d dials, waits %v", dials, s.wait)
+	if dials < 6 || dials > 12 || s.backoff != syslogMaxBackoff {
+		t.Errorf("%d dials, waits %v", dials, s.backoff)
 	}
 	d = listen(t, "tcp", d.addr, nil)
-	clock.move(syslogLastWait)
+	clock.move(syslogMaxBackoff)
 	must(t, write(s, aLine), write(s, aLine))
 	d.wait(2)
-	if s.wait != 0 {
-		t.Errorf("waits %v after the collector came back", s.wait)
+	if s.backoff != 0 {
+		t.Errorf("waits %v after the collector came back", s.backoff)
 	}
 }
 
-// A collector that does not read makes Write fail, not hang for ever.
+// A collector that does not read makes Write fail instead of hanging forever.
 func TestSyslogSlowCollector(t *testing.T) {
 	d := listen(t, "tcp", "127.0.0.1:0", nil)
 	d.mu.Lock()
-	d.deaf = true
+	d.notReading = true
 	d.mu.Unlock()
 	s := openSyslog(t, SyslogTCP, d.addr, SyslogOptions{Timeout: 20 * time.Millisecond})
 	line := strings.Repeat("x", 1<<20)
@@ -397,7 +397,8 @@ func TestSyslogCertificates(t *testing.T) {
 			d := listen(t, "tcp", "127.0.0.1:0", c.server)
 			s := openSyslog(t, SyslogTLS, d.addr, SyslogOptions{TLS: c.client})
 			var err error
-			wait.Until(t, "a write is refused", func() bool { // TLS 1.3 tells a client late that its certificate is not taken
+			// In TLS 1.3 a client learns late that its certificate was rejected.
+			wait.Until(t, "a write is refused", func() bool {
 				err = write(s, aLine)
 				return err != nil
 			})
@@ -411,7 +412,7 @@ func TestSyslogCertificates(t *testing.T) {
 	}
 }
 
-// A collector that ends every connection at once is one that fails, seldom tried.
+// A collector that closes every connection at once counts as failing and is retried only rarely.
 func TestSyslogCollectorThatTakesNothing(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -425,7 +426,7 @@ func TestSyslogCollectorThatTakesNothing(t *testing.T) {
 			c.Close()
 		}
 	}()
-	clock := &steady{now: time.Now()}
+	clock := &fakeClock{now: time.Now()}
 	s := openSyslog(t, SyslogTCP, l.Addr().String(), SyslogOptions{Now: clock.read})
 	failures := 0
 	wait.Until(t, "it waits as long as it may", func() bool {
@@ -436,7 +437,7 @@ func TestSyslogCollectorThatTakesNothing(t *testing.T) {
 			failures++
 		}
 		clock.move(100 * time.Millisecond)
-		return s.wait == syslogLastWait
+		return s.backoff == syslogMaxBackoff
 	})
 	if failures < 10 {
 		t.Errorf("%d writes failed", failures)
@@ -463,7 +464,7 @@ func TestSyslogDatagrams(t *testing.T) {
 	wait.Until(t, "the kernel tells that nobody listens", func() bool { return write(s, aLine) != nil })
 }
 
-// Whatever a caller asks for, its record fits into a datagram: none can stop a node that requires this sink.
+// The record of any request fits into a datagram, so no caller can stop a node that requires this sink.
 func TestEveryRecordFitsIntoADatagram(t *testing.T) {
 	d := listen(t, "udp", "127.0.0.1:0", nil)
 	l, err := audit.New(audit.Options{Sinks: []audit.Sink{openSyslog(t, SyslogUDP, d.addr, SyslogOptions{Node: strings.Repeat("n", 64)})}, Node: "n"})
@@ -478,7 +479,8 @@ func TestEveryRecordFitsIntoADatagram(t *testing.T) {
 	d.close()
 }
 
-// What a collector has is the node's trail, and what it missed while it was away is explained to who verifies it.
+// The messages at a collector are the node's trail, and verification explains the records that the collector missed
+// while it was down.
 func TestSyslogTrailVerifies(t *testing.T) {
 	d := listen(t, "tcp", "127.0.0.1:0", nil)
 	sink := openSyslog(t, SyslogTCP, d.addr, SyslogOptions{})
@@ -492,11 +494,11 @@ func TestSyslogTrailVerifies(t *testing.T) {
 		}
 	}
 	append3()
-	d.wait(4) // with AuditStarted
+	d.wait(4) // including AuditStarted
 	messages := d.got()
 	wait.Until(t, "nothing is being written", func() bool { return l.Stats().Sinks[1].Queue == 0 })
 	d.close()
-	<-sink.conn.ended // what is written before the end is seen is lost, and nobody can know
+	<-sink.conn.ended // A record written before the sink sees the close is lost undetectably.
 	healthy := func() bool { return l.Stats().Sinks[1].Healthy }
 	wait.Until(t, "the sink misses records", func() bool { append3(); return !healthy() })
 	d = listen(t, "tcp", d.addr, nil)

@@ -1,8 +1,8 @@
-// Package sink holds the sinks of audit records that are not files of the node: collectors of syslog, and standard output. Files
-// are package audit's own.
+// Package sink implements the audit sinks other than local files: syslog collectors and standard output. File sinks are
+// in package audit.
 //
-// It promises that a sink says no more than it knows: see SyslogSink about what a collector acknowledges. The invariant that matters most:
-// if a part of a batch was certainly not taken, the batch is refused, so that the trail tells of it.
+// A sink never claims more than it knows. See SyslogSink for the limits of syslog acknowledgements. If any part of a
+// batch was certainly not delivered, the sink fails the whole batch, so that the trail records the loss.
 package sink
 
 import (
@@ -17,7 +17,7 @@ import (
 	"strings"
 )
 
-// Kinds of a URL.
+// These are the values of URL.Kind.
 const (
 	File      = "file"
 	Stdout    = "stdout"
@@ -28,7 +28,7 @@ const (
 
 const maxURL = 4096 // bytes
 
-// URL says where records go:
+// URL names the destination of a sink:
 //
 //	file:/var/log/lockstep/audit.jsonl
 //	stdout:
@@ -36,18 +36,19 @@ const maxURL = 4096 // bytes
 //	syslog+tls://host:port?ca_file=/path&cert_file=/path&key_file=/path
 //	syslog+udp://host:port
 //
-// Of the query everything may be left out. Values in it are escaped as in any URL; the path of a file is not.
+// All query parameters are optional. Their values are escaped as in any URL, but the path of a file sink is not
+// escaped.
 type URL struct {
 	Kind string
-	Path string // of a file: absolute, cleaned
-	Addr string // of syslog: host:port
+	Path string // absolute, cleaned path of a file sink
+	Addr string // host:port of a syslog collector
 
-	CAFile   string // PEM file of the CAs that the collector's certificate must chain to; "": those of the system
+	CAFile   string // PEM file of the CAs that the collector's certificate must chain to; "" for the system's CAs
 	CertFile string // PEM file of this node's certificate
-	KeyFile  string // PEM file of its key
+	KeyFile  string // PEM file of the certificate's key
 }
 
-// String returns the name of the sink: the URL without what only connecting needs.
+// String returns the name of the sink, which is the URL without its TLS parameters.
 func (u URL) String() string {
 	switch u.Kind {
 	case File:
@@ -55,13 +56,13 @@ func (u URL) String() string {
 	case Stdout:
 		return "stdout:"
 	default:
-		return u.Kind + "://" + strings.ReplaceAll(u.Addr, "%", "%25") // of an IPv6 zone
+		return u.Kind + "://" + strings.ReplaceAll(u.Addr, "%", "%25") // Escape the "%" of an IPv6 zone.
 	}
 }
 
-var hostName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,251}[A-Za-z0-9])?$`)
+var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,251}[A-Za-z0-9])?$`)
 
-// Parse reads the URL of a sink. A comma is refused: names are listed with commas between them.
+// Parse parses the URL of a sink. It rejects commas, because sink names appear in comma-separated lists.
 func Parse(text string) (URL, error) {
 	if len(text) > maxURL {
 		return URL{}, fmt.Errorf("a URL of a sink has at most %d bytes", maxURL)
@@ -100,7 +101,7 @@ func (u *URL) parseSyslog(text string) error {
 	n, err := strconv.ParseUint(port, 10, 16)
 	ip, ipErr := netip.ParseAddr(host)
 	switch {
-	case ipErr != nil && !hostName.MatchString(host), ip.Zone() != "" && !hostName.MatchString(ip.Zone()):
+	case ipErr != nil && !hostNamePattern.MatchString(host), ip.Zone() != "" && !hostNamePattern.MatchString(ip.Zone()):
 		return fmt.Errorf("name the collector: %s://host:port", u.Kind)
 	case err != nil || n == 0 || port[0] == '0':
 		return fmt.Errorf("name the port of the collector: %s://host:port", u.Kind)

@@ -7,46 +7,46 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// Records of the trail about itself, with their serviceEventDetails.
+// These types hold the serviceEventDetails of the records that the trail writes about itself.
 type (
-	started struct {
+	startedEvent struct {
 		PreviousSeq  uint64 `json:"previousSeq"`
 		PreviousHash hash   `json:"previousHash"`
 		Found        uint64 `json:"foundSeq"`
 		Clean        bool   `json:"clean"`
 	}
-	stopped struct{}
-	head    struct {
+	stoppedEvent struct{}
+	headEvent    struct {
 		ClusterID string            `json:"clusterId"`
 		Seq       uint64            `json:"headSeq"`
 		Hash      hash              `json:"headHash"`
-		Time      int64             `json:"headTime"` // ms since 1970
+		Time      int64             `json:"headTime"` // Unix milliseconds
 		PublicKey ed25519.PublicKey `json:"publicKey"`
 		Signature []byte            `json:"signature"`
 	}
-	missed struct {
+	missedEvent struct {
 		Sink      string `json:"sink"`
 		AfterSeq  uint64 `json:"afterSeq"`
 		AfterHash hash   `json:"afterHash"`
 		From      uint64 `json:"fromSeq"`
 		To        uint64 `json:"toSeq"`
-		by        uint64 // its own number
+		by        uint64 // sequence number of this record
 	}
-	removed struct {
+	removedEvent struct {
 		Sink     string `json:"sink"`
 		File     string `json:"file"`
 		LastSeq  uint64 `json:"lastSeq"`
 		LastHash hash   `json:"lastHash"`
 	}
-	anchorFound struct {
+	anchorFoundEvent struct {
 		Seq     uint64 `json:"anchorSeq"`
 		Hash    hash   `json:"anchorHash"`
-		Time    int64  `json:"anchorTime"` // ms since 1970
+		Time    int64  `json:"anchorTime"` // Unix milliseconds
 		Missing uint64 `json:"missing"`
 	}
 )
 
-// hash is a chain.Hash in JSON.
+// hash is a chain.Hash that can be decoded from JSON.
 type hash chain.Hash
 
 func (h *hash) UnmarshalText(text []byte) error {
@@ -63,17 +63,17 @@ func (l *line) event() (any, error) {
 	var e any
 	switch l.name {
 	case "AuditStarted":
-		e = &started{}
+		e = &startedEvent{}
 	case "AuditStopped":
-		return &stopped{}, nil
+		return &stoppedEvent{}, nil
 	case "AuditHead":
-		e = &head{}
+		e = &headEvent{}
 	case "AuditRecordsMissed":
-		e = &missed{by: l.link.Seq}
+		e = &missedEvent{by: l.link.Seq}
 	case "AuditFileRemoved":
-		e = &removed{}
+		e = &removedEvent{}
 	case "AuditAnchorFound":
-		e = &anchorFound{}
+		e = &anchorFoundEvent{}
 	default:
 		return nil, nil
 	}

@@ -11,18 +11,19 @@ import (
 
 const other = "file:/mnt/audit.jsonl"
 
-// base is 10 records of a node with a head, so 11.
+// base returns a node's trail of 10 records followed by a head, 11 in all.
 func base() *trail { return newTrail("n1").started(true, "b1").calls(9).head() }
 
-// without is the trail without records from to to.
+// without returns the trail's text without the records in the range [from, to].
 func (t *trail) without(from, to uint64) string { return t.text(1, from-1) + t.text(to+1, t.seq) }
 
-// A sink that failed lacks records: its files are taken with the record that says so, and refused without.
+// The files of a sink that failed lack records. They are accepted with the record that reports the loss, and refused
+// without it.
 func TestMissedRecords(t *testing.T) {
 	tr := base().calls(5).missed(file, 11).calls(3).head()
 	accepted(t, Options{}, []string{tr.without(12, 16)}, `the sink "`+file+`" failed: records 12 to 16 are not in these files`)
 	accepted(t, Options{Sink: file}, []string{tr.without(12, 16)})
-	// Some of them stand all the same, the last one torn.
+	// Some of the missed records are present anyway, and the last of them is torn.
 	accepted(t, Options{}, []string{tr.text(1, 13) + tr.lines[13][:100] + "\n" + tr.text(17, tr.seq)}, "records 14 to 16 are not in these files", "in the middle of a record")
 	accepted(t, Options{}, []string{tr.text(1, 16) + tr.text(17, tr.seq)})
 	refused(t, Options{}, []string{tr.text(1, 13) + tr.lines[13][1:] + "\n" + tr.text(17, tr.seq)}, 14, "not one JSON object")
@@ -32,16 +33,16 @@ func TestMissedRecords(t *testing.T) {
 	refused(t, Options{}, []string{tr.without(11, 16)}, 11, "records 11 to 16 are missing")
 	refused(t, Options{Sink: syslog}, []string{tr.without(12, 16)}, 12, "of the sink")
 	lines := strings.Split(tr.without(12, 16), "\n")
-	lines[10] = again(lines[10], "AuditHead", "AuditHeaD")
+	lines[10] = tamper(lines[10], "AuditHead", "AuditHeaD")
 	refused(t, Options{}, []string{strings.Join(lines, "\n")}, 11, "names another record 11")
 
-	// Without losses of this sink, what another one lost explains nothing.
+	// The losses of another sink do not explain a gap in this sink.
 	elsewhere := base().calls(5).missed(syslog, 11).calls(3)
 	refused(t, Options{Sink: file}, []string{elsewhere.without(12, 16)}, 12, "says so of the sink")
 	accepted(t, Options{Sink: syslog}, []string{elsewhere.without(12, 16)})
 	both := base().calls(5).missed(syslog, 11).calls(3).missed(file, 17).calls(2)
 	refused(t, Options{}, []string{both.text(1, 11) + both.text(17, 17) + both.text(21, both.seq)}, 18, "taken for those of")
-	// Two sinks come back at once.
+	// Two sinks recover at the same time.
 	together := base().calls(5).missed(syslog, 11).missedTo(file, 12, 16).calls(3)
 	accepted(t, Options{Sink: file}, []string{together.without(13, 16)})
 	accepted(t, Options{Sink: syslog}, []string{together.without(12, 16)})
@@ -70,7 +71,7 @@ func TestMissedRecordsSayTheTruth(t *testing.T) {
 	earlier := base().calls(5).missed(file, 11).calls(4)
 	earlier.missed(file, 13).calls(1)
 	refused(t, Options{}, []string{earlier.text(1, 11) + earlier.text(17, 18) + earlier.text(22, earlier.seq)}, 22, "which is not here")
-	// What is remembered is bounded: which record came long before is not asked.
+	// The verifier's memory is bounded, so it does not check a reference to a much earlier record.
 	tr := base()
 	after := tr.seq
 	tr.calls(2*recentSize+5).missed(file, after).calls(1)
@@ -95,20 +96,22 @@ func TestRetention(t *testing.T) {
 	refused(t, Options{}, []string{tr.text(11, tr.seq)}, 1, "records 1 to 10 are missing")
 	refused(t, Options{}, []string{tr.text(13, tr.seq)}, 1, "records 1 to 12 are missing")
 
-	// Two sinks deleted files that ended alike; what one of them missed says whose files these are.
+	// Two sinks deleted files that ended at the same record. The records that one of them missed identify the sink of
+	// these files.
 	two := base().calls(5).removed(syslog, 11).removed(file, 11).calls(3).missed(file, 18).calls(1).head()
 	accepted(t, Options{}, []string{two.text(12, 18) + two.text(22, two.seq)}, "retention deleted", "19 to 21 are not in")
 
-	// A fault behind it is still the first one, and a beginning that nothing explains comes before it.
+	// A later fault is still reported as the first fault, and an unexplained beginning takes precedence over it.
 	faulty := tr.text(12, 14) + tr.text(16, tr.seq)
 	refused(t, Options{}, []string{faulty}, 15, "missing here")
 	refused(t, Options{}, []string{tr.text(13, 14) + tr.text(16, tr.seq)}, 1, "records 1 to 12 are missing")
 
-	// The sink failed between the file that was deleted and this one.
+	// The sink failed between the deleted file and this file.
 	failed := base().calls(5).missed(syslog, 9).missedTo(file, 11, 16).removed(file, 11).head()
 	accepted(t, Options{}, []string{failed.text(17, failed.seq)}, "retention deleted the file before")
 	refused(t, Options{Sink: syslog}, []string{failed.text(17, failed.seq)}, 1, "records 1 to 16 are missing")
-	beyond := base().calls(5).missed(file, 11).removed(file, 13).head() // it holds some that it had not acknowledged
+	// The deleted file held records that the sink had not acknowledged.
+	beyond := base().calls(5).missed(file, 11).removed(file, 13).head()
 	accepted(t, Options{}, []string{beyond.text(17, beyond.seq)}, "retention deleted the file before")
 	for name, last := range map[string]uint64{"before": 10, "here": 17} {
 		wrong := base().calls(5).missed(file, 11).removed(file, last).head()
@@ -117,7 +120,7 @@ func TestRetention(t *testing.T) {
 		}
 	}
 
-	// A sink that took nothing before says so.
+	// A sink that accepted no earlier record reports this.
 	late := base().missed(syslog, 0).calls(1).head()
 	accepted(t, Options{}, []string{late.text(12, late.seq)}, "the sink had taken none of them")
 	refused(t, Options{Sink: file}, []string{late.text(12, late.seq)}, 1, "records 1 to 11 are missing")
@@ -137,7 +140,7 @@ func TestUncleanStop(t *testing.T) {
 	refused(t, Options{}, []string{tr.text(1, 12) + torn + "\n" + tr.text(14, tr.seq)}, 13, "in the middle of a record")
 	refused(t, Options{Partial: true}, []string{tr.lines[11][9:] + "\n" + tr.text(13, tr.seq)}, 12, "not one JSON object")
 	accepted(t, Options{Partial: true}, []string{torn + "\n" + tr.text(14, tr.seq)}, "what stands before record 14 is no record")
-	// A damaged record before a torn line is named, not the line.
+	// If a damaged record precedes a torn line, the fault names the record, not the line.
 	refused(t, Options{}, []string{tr.text(1, 12) + strings.Replace(tr.lines[12], "Encrypt", "Decrypt", 1) + "\n" + torn + "\n" + tr.text(14, tr.seq)}, 13, "it was altered")
 
 	orderly := base().stopped().started(true, "b1").calls(1).head()
@@ -146,12 +149,13 @@ func TestUncleanStop(t *testing.T) {
 	wrong := base()
 	wrong.event("AuditStarted", `"previousSeq":10,"previousHash":"%s","clean":false,"bootId":""`, wrong.prev).calls(1)
 	refused(t, Options{}, []string{wrong.all()}, 12, "name another record before it")
-	// A file that holds only the beginning of a record tells nothing, and one of garbage is refused.
+	// A file that holds only the beginning of a record is no fault. A file of garbage is refused.
 	accepted(t, Options{}, []string{tr.all(), torn}, "b.jsonl: the line ends in the middle of a record")
 	refused(t, Options{}, []string{"garbage\n"}, 0, "not one JSON object")
 }
 
-// After an unclean stop the node goes on from what its first sink has: another one may have had more, and keeps it.
+// After an unclean stop the node continues from the last record of its first sink. Another sink may have had more
+// records, and keeps them.
 func TestSinkThatWasAhead(t *testing.T) {
 	dead := base().calls(6)
 	tr := dead.fork(13).started(false, "b2").calls(9).head()
@@ -162,7 +166,7 @@ func TestSinkThatWasAhead(t *testing.T) {
 	}
 	accepted(t, Options{}, []string{dead.all() + `{"torn` + "\n" + tr.text(14, tr.seq)})
 	accepted(t, Options{Partial: true}, []string{dead.text(14, 14) + tr.text(14, tr.seq)}, "record 14 is in these files only")
-	// It must be an unclean start, at a record that stands here.
+	// The start must be unclean and must continue from a record that is in these files.
 	clean := dead.fork(13).started(true, "b2").calls(9)
 	refused(t, Options{}, []string{dead.all() + clean.text(14, clean.seq)}, 14, "stands after record 17")
 	refused(t, Options{}, []string{dead.all() + tr.text(15, tr.seq)}, 15, "stands after record 17")
@@ -174,7 +178,8 @@ func TestSinkThatWasAhead(t *testing.T) {
 	refused(t, Options{}, []string{dead.all(), again.all()}, 1, "began a new chain")
 }
 
-// A start says first what sinks lack that have less than another one, and all of it again when no sink took it.
+// A start first records the gaps of sinks that are behind another sink. It repeats all of these records if no sink
+// accepted them.
 func TestStartOfSeveralSinks(t *testing.T) {
 	torn := `{"eventTime":"2026-11-26T20:00` + "\n"
 	tr := base().calls(6)
@@ -194,7 +199,7 @@ func TestStartOfSeveralSinks(t *testing.T) {
 	accepted(t, Options{Sink: file}, []string{missing}, "the start behind it is among the records", "records 19 to 22 are not in")
 	refused(t, Options{Sink: file}, []string{strings.Replace(missing, torn, torn[1:], 1)}, 19, "not one JSON object")
 	refused(t, Options{Sink: file}, []string{gone.text(1, 17) + torn + gone.text(18, 18) + gone.text(24, gone.seq)}, 0, "in the middle of a record")
-	// No start comes.
+	// No start follows.
 	noStart := tr.fork(17).missed(syslog, 13).calls(2)
 	refused(t, Options{}, []string{noStart.text(1, 17) + torn + noStart.text(18, noStart.seq)}, 0, "in the middle of a record")
 	refused(t, Options{}, []string{noStart.text(1, 17) + torn + noStart.text(18, 18)}, 0, "in the middle of a record")
@@ -222,7 +227,7 @@ func TestOlderRelease(t *testing.T) {
 	refused(t, Options{}, []string{old}, 0, "no line of this node is chained")
 }
 
-// A record that the checkpoint names may be among those that the sink missed, once a head signs that.
+// The record that the checkpoint names may be among the records that the sink missed, once a head has signed the loss.
 func TestAnchorAmongTheMissed(t *testing.T) {
 	tr := base().calls(5).missed(file, 11).calls(3)
 	o := Options{Checkpoint: tr.checkpoint(14)}
@@ -251,10 +256,11 @@ func TestRemarksAreBounded(t *testing.T) {
 	}
 }
 
-// What is wrong with a number or a name of the record before is said of the record that has it, also at either end.
+// A wrong sequence number or previous hash is reported at the record that contains it, also for the first and the last
+// record.
 func TestPlaces(t *testing.T) {
 	tr := base().calls(1).head()
-	// put has record seq with another place in the chain, and the rest as it was.
+	// put returns the trail with another chain link in record seq and everything else unchanged.
 	put := func(seq uint64, l chain.Link) string {
 		lines := append([]string{}, tr.lines...)
 		lines[seq-1] = relink(lines[seq-1], l.Seq, l.Prev)
@@ -266,7 +272,7 @@ func TestPlaces(t *testing.T) {
 	refused(t, Options{}, []string{put(1, chain.Link{Seq: 1, Prev: chain.Hash{1}})}, 1, "names one before it")
 	refused(t, Options{}, []string{put(tr.seq, chain.Link{Seq: tr.seq, Prev: chain.Hash{1}})}, tr.seq, "does not name the record before it")
 	changed := func(tr *trail, seq uint64) string {
-		return tr.text(1, seq-1) + again(tr.lines[seq-1], `"e-`, `"x-`) + "\n" + tr.text(seq+1, tr.seq)
+		return tr.text(1, seq-1) + tamper(tr.lines[seq-1], `"e-`, `"x-`) + "\n" + tr.text(seq+1, tr.seq)
 	}
 	refused(t, Options{}, []string{changed(tr, 12)}, 12, "stands in the place of another")
 	noHead := base().calls(2)

@@ -17,8 +17,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// late is a sink whose opening waits until a test lets it go on.
-func late(t *testing.T, path string) (s audit.Sink, arrive func()) {
+// openLateSink returns a sink whose opening blocks until the test calls arrive.
+func openLateSink(t *testing.T, path string) (s audit.Sink, arrive func()) {
 	t.Helper()
 	hang := make(chan struct{})
 	s, err := audit.Open("file:"+path, time.Millisecond, func() (audit.Sink, error) {
@@ -31,15 +31,15 @@ func late(t *testing.T, path string) (s audit.Sink, arrive func()) {
 	return s, func() { close(hang) }
 }
 
-// A file that cannot be opened at the start counts as a sink that fails. When it comes it is told what it lacks, and neither its trail nor
-// that of another sink has a fault then, whichever of them had the end of the chain.
+// A file that cannot be opened at the start counts as a failing sink. Once it opens, it gets a record of what it
+// missed. Neither its trail nor another sink's then has a fault, whichever of them had the end of the chain.
 func TestSinksThatComeLate(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		files   []string // with the records of an earlier run; the first is late now
+		files   []string // files with the records of an earlier run; the first opens late
 		require int
-		serves  bool // before it comes
-		ahead   bool // the late one has records that the other lacks
+		serves  bool // The log accepts records before the late sink opens.
+		ahead   bool // The late sink has records that the other lacks.
 	}{
 		{"the only sink", []string{"one"}, 1, false, false},
 		{"one of two", []string{"one", "two"}, 1, true, false},
@@ -82,7 +82,7 @@ func TestSinksThatComeLate(t *testing.T) {
 				n.must(l.Close())
 			}
 
-			first, arrive := late(t, at("one"))
+			first, arrive := openLateSink(t, at("one"))
 			sinks := []audit.Sink{first}
 			for _, name := range c.files[1:] {
 				sinks = append(sinks, open(name))
@@ -96,7 +96,9 @@ func TestSinksThatComeLate(t *testing.T) {
 				t.Error("the log knows what the late one has")
 			}
 			arrive()
-			wait.Until(t, "the log to get there", func() bool { return l.Healthy() == nil && l.Stats().Sinks[0].Healthy })
+			wait.Until(t, "the log to get there", func() bool {
+				return l.Healthy() == nil && l.Stats().Sinks[0].Healthy
+			})
 			if _, all := l.Found(); !all || n.foundSeq() < n.head.Seq {
 				t.Errorf("the files had records up to %d, and %d was signed", n.foundSeq(), n.head.Seq)
 			}
@@ -115,7 +117,7 @@ func TestSinksThatComeLate(t *testing.T) {
 	}
 }
 
-// A sink that fails after it was late is tried again.
+// A sink whose late opening fails is retried.
 func TestLateSinkFailsFirst(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
 	hang, tries := make(chan struct{}), 0

@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// What a line that is no record is, besides what chain.Record.Read says.
+// These errors, in addition to those of chain.Record.Read, say why a line is not a record.
 var (
 	errTorn      = errors.New("the line ends in the middle of a record")
 	errNode      = errors.New("the last member of the line names no node")
@@ -19,31 +19,31 @@ var (
 	errLong      = errors.New("the line is longer than 1 MiB")
 )
 
-// line is what is read of a record.
+// line holds the parsed parts of a record.
 type line struct {
 	link    chain.Link
-	altered bool // it is not the line that was hashed
+	altered bool // the line does not match its hash
 	node    string
 	id      string // eventID
 	name    string // eventName
 	time    time.Time
-	service bool   // an event of the trail's own: of eventSource lockstep and eventType AwsServiceEvent
-	details []byte // serviceEventDetails of those, not shared
+	service bool   // an event about the trail itself, with eventSource lockstep and eventType AwsServiceEvent
+	details []byte // a private copy of serviceEventDetails, if service is set
 }
 
-// parse reads a line, given without its newline. With errUnchained, node is read all the same.
+// parse parses a line, given without its newline. With errUnchained, l.node is still set.
 func parse(b []byte) (l line, err error) {
 	var r chain.Record
 	if err := r.Read(b); err != nil {
-		if torn(b) {
+		if isTruncated(b) {
 			err = errTorn
 		}
 		return l, err
 	}
-	if l.node = string(r.Node); !plain(l.node, maxNode) {
+	if l.node = string(r.Node); !isPrintable(l.node, maxNodeName) {
 		return l, errNode
 	}
-	if l.id = string(r.EventID); !plain(l.id, maxID) {
+	if l.id = string(r.EventID); !isPrintable(l.id, maxID) {
 		l.id = ""
 	}
 	l.name = string(r.Name)
@@ -60,17 +60,19 @@ func parse(b []byte) (l line, err error) {
 	return l, nil
 }
 
-// torn reports whether a line that cannot be read is the beginning of a record.
-func torn(b []byte) bool {
+// isTruncated reports whether an unparsable line is the beginning of a record.
+func isTruncated(b []byte) bool {
 	var object json.RawMessage
 	return bytes.HasPrefix(b, []byte{'{'}) && !chain.Ended(b) && json.NewDecoder(bytes.NewReader(b)).Decode(&object) == io.ErrUnexpectedEOF
 }
 
-// run tells the runs of a node apart: a record of the trail about itself has an eventID that begins with a random number of its run.
-func (l *line) run() string { return l.id[:max(0, strings.LastIndexByte(l.id, '-'))] }
+// runID identifies the run of the node that wrote a record about the trail itself. The eventID of such a record begins
+// with a random number that is chosen for each run.
+func (l *line) runID() string { return l.id[:max(0, strings.LastIndexByte(l.id, '-'))] }
 
-// plain reports whether s has 1 to most bytes and may be shown as it is: a trail may be anybody's.
-func plain(s string, most int) bool {
+// isPrintable reports whether s has 1 to most bytes and is safe to display. The trail may come from an untrusted
+// source.
+func isPrintable(s string, most int) bool {
 	for _, c := range []byte(s) {
 		if c <= ' ' || c > '~' {
 			return false

@@ -21,7 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/verify"
 )
 
-// clock is a time that a test moves.
+// clock is a fake clock that the test advances.
 type clock struct {
 	mu  sync.Mutex
 	now time.Time // guarded by mu
@@ -40,7 +40,7 @@ func (c *clock) move(d time.Duration) {
 	c.now = c.now.Add(d)
 }
 
-// signer is a node that is unsealed.
+// signer signs heads as an unsealed node does.
 type signer struct{ key ed25519.PrivateKey }
 
 func (s signer) Sign(seq uint64, hash chain.Hash, at time.Time) (chain.Head, ed25519.PublicKey, []byte) {
@@ -48,7 +48,7 @@ func (s signer) Sign(seq uint64, hash chain.Hash, at time.Time) (chain.Head, ed2
 	return h, s.key.Public().(ed25519.PublicKey), h.Sign(s.key)
 }
 
-// faulty is a file sink whose writes fail as a test says. A failing write leaves a part of the batch in the file.
+// faulty is a file sink whose write failures the test controls. A failing write leaves part of the batch in the file.
 type faulty struct {
 	*audit.FileSink
 	path string
@@ -83,12 +83,13 @@ func (f *faulty) Write(b *audit.Batch) error {
 		return f.FileSink.Write(b)
 	}
 	size := len(b.Lines) * part / 1000
-	_ = f.FileSink.Write(&audit.Batch{Lines: b.Lines[:size]}) // the next one ends a torn line, as after a fault
+	// The next write terminates the torn line, as it does after a real failure.
+	_ = f.FileSink.Write(&audit.Batch{Lines: b.Lines[:size]})
 	f.Reopen()
 	return errors.New("no space left on device")
 }
 
-// node is a log with two sinks whose files are in directories of their own.
+// node is a log with two file sinks, each in its own directory.
 type node struct {
 	t     testing.TB
 	dir   string
@@ -138,24 +139,25 @@ func (n *node) calls(count int) {
 	}
 }
 
-// keepFiles ends rotation until the next start, so that the records from now on are in one file. Where a file ends otherwise depends on
-// how far one sink lags behind the other.
+// keepFiles disables rotation until the next start, so that all further records are in one file. Otherwise the end of a
+// file depends on how far one sink lags behind the other.
 func (n *node) keepFiles() {
 	for _, s := range n.sinks {
 		s.kept.Store(true)
 	}
 }
 
-// sign signs a head, and notes it when the log says that it is in a sink.
+// sign signs a head, and remembers it if the log reports that a sink has it.
 func (n *node) sign() {
 	if h, signed, err := n.log.SignHead(); err == nil && signed {
 		n.head = h
 	}
 }
 
-// settle waits until every sink that works has everything: a batch is settled when one of them has it.
+// settle waits until every working sink has every record. The log itself considers a batch written once a single sink
+// has it.
 func (n *node) settle() {
-	n.clock.move(2 * time.Second) // a sink that failed is tried again
+	n.clock.move(2 * time.Second) // This lets the log retry a failed sink.
 	n.calls(1)
 	for end := time.Now().Add(20 * time.Second); ; <-time.After(time.Millisecond) {
 		waits := false
@@ -171,7 +173,7 @@ func (n *node) settle() {
 	}
 }
 
-// repair makes both sinks work, and lets each say what it missed.
+// repair makes both sinks work, and lets each record which records it missed.
 func (n *node) repair() {
 	for _, s := range n.sinks {
 		s.set(false, 0)
@@ -180,7 +182,7 @@ func (n *node) repair() {
 	n.settle()
 }
 
-// die leaves the log as it is and goes on with what its files have, torn at the end by cut bytes of each.
+// die simulates a crash. It abandons the log and continues with the contents of its files, each truncated by cut bytes.
 func (n *node) die(cut ...int) {
 	n.settle()
 	saved := n.dir + ".then"
@@ -204,7 +206,7 @@ func (n *node) die(cut ...int) {
 	n.open()
 }
 
-// age has retention delete every file but the one that is written.
+// age makes retention delete every file except the active file.
 func (n *node) age() {
 	for end := time.Now().Add(20 * time.Second); len(n.files("a"))+len(n.files("b")) > 2; <-time.After(time.Millisecond) {
 		n.clock.move(2 * time.Hour)
@@ -234,16 +236,17 @@ func (n *node) verify(sink int) *verify.Report {
 	return r
 }
 
-// Whatever happens to its sinks and to its process, what a log writes is taken, once all of them work again and a head is
-// signed; and what is changed in that afterwards is not.
+// Whatever happens to a log's sinks and process, its files verify once all sinks work again and a head is signed. Any
+// later change to the files is detected.
 func TestLogVerifies(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		n := newNode(t, filepath.Join(t.TempDir(), "n1"))
 		defer func() { n.log.Close() }()
 		n.calls(3)
 		n.sign()
-		// What one sink's files have may be explained in it by a record that only the other one has signed, or by a part of a batch
-		// that says what both missed: then nobody can tell, by these files alone, who wrote that before the node was stopped.
+		// A gap in one sink's files may be explained by a record that is signed only in the other sink, or by part of a
+		// batch that reports the losses of both. These files alone then cannot show who wrote the explanation before
+		// the node stopped.
 		unsure := false
 		for range rapid.IntRange(3, 12).Draw(rt, "steps") {
 			s := n.sinks[rapid.IntRange(0, 1).Draw(rt, "sink")]
@@ -275,7 +278,7 @@ func TestLogVerifies(t *testing.T) {
 				n.repair()
 				unsure = false
 				n.sign()
-				n.calls(3) // not more than these are torn or lost: the head stays
+				n.calls(3) // At most these records are torn or lost, so the head survives.
 				n.die(rapid.IntRange(0, 400).Draw(rt, "cut a"), rapid.IntRange(0, 400).Draw(rt, "cut b"))
 				n.anchorFound()
 			}
@@ -296,7 +299,7 @@ func TestLogVerifies(t *testing.T) {
 	})
 }
 
-// damage changes one bit of a record, and restores it.
+// damage flips one bit of a record, and then restores it.
 func (n *node) damage(rt *rapid.T) {
 	for i, sink := range []string{"a", "b"} {
 		var whole []byte
@@ -317,7 +320,7 @@ func (n *node) damage(rt *rapid.T) {
 			start := bytes.LastIndexByte(b[:at], '\n') + 1
 			end := at + bytes.IndexByte(b[at:], '\n')
 			l, err := chain.ReadLink(b[start:end])
-			if err != nil { // torn
+			if err != nil { // The line is torn.
 				return
 			}
 			changed := bytes.Clone(b)
@@ -337,7 +340,8 @@ func (n *node) foundSeq() uint64 {
 	return found.Seq
 }
 
-// anchorFound is what a node writes when it is unsealed the first time: the head that the cluster has, and that signed.
+// anchorFound writes the records that a node writes when it is first unsealed: the head that the cluster has, and a
+// signature over that record.
 func (n *node) anchorFound() {
 	if n.head.Seq == 0 {
 		return
@@ -349,7 +353,7 @@ func (n *node) anchorFound() {
 	}
 }
 
-// A log that finds less than the cluster knows says so.
+// A log reports it when its files end before the record that the cluster anchored.
 func TestLogFindsWhatWasCut(t *testing.T) {
 	n := newNode(t, filepath.Join(t.TempDir(), "n1"))
 	n.keepFiles()
@@ -384,8 +388,8 @@ func TestLogFindsWhatWasCut(t *testing.T) {
 	n.must(n.log.Close())
 }
 
-// Whoever takes the first files of a node that is down, and appends a record that would explain it, convinces nobody: the node goes on
-// from that record and signs it, but it was started again before.
+// An attacker removes the first files of a stopped node and appends a record that explains the removal. The node
+// continues from that record and signs it, but verification fails because the node restarted before signing.
 func TestLogGoesOnFromAForgedExplanation(t *testing.T) {
 	for name, forge := range map[string]func(sink string, first chain.Link) audit.Record{
 		"retention": func(sink string, first chain.Link) audit.Record {

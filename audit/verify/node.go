@@ -9,34 +9,34 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// place is where a line stands.
+// place is the location of a line in a file.
 type place struct {
 	file   string
-	number int // from 1
+	number int // line number, starting at 1
 }
 
-// record is a line that is chained.
+// record is a parsed line that belongs to the hash chain.
 type record struct {
 	place
 	line
-	event any // what it says of the trail; see events.go
+	event any // the record's statement about the trail itself, if any; see events.go
 }
 
 func (r *record) seq() uint64 { return r.link.Seq }
 
-// badLines are lines between two records that are none.
+// badLines describes a run of lines between two records that are not valid records.
 type badLines struct {
-	place   // of the first one
-	why     error
-	count   uint64
-	endless bool   // the last one has no newline behind it
-	whole   bool   // one of them is not torn, so no failing write left it
-	held    bool   // a start may still explain them
-	seq     uint64 // the record that is missing where they stand; 0: none
+	place     // location of the first bad line
+	why       error
+	count     uint64
+	noNewline bool   // whether the last line lacks its newline
+	notTorn   bool   // whether some line is not merely torn, so that a failed write cannot explain it
+	pending   bool   // whether a later start record may still explain the lines
+	seq       uint64 // the record that is missing at this location; 0 if none is
 }
 
-// unfinished reports whether the end of the file is all that is missing.
-func (b *badLines) unfinished() bool { return b.count == 1 && b.endless && b.why == errTorn }
+// unfinished reports whether the only problem is a torn last line at the end of the file.
+func (b *badLines) unfinished() bool { return b.count == 1 && b.noNewline && b.why == errTorn }
 
 func (b *badLines) join(next *badLines) *badLines {
 	if b == nil || next == nil {
@@ -46,79 +46,83 @@ func (b *badLines) join(next *badLines) *badLines {
 		return b
 	}
 	b.count += next.count
-	b.endless = next.endless
-	b.whole = b.whole || next.whole
+	b.noNewline = next.noNewline
+	b.notTorn = b.notTorn || next.notTorn
 	return b
 }
 
-// gap is records that are missing before the record at place.
+// gap is a range of records that are missing before the record at place.
 type gap struct {
 	place
-	from, to uint64
-	say      string // why what follows does not explain it
-	by       uint64 // the record that explains it
+	from, to    uint64
+	note        string // why the following records do not explain the gap
+	explainedBy uint64 // sequence number of the record that explains the gap
 	vouched
 }
 
-// vouched says whether the node itself wrote a record that explains what is far before it: whoever can cut the files of a node that is
-// down can append one.
+// vouched tracks whether the node itself wrote a record that explains the absence of much earlier records. The check is
+// needed because an attacker who can truncate a stopped node's files can also append such a record.
 type vouched struct {
-	run    string // of the node, that wrote the record, as that says
-	signed bool   // a head covered it in the same run
-	late   bool   // the node was started again before, and found it in its files
+	run    string // the run of the node that wrote the record, as the record claims
+	signed bool   // whether a signed head from the same run covers the record
+	late   bool   // whether the node restarted before signing the record, and found it in its files
 }
 
-// head is the next one, of a run of the node. The start of that may be among what the sink missed.
-func (v *vouched) head(run string) {
+// noteHead updates v for the next signed head, which belongs to the given run of the node. It compares runs because
+// that run's start record may be among the records that the sink missed.
+func (v *vouched) noteHead(run string) {
 	v.late = v.late || !v.signed && v.run != run
 	v.signed = !v.late
 }
 
-// start is that of the node; found says that it found the record in its files.
-func (v *vouched) start(found bool) { v.late = v.late || found && !v.signed }
+// noteStart updates v for a start of the node. found says that the node found the record in its files.
+func (v *vouched) noteStart(found bool) { v.late = v.late || found && !v.signed }
 
-// holds reports whether the record may explain what a record of a run says: it is signed, or of that run itself.
+// holds reports whether the record can be trusted to support a record from the given run. It can if it is signed or
+// comes from that same run.
 func (v *vouched) holds(run string) bool { return !v.late && (v.signed || v.run == run) }
 
-// node is the trail of one node as far as it is read.
+// node holds the verification state of one node's trail.
 type node struct {
-	found   Node
+	result  Node
 	options *Options
-	anchor  *anchor           // nil: the checkpoint has none
-	key     ed25519.PublicKey // nil: the first head brings it
-	cluster string            // "": the first head brings it
-	sink    string            // whose losses the files showed first
+	anchor  *anchor           // nil if the checkpoint has no anchor for this node
+	key     ed25519.PublicKey // if nil, taken from the first head
+	cluster string            // if empty, taken from the first head
+	sink    string            // the sink whose missed records the files reported first
 
-	file    string     // of the line before
-	first   chain.Hash // of the first record
-	last    *record    // nil: none yet
-	recent  recent     // hashes of the latest records
-	heads   recent     // hashes that the latest heads cover
-	old     place      // of the last unchained line
-	bad     *badLines
-	gap     *gap    // waits for the record that explains it
-	back    *gap    // records that stand beside the chain, for which a start is awaited
-	suspect *record // has the next seq but not the hash of last; the record after it tells which of the two is altered
+	file          string     // file of the previous line
+	first         chain.Hash // hash of the first record
+	last          *record    // nil until a record has been accepted
+	recent        recent     // hashes of the latest records
+	heads         recent     // hashes that the latest heads cover
+	lastUnchained place      // location of the last unchained line
+	bad           *badLines
+	gap           *gap // a gap that is waiting for the record that explains it
+	branch        *gap // records that branch off the chain, waiting for a start record to explain them
+	// suspect has the next sequence number but does not link to the hash of last. The record after it shows which of
+	// the two was altered.
+	suspect *record
 
-	prefix    *record // the first record, when it is not record 1
-	prefixBy  []explanation
-	unheld    []loss  // what sinks had missed before that
-	altered   *record // stands where the checkpoint names another one
-	gaps      []*gap  // the latest ones, explained
-	anchorGap *gap    // the checkpoint's record is among these, which the sink missed
-	lastHead  uint64  // record of the last verified head
+	prefix             *record // the first record, if it is not record 1
+	prefixExplanations []explanation
+	earlyLosses        []loss  // reports of records that sinks missed before prefix
+	altered            *record // a record that differs from the checkpoint's record of the same number
+	gaps               []*gap  // the most recent explained gaps
+	anchorGap          *gap    // the gap of missed records that contains the checkpoint's record
+	lastHead           uint64  // sequence number of the last verified head record
 }
 
-// explanation is a record that says why what is before the first one is missing.
+// explanation is a record that explains why the beginning of the trail is missing.
 type explanation struct {
-	seq       uint64
-	sink, say string
+	seq        uint64
+	sink, text string
 	vouched
 }
 
-// loss is AuditRecordsMissed about records before the first one.
+// loss is an AuditRecordsMissed event about records that precede the first record in the files.
 type loss struct {
-	*missed
+	*missedEvent
 	vouched
 }
 
@@ -149,97 +153,100 @@ func (r recent) of(seq uint64) (chain.Hash, bool) {
 	return chain.Hash{}, false
 }
 
-// fail notes the first fault; what is read later is counted only.
+// fail records a fault, unless the node already has one. After a fault, further records are only counted.
 func (n *node) fail(at place, seq uint64, id, format string, args ...any) {
-	if n.found.Fault == nil {
-		n.found.Fault = &Finding{at.file, at.number, seq, id, fmt.Sprintf(format, args...)}
+	if n.result.Fault == nil {
+		n.result.Fault = &Finding{at.file, at.number, seq, id, fmt.Sprintf(format, args...)}
 	}
-	n.gap, n.back, n.bad, n.suspect = nil, nil, nil, nil
+	n.gap, n.branch, n.bad, n.suspect = nil, nil, nil, nil
 }
 
 func (n *node) failAt(r *record, format string, args ...any) {
 	n.fail(r.place, r.seq(), r.id, format, args...)
 }
 
-// failHeld fails what was held for a record that explains it and did not come.
-func (n *node) failHeld() {
+// failPending reports as a fault the anomaly that was waiting for an explaining record that never came.
+func (n *node) failPending() {
 	switch g := n.gap; {
-	case n.back != nil:
-		n.fail(n.back.place, n.back.from, "", "%s", n.back.say)
-	case n.bad != nil && g != nil && !n.bad.held:
+	case n.branch != nil:
+		n.fail(n.branch.place, n.branch.from, "", "%s", n.branch.note)
+	case n.bad != nil && g != nil && !n.bad.pending:
 		n.failBad(g.from)
 	case n.bad != nil:
 		n.failBad(n.bad.seq)
 	case g != nil:
-		n.fail(g.place, g.from, "", "%s missing here%s", records(g.from, g.to), g.say)
+		n.fail(g.place, g.from, "", "%s missing here%s", describeRange(g.from, g.to), g.note)
 	}
 }
 
-func (n *node) held() bool { return n.gap != nil || n.back != nil || n.bad != nil && n.bad.held }
+func (n *node) hasPending() bool {
+	return n.gap != nil || n.branch != nil || n.bad != nil && n.bad.pending
+}
 
-// failBad says that the first of the bad lines stands where record seq belongs, or 0 when none is missing.
+// failBad reports the first bad line as a fault. seq is the record that belongs there, or 0 if no record is missing.
 func (n *node) failBad(seq uint64) { n.fail(n.bad.place, seq, "", "%v", n.bad.why) }
 
 func (n *node) remark(at place, seq uint64, id, format string, args ...any) {
-	if len(n.found.Remarks) == maxRemarks {
-		n.found.MoreRemarks++
+	if len(n.result.Remarks) == maxRemarks {
+		n.result.MoreRemarks++
 		return
 	}
-	n.found.Remarks = append(n.found.Remarks, Finding{at.file, at.number, seq, id, fmt.Sprintf(format, args...)})
+	n.result.Remarks = append(n.result.Remarks, Finding{at.file, at.number, seq, id, fmt.Sprintf(format, args...)})
 }
 
 func (n *node) remarkAt(r *record, format string, args ...any) {
 	n.remark(r.place, r.seq(), r.id, format, args...)
 }
 
-// records says "record 7 is" or "records 7 to 9 are".
-func records(from, to uint64) string {
+// describeRange returns a phrase such as "record 7 is" or "records 7 to 9 are".
+func describeRange(from, to uint64) string {
 	if from == to {
 		return fmt.Sprintf("record %d is", from)
 	}
 	return fmt.Sprintf("records %d to %d are", from, to)
 }
 
-// inFile counts the files that hold lines of the node.
-func (n *node) inFile(name string) {
-	if n.found.Files == 0 || n.file != name {
-		n.found.Files++
+// noteFile records that a line came from the named file, and counts the node's files.
+func (n *node) noteFile(name string) {
+	if n.result.Files == 0 || n.file != name {
+		n.result.Files++
 	}
 	n.file = name
 }
 
-// oldLine notes a line without a place in the chain, and the lines before it that are no record: until record 1 they are of a
-// release that had no chain.
-func (n *node) oldLine(at place, before *badLines) {
-	n.inFile(at.file)
-	n.found.Unchained++
+// noteUnchained counts a line that is not part of the chain, along with any bad lines before it. Such lines before
+// record 1 were written by a release that had no chain.
+func (n *node) noteUnchained(at place, before *badLines) {
+	n.noteFile(at.file)
+	n.result.Unchained++
 	if before != nil {
-		n.found.Unchained += before.count
+		n.result.Unchained += before.count
 	}
-	n.old = at
+	n.lastUnchained = at
 }
 
-// add takes the node's next record.
+// add processes the node's next record.
 func (n *node) add(r *record) {
-	n.inFile(r.file)
+	n.noteFile(r.file)
 	if r.altered && r.link.Prev == n.next().Prev {
-		r.link.Seq = n.next().Seq // the number may be what was altered
+		r.link.Seq = n.next().Seq // The sequence number may be the part that was altered.
 	}
-	f := &n.found
+	f := &n.result
 	if f.Records == 0 {
 		f.FirstSeq, f.FirstTime = r.seq(), r.time
 	}
 	f.Records++
 	f.LastSeq, f.LastTime = r.seq(), r.time
 	event, err := r.line.event()
-	if e, ok := event.(*removed); ok && err == nil && !r.altered && n.endsBefore(e, r.run()) {
-		n.explainPrefix(r, e.Sink, "retention deleted the file before, %q", clip(e.File)) // also when a fault came first
+	if e, ok := event.(*removedEvent); ok && err == nil && !r.altered && n.endsBefore(e, r.runID()) {
+		// This is recorded even if a fault was found earlier.
+		n.explainPrefix(r, e.Sink, "retention deleted the file before, %q", clip(e.File))
 	}
 	switch {
 	case f.Fault != nil:
 	case n.suspect != nil:
-		n.decide(r)
-	case r.altered && n.bad != nil && n.bad.whole:
+		n.resolveSuspect(r)
+	case r.altered && n.bad != nil && n.bad.notTorn:
 		n.failBad(n.next().Seq)
 	case r.altered:
 		n.failAt(r, "it was altered: its hash is not that of the line")
@@ -247,13 +254,13 @@ func (n *node) add(r *record) {
 		if err == nil {
 			r.event = event
 		}
-		if n.joins(r) {
+		if n.checkLink(r) {
 			n.accept(r, err)
 		}
 	}
 }
 
-// next returns the place of the record that follows, but for its hash.
+// next returns the link that the next record should have, without that record's own hash.
 func (n *node) next() chain.Link {
 	if n.last == nil {
 		return chain.Link{Seq: 1}
@@ -261,21 +268,24 @@ func (n *node) next() chain.Link {
 	return chain.Link{Seq: n.last.seq() + 1, Prev: n.last.link.Hash}
 }
 
-// joins decides whether r may stand after what was read before.
-func (n *node) joins(r *record) bool {
+// checkLink reports whether r may follow the records read so far.
+func (n *node) checkLink(r *record) bool {
 	if n.last == nil {
-		return n.begins(r)
+		return n.checkFirst(r)
 	}
 	follows := r.seq() == n.next().Seq && r.link.Prev == n.next().Prev
 	switch {
 	case follows:
-	case n.gap != nil && n.back == nil && r.seq() > n.last.seq()+1:
-		n.gap.to = r.seq() - 1 // a batch that failed too left its first records here, about other sinks; one explanation has to cover all
-	case n.held() && (n.gap != nil || n.back != nil || r.seq() <= n.last.seq()+1): // n.last is about another sink; it explains nothing
-		n.failHeld()
+	case n.gap != nil && n.branch == nil && r.seq() > n.last.seq()+1:
+		// A batch that also failed left its first records here, and they concern other sinks. A single explanation must
+		// cover the whole range.
+		n.gap.to = r.seq() - 1
+	case n.hasPending() && (n.gap != nil || n.branch != nil || r.seq() <= n.last.seq()+1):
+		// n.last concerns another sink, so it explains nothing.
+		n.failPending()
 	case r.link.Prev == n.last.link.Hash:
 		n.fail(r.place, n.last.seq()+1, r.id, "it names the record before it, but its own number is %d", r.seq())
-	case r.seq() == n.last.seq()+1 && n.bad != nil && !unclean(r):
+	case r.seq() == n.last.seq()+1 && n.bad != nil && !isUncleanStart(r):
 		n.failBad(r.seq())
 	case r.seq() == n.last.seq()+1:
 		n.suspect = r
@@ -283,32 +293,33 @@ func (n *node) joins(r *record) bool {
 	case r.seq() > n.last.seq():
 		n.gap = &gap{place: r.place, from: n.last.seq() + 1, to: r.seq() - 1}
 	default:
-		n.goesBack(r)
+		n.handleRewind(r)
 	}
-	if n.found.Fault == nil {
+	if n.result.Fault == nil {
 		n.explain(r)
 	}
-	return n.found.Fault == nil
+	return n.result.Fault == nil
 }
 
-// begins takes the first record of the node.
-func (n *node) begins(r *record) bool {
+// checkFirst reports whether r is acceptable as the node's first record.
+func (n *node) checkFirst(r *record) bool {
 	first := r.seq() == 1
-	m, ok := r.event.(*missed)
-	torn := first || unclean(r) || ok && m.covers(r.seq()-1, r.seq()-1)
+	m, ok := r.event.(*missedEvent)
+	torn := first || isUncleanStart(r) || ok && m.covers(r.seq()-1, r.seq()-1)
 	switch {
 	case r.link.Prev == (chain.Hash{}) && !first:
 		n.fail(r.place, 1, r.id, "it names no record before it, but its own number is %d", r.seq())
 	case r.link.Prev != (chain.Hash{}) && first:
 		n.failAt(r, "it is the first record and names one before it")
-	case !first && n.old.file == r.file:
-		n.fail(n.old, r.seq()-1, "", "%v", errUnchained)
-	case n.bad != nil && !torn && r.seq()-1 <= 2*n.bad.count: // a line that lost its newline is two records
+	case !first && n.lastUnchained.file == r.file:
+		n.fail(n.lastUnchained, r.seq()-1, "", "%v", errUnchained)
+	case n.bad != nil && !torn && r.seq()-1 <= 2*n.bad.count:
+		// A line that has lost its newline can account for two records.
 		n.failBad(1)
 	case n.bad != nil && !torn:
 		n.failBad(r.seq() - 1)
 	}
-	if n.found.Fault != nil {
+	if n.result.Fault != nil {
 		return false
 	}
 	if n.bad != nil {
@@ -323,82 +334,86 @@ func (n *node) begins(r *record) bool {
 	return true
 }
 
-// goesBack takes a record whose number was there already. After an unclean stop another sink may have had less: the node goes on
-// from what the first one has, and what this one has beyond is not of the chain.
-func (n *node) goesBack(r *record) {
-	_, start := r.event.(*started)
+// handleRewind handles a record whose sequence number was already seen. This can be legitimate after an unclean stop:
+// another sink may have had fewer records, and the node continues from the first sink's last record. This sink's later
+// records are then not part of the chain.
+func (n *node) handleRewind(r *record) {
+	_, start := r.event.(*startedEvent)
 	hash, known := n.recent.of(r.seq() - 1)
 	moved := fmt.Sprintf("it stands after record %d: a record or a file is here twice, or was moved", n.last.seq())
 	switch {
 	case start && r.seq() == 1 && r.link.Hash != n.first:
 		n.failAt(r, "the node began a new chain: when it started, the file with record %d was not where it writes", n.last.seq())
-	case known && hash == r.link.Prev && n.found.SignedSeq >= r.seq():
-		n.failAt(r, "%s; records up to %d, which it would leave behind, are signed", moved, n.found.SignedSeq)
-	case known && hash == r.link.Prev && n.found.Anchored && n.anchor.seq >= r.seq():
+	case known && hash == r.link.Prev && n.result.SignedSeq >= r.seq():
+		n.failAt(r, "%s; records up to %d, which it would leave behind, are signed", moved, n.result.SignedSeq)
+	case known && hash == r.link.Prev && n.result.Anchored && n.anchor.seq >= r.seq():
 		n.failAt(r, "%s; the checkpoint names record %d, which it would leave behind", moved, n.anchor.seq)
 	case known && hash == r.link.Prev:
-		n.leave(r.seq())
-		n.back = &gap{place: r.place, from: r.seq(), to: n.last.seq(), say: moved}
+		n.discardFrom(r.seq())
+		n.branch = &gap{place: r.place, from: r.seq(), to: n.last.seq(), note: moved}
 	default:
 		n.failAt(r, "%s", moved)
 	}
 }
 
-// leave forgets what the records from seq on, which are not of the chain, said.
-func (n *node) leave(seq uint64) {
+// discardFrom forgets everything learned from the records from seq on, because they are not part of the chain.
+func (n *node) discardFrom(seq uint64) {
 	n.recent, n.heads = n.recent[:n.recent.index(seq)], n.heads[:n.heads.index(seq)]
-	n.found.SignedSeq, n.lastHead = min(n.found.SignedSeq, seq-1), min(n.lastHead, seq-1)
-	n.prefixBy = slices.DeleteFunc(n.prefixBy, func(e explanation) bool { return e.seq >= seq })
-	n.unheld = slices.DeleteFunc(n.unheld, func(m loss) bool { return m.by >= seq })
-	n.gaps = slices.DeleteFunc(n.gaps, func(g *gap) bool { return g.by >= seq })
+	n.result.SignedSeq, n.lastHead = min(n.result.SignedSeq, seq-1), min(n.lastHead, seq-1)
+	n.prefixExplanations = slices.DeleteFunc(n.prefixExplanations, func(e explanation) bool { return e.seq >= seq })
+	n.earlyLosses = slices.DeleteFunc(n.earlyLosses, func(m loss) bool { return m.by >= seq })
+	n.gaps = slices.DeleteFunc(n.gaps, func(g *gap) bool { return g.explainedBy >= seq })
 	if n.altered != nil && n.altered.seq() >= seq {
 		n.altered = nil
 	}
-	if n.anchorGap != nil && n.anchorGap.by >= seq {
+	if n.anchorGap != nil && n.anchorGap.explainedBy >= seq {
 		n.anchorGap = nil
 	}
 }
 
-func unclean(r *record) bool {
-	e, ok := r.event.(*started)
+func isUncleanStart(r *record) bool {
+	e, ok := r.event.(*startedEvent)
 	return ok && !e.Clean
 }
 
-// covers reports whether a sink missed these records.
-func (m *missed) covers(from, to uint64) bool {
+// covers reports whether m says that the sink missed all the records in the range from..to.
+func (m *missedEvent) covers(from, to uint64) bool {
 	return m.AfterSeq < m.From && m.From <= from && m.To >= to
 }
 
-// explain settles what is wrong before r, if r does. Records of what other sinks missed may come first.
+// explain resolves the pending anomalies before r, if r explains them. Records about other sinks' losses may come
+// before the explaining record.
 func (n *node) explain(r *record) {
-	m, isMissed := r.event.(*missed)
+	m, isMissed := r.event.(*missedEvent)
 	switch {
 	case n.gap != nil && isMissed && m.covers(n.gap.from, n.gap.to) && m.To < r.seq():
 		n.explainGap(r, m)
-	case n.gap == nil && n.back == nil && n.bad == nil:
+	case n.gap == nil && n.branch == nil && n.bad == nil:
 	case isMissed:
 		if n.bad != nil {
-			n.bad.held = true
+			n.bad.pending = true
 		}
-	case n.gap != nil || !unclean(r):
-		n.failHeld()
+	case n.gap != nil || !isUncleanStart(r):
+		n.failPending()
 	default:
-		if n.back != nil {
-			n.remark(n.back.place, n.back.from, "", "after an unclean stop the node went on from record %d; %s in these files only, beside the chain", n.back.from-1, records(n.back.from, n.back.to))
+		if n.branch != nil {
+			n.remark(n.branch.place, n.branch.from, "", "after an unclean stop the node went on from record %d; %s "+
+				"in these files only, beside the chain", n.branch.from-1, describeRange(n.branch.from, n.branch.to))
 		}
 		if n.bad != nil {
 			n.remark(n.bad.place, 0, "", "%v; the node stopped uncleanly before record %d", n.bad.why, r.seq())
 		}
-		n.back, n.bad = nil, nil
+		n.branch, n.bad = nil, nil
 	}
 }
 
-// explainGap takes a record that says which records the sink missed.
-func (n *node) explainGap(r *record, m *missed) {
+// explainGap checks an AuditRecordsMissed record against the pending gap, and resolves the gap if they agree.
+func (n *node) explainGap(r *record, m *missedEvent) {
 	hash, known := n.recent.of(m.AfterSeq)
 	switch {
-	case !n.ofSink(m.Sink):
-		n.gap.say = fmt.Sprintf("; record %d says so of the sink %q, but these files are taken for those of %q", r.seq(), clip(m.Sink), clip(n.sink))
+	case !n.isFromSink(m.Sink):
+		n.gap.note = fmt.Sprintf("; record %d says so of the sink %q, but these files are taken for those of %q",
+			r.seq(), clip(m.Sink), clip(n.sink))
 		return
 	case known && hash != chain.Hash(m.AfterHash) && m.AfterSeq == n.last.seq():
 		n.failAt(n.last, "record %d, AuditRecordsMissed, names another record %d as the last one that the sink took", r.seq(), m.AfterSeq)
@@ -410,12 +425,12 @@ func (n *node) explainGap(r *record, m *missed) {
 		n.failAt(r, "it names record %d as the last one that the sink took, which is not here", m.AfterSeq)
 		return
 	}
-	n.remarkAt(r, "the sink %q failed: %s not in these files", clip(m.Sink), records(n.gap.from, n.gap.to))
+	n.remarkAt(r, "the sink %q failed: %s not in these files", clip(m.Sink), describeRange(n.gap.from, n.gap.to))
 	switch {
 	case n.bad == nil:
-	case n.bad.whole: // unless a start tells that the machine went down
-		n.bad.held, n.bad.seq = true, n.gap.from
-	case n.bad.held:
+	case n.bad.notTorn: // The bad lines are a fault unless a later start record shows that the machine crashed.
+		n.bad.pending, n.bad.seq = true, n.gap.from
+	case n.bad.pending:
 		n.remark(n.bad.place, 0, "", "%v; the start behind it is among the records that the sink %q missed", n.bad.why, clip(m.Sink))
 		n.bad = nil
 	default:
@@ -425,7 +440,7 @@ func (n *node) explainGap(r *record, m *missed) {
 	if n.anchor != nil && n.anchor.seq >= n.gap.from && n.anchor.seq <= n.gap.to {
 		n.anchorGap = n.gap
 	}
-	n.gap.by, n.gap.vouched = r.seq(), vouched{run: r.run()}
+	n.gap.explainedBy, n.gap.vouched = r.seq(), vouched{run: r.runID()}
 	if len(n.gaps) == maxGaps {
 		n.gaps = slices.Delete(n.gaps, 0, maxGaps/2)
 	}
@@ -433,9 +448,9 @@ func (n *node) explainGap(r *record, m *missed) {
 	n.gap = nil
 }
 
-// ofSink reports whether the files are of the sink name. Unless the caller said which they are of, the first loss that they
-// show does.
-func (n *node) ofSink(name string) bool {
+// isFromSink reports whether the files were written by the named sink. Unless Options.Sink is set, the sink is taken
+// from the first loss that the files report.
+func (n *node) isFromSink(name string) bool {
 	if n.sink == "" {
 		n.sink = n.options.Sink
 	}
@@ -445,15 +460,16 @@ func (n *node) ofSink(name string) bool {
 	return n.sink == name
 }
 
-// endsBefore reports whether a file that was deleted in a run ended where this trail begins, but for what its sink had missed.
-func (n *node) endsBefore(e *removed, run string) bool {
+// endsBefore reports whether a file that was deleted during the given run ended exactly where this trail begins, apart
+// from records that its sink had missed.
+func (n *node) endsBefore(e *removedEvent, run string) bool {
 	if n.prefix == nil {
 		return false
 	}
 	if e.LastSeq == n.prefix.seq()-1 && chain.Hash(e.LastHash) == n.prefix.link.Prev {
 		return true
 	}
-	for _, m := range n.unheld {
+	for _, m := range n.earlyLosses {
 		if m.Sink == e.Sink && m.holds(run) && (e.LastSeq == m.AfterSeq && e.LastHash == m.AfterHash || e.LastSeq > m.AfterSeq && e.LastSeq < n.prefix.seq()) {
 			return true
 		}
@@ -461,25 +477,28 @@ func (n *node) endsBefore(e *removed, run string) bool {
 	return false
 }
 
-// explainPrefix notes what may explain the missing beginning. Each sink deletes files of its own.
+// explainPrefix records a possible explanation for the missing beginning of the trail. It keeps one for each sink,
+// because each sink deletes its own files.
 func (n *node) explainPrefix(r *record, sink, format string, args ...any) {
-	for _, e := range n.prefixBy {
+	for _, e := range n.prefixExplanations {
 		if e.sink == sink && !e.late {
 			return
 		}
 	}
-	if len(n.prefixBy) < maxSinks {
-		n.prefixBy = append(n.prefixBy, explanation{r.seq(), sink, fmt.Sprintf(format, args...), vouched{run: r.run()}})
+	if len(n.prefixExplanations) < maxSinks {
+		n.prefixExplanations = append(n.prefixExplanations, explanation{r.seq(), sink, fmt.Sprintf(format, args...),
+			vouched{run: r.runID()}})
 	}
 }
 
-// clip bounds what a message quotes of a trail.
-func clip(s string) string { return s[:min(len(s), maxNode)] }
+// clip truncates text from a trail for quoting in a message.
+func clip(s string) string { return s[:min(len(s), maxNodeName)] }
 
-// decide tells, by the record after them, which of two records is altered that have successive numbers but do not fit.
-func (n *node) decide(next *record) {
+// resolveSuspect handles two records that have consecutive numbers but do not link. It uses the record after them to
+// decide which of the two was altered.
+func (n *node) resolveSuspect(next *record) {
 	before, r := n.last, n.suspect
-	h, isHead := r.event.(*head)
+	h, isHead := r.event.(*headEvent)
 	intact := next != nil && next.seq() == r.seq()+1 && next.link.Prev == r.link.Hash
 	switch {
 	case isHead && h.Hash != hash(r.link.Prev):

@@ -23,11 +23,11 @@ func testKey(seed byte) ed25519.PrivateKey {
 	return ed25519.NewKeyFromSeed(bytes.Repeat([]byte{seed}, ed25519.SeedSize))
 }
 
-// trail writes what a node writes. Every record advances its clock by a second.
+// trail generates the records that a node writes. Every record advances its clock by a second.
 type trail struct {
 	node  string
 	key   ed25519.PrivateKey
-	run   string // its eventIDs begin with it
+	run   string // prefix of the eventIDs
 	seq   uint64
 	prev  chain.Hash
 	now   time.Time
@@ -61,7 +61,7 @@ func (t *trail) event(name, format string, args ...any) *trail {
 
 func (t *trail) started(clean bool, boot string) *trail { return t.startedFrom(t.seq, clean, boot) }
 
-// startedFrom is a start that found record found and wrote already what stands behind that.
+// startedFrom appends a start that found the trail ending at record found and has already written the records after it.
 func (t *trail) startedFrom(found uint64, clean bool, boot string) *trail {
 	return t.event("AuditStarted", `"previousSeq":%d,"previousHash":"%s","foundSeq":%d,"clean":%v,"bootId":"%s","sinks":"%s,%s"`, t.seq, t.prev, found, clean, boot, file, syslog)
 }
@@ -76,7 +76,7 @@ func (t *trail) headOf(cluster, node string, key ed25519.PrivateKey) *trail {
 
 func (t *trail) head() *trail { return t.headOf(cluster, t.node, t.key) }
 
-// missed says that sink took after last and nothing up to the record before.
+// missed appends a record saying that sink missed every record since record after.
 func (t *trail) missed(sink string, after uint64) *trail { return t.missedTo(sink, after, t.seq) }
 
 func (t *trail) missedTo(sink string, after, to uint64) *trail {
@@ -87,12 +87,12 @@ func (t *trail) removed(sink string, last uint64) *trail {
 	return t.event("AuditFileRemoved", `"sink":"%s","file":"audit-1.jsonl","firstSeq":1,"lastSeq":%d,"lastHash":"%s"`, sink, last, t.hash(last))
 }
 
-// found says what the cluster had anchored when the node was unsealed, and signs that.
+// found appends a record of the anchor that the cluster had when the node was unsealed, and signs it.
 func (t *trail) found(seq uint64, hash chain.Hash, missing uint64) *trail {
 	return t.event("AuditAnchorFound", `"anchorSeq":%d,"anchorHash":"%s","anchorTime":%d,"missing":%d`, seq, hash, t.now.UnixMilli(), missing).head()
 }
 
-// hash is that of record seq.
+// hash returns the hash of record seq.
 func (t *trail) hash(seq uint64) (h chain.Hash) {
 	if seq > 0 {
 		l, err := chain.ReadLink([]byte(t.lines[seq-1]))
@@ -104,8 +104,8 @@ func (t *trail) hash(seq uint64) (h chain.Hash) {
 	return h
 }
 
-// again is a line as somebody wrote it who changed old into new and computed the hash of that.
-func again(line, old, new string) string {
+// tamper returns the line with old replaced by new and its hash recomputed.
+func tamper(line, old, new string) string {
 	l, err := chain.ReadLink([]byte(line))
 	if err != nil || !strings.Contains(line, old) {
 		panic(old)
@@ -113,21 +113,21 @@ func again(line, old, new string) string {
 	return relink(strings.Replace(line, old, new, 1), l.Seq, l.Prev)
 }
 
-// relink is a line with another place in the chain, and its own hash.
+// relink returns the line with another position in the chain and its hash recomputed.
 func relink(line string, seq uint64, prev chain.Hash) string {
 	body, _, _ := strings.Cut(line, `,"seq"`)
 	b, _ := chain.AppendLink([]byte(body), 0, seq, prev)
 	return string(b)
 }
 
-// fork is the trail as it was at record seq: what is written to it is not in t.
+// fork returns an independent copy of the trail as it was at record seq.
 func (t *trail) fork(seq uint64) *trail {
 	f := *t
 	f.seq, f.prev, f.lines = seq, t.hash(seq), append([]string{}, t.lines[:seq]...)
 	return &f
 }
 
-// text is the file with records from to to.
+// text returns a file with the records in the range [from, to].
 func (t *trail) text(from, to uint64) string {
 	return strings.Join(t.lines[from-1:to], "\n") + "\n"
 }
@@ -158,7 +158,7 @@ func check(t testing.TB, o Options, texts ...string) *Report {
 	return r
 }
 
-// accepted verifies what must have no fault and the remarks given, each a part of one.
+// accepted checks that texts verify without a fault, and that each of remarks is part of a remark in the report.
 func accepted(t testing.TB, o Options, texts []string, remarks ...string) *Report {
 	t.Helper()
 	r := check(t, o, texts...)
@@ -179,7 +179,7 @@ func accepted(t testing.TB, o Options, texts []string, remarks ...string) *Repor
 	return r
 }
 
-// refused verifies what must have its first fault at record seq, and a text about it.
+// refused checks that the first fault of texts is at record seq and that its text contains says.
 func refused(t testing.TB, o Options, texts []string, seq uint64, says string) {
 	t.Helper()
 	faults := check(t, o, texts...).Faults()

@@ -1,17 +1,21 @@
-// Package verify checks the files of an audit trail offline: that they hold what the nodes wrote, all of it and in order.
+// Package verify checks the files of an audit trail offline. It verifies that they hold everything that the nodes
+// wrote, unchanged and in order.
 //
-// It promises that every line which the node's audit key or a checkpoint proves is there byte for byte. Otherwise it names, for each node,
-// the first record that is altered, missing, repeated, moved or foreign. The trail itself explains some gaps: a sink that failed, a file
-// that retention deleted, an unclean stop. These are remarks, not faults, if the explanation agrees with what is found. Memory is bounded
-// however long the files are.
+// Every line that a node's audit key or a checkpoint vouches for must be present byte for byte. Otherwise the report
+// names, for each node, the first record that is altered, missing, repeated, moved or foreign. The trail itself
+// explains some gaps: a sink that failed, a file that retention deleted, or an unclean stop. If the explanation is
+// consistent with the files, such a gap is a remark rather than a fault. Memory use is bounded however long the files
+// are.
 //
-// Every changed bit of a whole line is found, since a line has its own hash. But whoever can write the files can replace some records
-// together with their hashes: those after the last signed head, and one that stands before a gap although its sink failed. Without a
-// checkpoint nothing tells a trail from one that ended earlier, and the node's key is the one that the trail itself names.
+// Each line has its own hash, so any changed bit in a complete line is detected. However, an attacker who can write the
+// files can replace some records together with their hashes: the records after the last signed head, and a record just
+// before a gap left by a failed sink. Without a checkpoint, a truncated trail looks like a trail that simply ended
+// earlier, and the node's key is taken from the trail itself.
 //
-// The invariant that matters most: an explanation that reaches back over signed records (a deleted file, a sink that failed) counts only
-// when a later head signs it, since whoever can cut a file can also append to it. For the beginning of the trail, and for a record that the
-// cluster had anchored, that head has to be of the same run of the node.
+// The most important invariant is that an explanation for missing signed records (a deleted file or a failed sink)
+// counts only if a later head signs it, because an attacker who can truncate a file can also append to it. For the
+// beginning of the trail, and for a record that the cluster had anchored, that head must come from the same run of the
+// node.
 package verify
 
 import (
@@ -29,20 +33,21 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// Bounds of what is read.
+// Limits on the input and on memory use.
 const (
-	maxLine    = 1 << 20 // bytes of a line; a record of the product has less than 64 KiB
-	maxNodes   = 64
-	maxNode    = 255 // bytes of a node's name
-	maxID      = 64  // bytes of an eventID that is shown
-	maxSinks   = 16
-	maxGaps    = 1024    // of a node, whose explanation is remembered
-	maxRemarks = 100     // of a node; what is beyond is counted
-	recentSize = 1 << 15 // records whose hash is remembered: more than a sink may hold unacknowledged
-	lookahead  = 16      // records of a file that are read to find where it belongs
+	maxLine     = 1 << 20 // bytes in a line; Lockstep's own records are under 64 KiB
+	maxNodes    = 64
+	maxNodeName = 255 // bytes of a node's name
+	maxID       = 64  // bytes of an eventID that are shown
+	maxSinks    = 16
+	maxGaps     = 1024    // explained gaps remembered per node
+	maxRemarks  = 100     // remarks per node; further remarks are only counted
+	recentSize  = 1 << 15 // record hashes remembered; more than a sink can hold unacknowledged
+	lookahead   = 16      // records read from each file to determine its position in the trail
 )
 
-// File is one file of a trail. Open is called twice, one file at a time: to see where it begins, and to read it whole.
+// File is one file of a trail. Open is called twice: first to find where the file begins, and then to read all of it.
+// Only one file is open at a time.
 type File struct {
 	Name string
 	Open func() (io.ReadCloser, error)
@@ -50,49 +55,51 @@ type File struct {
 
 // Options says what the files are verified against.
 type Options struct {
-	// Checkpoint, when not nil, vouches for the nodes' keys and for one record of each node.
+	// Checkpoint, if not nil, vouches for the nodes' keys and for one record of each node.
 	Checkpoint *chain.Checkpoint
-	// Sink names the sink that wrote the files, as AuditStarted lists it. "": the one whose losses the files show.
+	// Sink names the sink that wrote the files, as listed in AuditStarted. If it is empty, the sink is inferred from
+	// the losses that the files report.
 	Sink string
-	// Partial takes files that begin in the middle of the trail.
+	// Partial accepts files that begin in the middle of the trail.
 	Partial bool
 }
 
-// Report is what was found.
+// Report is the result of verifying a set of files.
 type Report struct {
-	Nodes   []Node   `json:"nodes"` // by name
+	Nodes   []Node   `json:"nodes"` // sorted by name
 	Remarks []string `json:"remarks"`
 }
 
-// Node is what was found of one node's trail.
+// Node is the result for one node's trail.
 type Node struct {
-	Name      string    `json:"node"` // "": of lines that name none
+	Name      string    `json:"node"` // "" for lines that name no node
 	Files     int       `json:"files"`
-	Records   uint64    `json:"records"`   // chained ones
-	Unchained uint64    `json:"unchained"` // lines of a release without a chain
+	Records   uint64    `json:"records"`   // number of chained records
+	Unchained uint64    `json:"unchained"` // number of lines written by a release that had no chain
 	Heads     uint64    `json:"heads"`
 	FirstSeq  uint64    `json:"first_seq"`
 	LastSeq   uint64    `json:"last_seq"`
 	FirstTime time.Time `json:"first_time"`
 	LastTime  time.Time `json:"last_time"`
-	// SignedSeq is the last record that a verified head covers, 0 for none; SignedTime is when that was signed.
+	// SignedSeq is the last record that a verified head covers, or 0 if there is none. SignedTime is when that head was
+	// signed.
 	SignedSeq  uint64    `json:"signed_seq"`
 	SignedTime time.Time `json:"signed_time"`
-	// Anchored says that the record which the checkpoint names is there.
+	// Anchored reports whether the record named by the checkpoint is present.
 	Anchored bool      `json:"anchored"`
-	Fault    *Finding  `json:"fault"` // the first one; null: none
+	Fault    *Finding  `json:"fault"` // the first fault; nil if there is none
 	Remarks  []Finding `json:"remarks"`
 	// MoreRemarks counts the remarks beyond the first hundred.
 	MoreRemarks uint64 `json:"more_remarks"`
 }
 
-// Finding is a record and what is to be said about it. Of records that are missing it names the first one, at the line where
-// it should stand.
+// Finding is a fault or a remark about a record. For missing records, it names the first missing record and the line
+// where that record should be.
 type Finding struct {
 	File    string `json:"file"`
-	Line    int    `json:"line"`     // from 1; 0: of no line
-	Seq     uint64 `json:"seq"`      // 0: unknown
-	EventID string `json:"event_id"` // "": not readable
+	Line    int    `json:"line"`     // starts at 1; 0 if the finding has no line
+	Seq     uint64 `json:"seq"`      // 0 if unknown
+	EventID string `json:"event_id"` // "" if unreadable
 	Text    string `json:"text"`
 }
 
@@ -121,8 +128,8 @@ func (r *Report) Faults() (all []Finding) {
 	return all
 }
 
-// Files verifies the files, which may be given in any order and be of several nodes. An error says that they could not be read or
-// that the checkpoint makes no sense; what is wrong with the trail is in the report.
+// Files verifies the files, which may be in any order and from several nodes. It returns an error only if the files
+// cannot be read or the checkpoint is invalid. Problems with the trail itself are in the report.
 func Files(files []File, o Options) (*Report, error) {
 	v := &verifier{options: o, nodes: map[string]*node{}, anchors: map[string]*anchor{}}
 	if err := v.readCheckpoint(); err != nil {
@@ -156,7 +163,7 @@ func ParseCheckpoint(text []byte) (*chain.Checkpoint, error) {
 	return c, (&verifier{options: Options{Checkpoint: c}, anchors: map[string]*anchor{}}).readCheckpoint()
 }
 
-// anchor is a chain.Anchor, read.
+// anchor is a parsed chain.Anchor.
 type anchor struct {
 	seq  uint64
 	hash chain.Hash
@@ -194,31 +201,33 @@ func (v *verifier) readCheckpoint() error {
 	return nil
 }
 
-// start is where a file begins.
-type start struct {
+// fileStart is a file together with the node, sequence number and time of its first record.
+type fileStart struct {
 	File
 	node string
-	seq  uint64 // 0: no record of it is chained
+	seq  uint64 // 0 if the file has no chained record
 	time time.Time
 }
 
-// inOrder returns the files as they are to be read: those of a node by the seq of their first record, and those of different
-// nodes, which matters only when files mix nodes, by its time.
-func inOrder(files []File) ([]start, error) {
-	byNode := map[string][]start{}
+// inOrder sorts the files into reading order. The files of one node are ordered by the sequence number of their first
+// record. Files of different nodes are ordered by that record's time, which matters only if a file mixes nodes.
+func inOrder(files []File) ([]fileStart, error) {
+	byNode := map[string][]fileStart{}
 	for _, f := range files {
-		s, err := begins(f)
+		s, err := findStart(f)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", f.Name, err)
 		}
 		byNode[s.node] = append(byNode[s.node], s)
 	}
-	var lists [][]start
+	var lists [][]fileStart
 	for _, list := range byNode {
-		slices.SortFunc(list, func(a, b start) int { return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(a.Name, b.Name)) })
+		slices.SortFunc(list, func(a, b fileStart) int {
+			return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(a.Name, b.Name))
+		})
 		lists = append(lists, list)
 	}
-	var all []start
+	var all []fileStart
 	for len(lists) > 0 {
 		next := 0
 		for i := range lists {
@@ -235,9 +244,10 @@ func inOrder(files []File) ([]start, error) {
 	return all, nil
 }
 
-// begins looks for the first record of f that the one after it confirms, so that a damaged first line does not move the file.
-func begins(f File) (start, error) {
-	s := start{File: f}
+// findStart finds the first record of f that its successor links to, so that a damaged first line does not change the
+// file's position.
+func findStart(f File) (fileStart, error) {
+	s := fileStart{File: f}
 	in, err := f.Open()
 	if err != nil {
 		return s, err
@@ -265,15 +275,15 @@ func begins(f File) (start, error) {
 	return s, err
 }
 
-// rawLine is a line without its newline. What is beyond maxLine of it is left out.
+// rawLine is a line without its newline, truncated to maxLine bytes.
 type rawLine struct {
-	number  int
-	text    []byte // valid until the next line
-	long    bool   // it has more than maxLine bytes
-	endless bool   // the file ends without a newline behind it
+	number    int
+	text      []byte // valid until the next line is read
+	long      bool   // whether the line had more than maxLine bytes
+	noNewline bool   // whether the file ends without a newline after this line
 }
 
-// lines reads line by line; an error of reading is put into *failed.
+// lines iterates over the lines of in. A read error is stored in *failed.
 func lines(in io.Reader, failed *error) func(yield func(rawLine) bool) {
 	return func(yield func(rawLine) bool) {
 		r := bufio.NewReaderSize(in, 16<<10)
@@ -290,7 +300,7 @@ func lines(in io.Reader, failed *error) func(yield func(rawLine) bool) {
 					break
 				}
 				if err == io.EOF {
-					l.endless = true
+					l.noNewline = true
 					break
 				}
 				if err != bufio.ErrBufferFull {
@@ -298,23 +308,23 @@ func lines(in io.Reader, failed *error) func(yield func(rawLine) bool) {
 					return
 				}
 			}
-			if l.endless && len(buf) == 0 {
+			if l.noNewline && len(buf) == 0 {
 				return
 			}
 			l.text = bytes.TrimSuffix(buf, []byte{'\n'})
 			if l.long = len(l.text) > maxLine; l.long {
 				l.text = l.text[:maxLine]
 			}
-			if !yield(l) || l.endless {
+			if !yield(l) || l.noNewline {
 				return
 			}
 		}
 	}
 }
 
-// file reads one file. Lines that are no record are charged to the node whose record stands before them in the file, or else
-// to the next one.
-func (v *verifier) file(f start) (err error) {
+// file verifies one file. Lines that are not records are attributed to the node of the previous record in the file or,
+// if there is none, of the next record.
+func (v *verifier) file(f fileStart) (err error) {
 	in, err := f.Open()
 	if err != nil {
 		return err
@@ -329,7 +339,7 @@ func (v *verifier) file(f start) (err error) {
 			bad = errLong
 		}
 		if got.altered && current != nil && v.nodes[got.node] == nil {
-			got.node = current.found.Name // the name may be what was altered
+			got.node = current.result.Name // The node name may be the part that was altered.
 		}
 		if bad == nil || bad == errUnchained && current == nil {
 			n, err := v.node(got.node)
@@ -337,7 +347,7 @@ func (v *verifier) file(f start) (err error) {
 				return err
 			}
 			if bad == errUnchained && n.last == nil {
-				n.oldLine(at, early)
+				n.noteUnchained(at, early)
 				early = nil
 				continue
 			}
@@ -348,7 +358,7 @@ func (v *verifier) file(f start) (err error) {
 				continue
 			}
 		}
-		lines := &badLines{place: at, why: bad, count: 1, endless: raw.endless, whole: bad != errTorn}
+		lines := &badLines{place: at, why: bad, count: 1, noNewline: raw.noNewline, notTorn: bad != errTorn}
 		if current != nil {
 			current.bad = current.bad.join(lines)
 		} else {
@@ -375,7 +385,7 @@ func (v *verifier) node(name string) (*node, error) {
 		if len(v.nodes) == maxNodes {
 			return nil, fmt.Errorf("the files name more than %d nodes: give fewer at once", maxNodes)
 		}
-		n = &node{found: Node{Name: name, Remarks: []Finding{}}, options: &v.options, anchor: v.anchors[name]}
+		n = &node{result: Node{Name: name, Remarks: []Finding{}}, options: &v.options, anchor: v.anchors[name]}
 		if n.anchor != nil {
 			n.key = n.anchor.key
 		}
@@ -391,7 +401,7 @@ func (v *verifier) report() *Report {
 	r := &Report{Nodes: []Node{}, Remarks: append([]string{}, v.remarks...)}
 	for _, n := range v.nodes {
 		n.finish()
-		r.Nodes = append(r.Nodes, n.found)
+		r.Nodes = append(r.Nodes, n.result)
 	}
 	slices.SortFunc(r.Nodes, func(a, b Node) int { return cmp.Compare(a.Name, b.Name) })
 	if v.options.Checkpoint == nil {

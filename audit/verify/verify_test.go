@@ -13,7 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// small is a trail of 30 records with two heads, a rotation behind the first one and an orderly end, and its two files.
+// small returns a trail of 30 records, and its two files. The trail has two heads, a rotation after the first head and
+// a clean stop.
 func small() (*trail, []string) {
 	t := newTrail("n1").started(true, "b1").calls(13).head().calls(13).head().stopped()
 	return t, []string{t.text(1, 15), t.text(16, t.seq)}
@@ -36,8 +37,9 @@ func TestWholeTrail(t *testing.T) {
 	accepted(t, Options{}, []string{strings.TrimSuffix(tr.all(), "\n")})
 }
 
-// Every single bit of every line, newlines included, also of the last record of all, of what no head covers, and of a record that
-// stands although its sink failed. The trail is short and has each kind of place once: the time is that of its length squared.
+// The test flips every bit of every line, including the newlines, the very last record, records that no head covers,
+// and a record that was written although its sink failed. The trail is short and has each kind of position once,
+// because the running time is quadratic in its length.
 func TestEveryBit(t *testing.T) {
 	tr := newTrail("n1").started(true, "b1").calls(1).head().calls(4).missed(file, 3).head().stopped().started(true, "b1")
 	texts := []string{tr.text(1, 3), tr.text(4, 5) + tr.text(8, tr.seq)}
@@ -52,14 +54,16 @@ func TestEveryBit(t *testing.T) {
 			number, first := 1, 0
 			for i := range len(text) {
 				seq := numbers[which][number-1]
-				inNode := number == 1 && strings.Contains(text[max(first, i-9):i], `"node":"`) // then the file begins with another node
+				// The file then begins with another node.
+				inNode := number == 1 && strings.Contains(text[max(first, i-9):i], `"node":"`)
 				for bit := range 8 {
 					changed := []byte(text)
 					changed[i] ^= 1 << bit
 					given[which] = string(changed)
 					faults := check(t, o, given...).Faults()
 					named := slices.ContainsFunc(faults, func(f Finding) bool {
-						return f.File == name && f.Line == number && (f.Seq == seq || seq == 8) // behind a gap its number is what it says
+						// After a gap, only the record itself gives its number.
+						return f.File == name && f.Line == number && (f.Seq == seq || seq == 8)
 					})
 					if !named || len(faults) != 1 && !inNode {
 						t.Fatalf("record %d, byte %d, bit %d: %v", seq, i-first, bit, faults)
@@ -76,7 +80,7 @@ func TestEveryBit(t *testing.T) {
 func TestEveryRecord(t *testing.T) {
 	tr, _ := small()
 	o := Options{Checkpoint: tr.checkpoint(28)}
-	join := func(lines ...[]string) []string { // in two files
+	join := func(lines ...[]string) []string { // join splits the lines into two files.
 		all := slices.Concat(lines...)
 		return []string{strings.Join(all[:15], "\n") + "\n", strings.Join(all[15:], "\n") + "\n"}
 	}
@@ -89,7 +93,8 @@ func TestEveryRecord(t *testing.T) {
 		}
 		refused(t, o, join(l[:i+1], l[i:]), seq, "twice")
 		for j := range l {
-			if j < i-1 || j > i+1 { // moved far, copied over another, copied behind another
+			// The record is moved far, copied over another record, or copied after another record.
+			if j < i-1 || j > i+1 {
 				first := min(seq, uint64(j+1))
 				moved := slices.Delete(slices.Clone(l), i, i+1)
 				moved = slices.Insert(moved, j, l[i])
@@ -106,7 +111,7 @@ func TestEveryRecord(t *testing.T) {
 	}
 }
 
-// With a checkpoint a trail that ends before the record it names is refused, wherever it is cut.
+// With a checkpoint, a trail that ends before the checkpoint's record is refused, wherever it is cut.
 func TestTruncated(t *testing.T) {
 	tr, texts := small()
 	o := Options{Checkpoint: tr.checkpoint(28)}
@@ -130,7 +135,7 @@ func TestTruncated(t *testing.T) {
 			}
 		}
 	}
-	// Without one the end is not missed, and the report says so.
+	// Without a checkpoint the truncation goes unnoticed, and the report warns of this.
 	accepted(t, Options{}, []string{tr.text(1, 7)}, "nothing vouches for the end", "does not end with AuditStopped", "no head is signed")
 }
 
@@ -178,7 +183,7 @@ func TestHeads(t *testing.T) {
 			refused(t, Options{Checkpoint: tr.checkpoint(4)}, []string{tr.all()}, at, c.says)
 		})
 	}
-	// The first head brings the key, unless a checkpoint has it.
+	// The first head supplies the key, unless a checkpoint has it.
 	forged := newTrail("n1")
 	forged.key = testKey(2)
 	forged.started(true, "b1").calls(3).head()
@@ -189,11 +194,11 @@ func TestHeads(t *testing.T) {
 	checkpoint = forged.checkpoint(4)
 	checkpoint.ClusterID = "other"
 	refused(t, Options{Checkpoint: checkpoint}, []string{forged.all()}, 5, "another cluster")
-	// A call by that name is no head.
+	// An API call named AuditHead is not a head.
 	accepted(t, Options{}, []string{base().write("AuditHead", "AwsApiCall", "lockstep", "").all()})
 }
 
-// Who can write the files and has no key can forge nothing that a checkpoint vouches for.
+// An attacker who can write the files but has no key cannot forge anything that a checkpoint vouches for.
 func TestRewrittenTrail(t *testing.T) {
 	tr, _ := small()
 	for cut := uint64(1); cut < 28; cut++ {
@@ -214,7 +219,7 @@ func TestSeveralNodes(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	accepted(t, o, []string{a.all()}, "no file is of node n2")
-	// A collector mixes them, file after file.
+	// A collector interleaves the nodes' records across its files.
 	var mixed []string
 	for i := range a.lines {
 		mixed = append(mixed, a.lines[i])
@@ -229,7 +234,7 @@ func TestSeveralNodes(t *testing.T) {
 	}
 }
 
-// A line has one reading.
+// A line can be parsed in only one way.
 func TestLines(t *testing.T) {
 	good := newTrail("n1").calls(1).lines[0]
 	link := good[strings.LastIndex(good, `,"seq"`):]
@@ -272,7 +277,7 @@ func TestLines(t *testing.T) {
 	}
 }
 
-// A line of 1 MiB is read, a longer one refused without being kept.
+// A line of 1 MiB is read. A longer line is refused without being buffered.
 func TestLongLines(t *testing.T) {
 	for size, want := range map[int]string{maxLine: "", maxLine + 1: "longer than 1 MiB", 5 * maxLine: "longer than 1 MiB"} {
 		tr := newTrail("n1").started(true, "b1")
@@ -341,7 +346,7 @@ func TestParseCheckpoint(t *testing.T) {
 	}
 }
 
-// Whatever the bytes, nothing panics, and no node is without a verdict.
+// No input causes a panic, and every node gets a verdict.
 func FuzzFiles(f *testing.F) {
 	tr := newTrail("n1").started(false, "b1").calls(1).missed(file, 1).removed(file, 1).found(2, chain.Hash{}, 0).stopped()
 	f.Add([]byte(tr.text(1, 4)), []byte(tr.text(5, tr.seq)), false)
@@ -362,7 +367,7 @@ func FuzzFiles(f *testing.F) {
 	})
 }
 
-// The files may be long: what is kept of them is not.
+// Memory use must stay small however long the files are.
 func BenchmarkFiles(b *testing.B) {
 	tr := newTrail("n1").started(true, "b1")
 	for range 200 {

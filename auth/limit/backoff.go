@@ -7,46 +7,49 @@ import (
 	"time"
 )
 
-// BackoffConfig configures a Backoff. A field that is 0 has its default.
+// BackoffConfig configures a Backoff. A zero field takes its default.
 type BackoffConfig struct {
-	Now              func() time.Time // the clock, time.Now by default
-	Entries          int              // how many pairs, and as many sources, are remembered; 16384 by default, about 50 bytes each
-	Free             int              // failures that are not delayed, 5 by default; negative for none
-	First            time.Duration    // the first delay, 100 ms by default
-	Longest          time.Duration    // the longest delay, 2 s by default, at most an hour
-	Forget           time.Duration    // failures are forgotten when no other came for so long, 10 min by default
-	Waiting          int              // how many answers may wait at once, 512 by default
-	WaitingPerSource int              // and how many of one source, 32 by default
+	Now func() time.Time // the clock, time.Now by default
+	// Entries is the number of pairs, and also of sources, that are remembered. The default is 16384. An entry takes
+	// about 50 bytes.
+	Entries int
+	Free    int           // failures that are not delayed, 5 by default; negative for none
+	First   time.Duration // the first delay, 100 ms by default
+	Longest time.Duration // the longest delay, 2 s by default, at most an hour
+	// Failures are forgotten after this long without a new failure. The default is 10 minutes.
+	Forget           time.Duration
+	Waiting          int // maximum number of responses delayed at once, 512 by default
+	WaitingPerSource int // the same limit for one source, 32 by default
 }
 
-// Backoff delays the answers to failed authentication. It counts the failures of each pair of source
-// and claimed identity, and for each source the identities that fail there; the longer of the two
-// delays holds. A source is an IPv4 address or an IPv6 /64, which is what one subscriber gets.
+// Backoff delays the responses to failed authentication. It counts the failures of each pair of source and claimed
+// identity, and the number of failing identities per source. The longer of the two resulting delays applies. A source
+// is an IPv4 address or an IPv6 /64, the typical allocation of one subscriber.
 //
-// Callers behind one NAT share their source's delay, but only for attempts that fail. A source at
-// the longest delay gets no new pairs, since they could not delay it any more: with the defaults,
-// a source that sprays identities gets eleven entries of the table, and pushing out the pairs of
-// others takes more than a thousand sources.
+// Callers behind one NAT share their source's delay, but only for failed attempts. A source that has reached the
+// longest delay gets no new pairs, because they could not increase its delay. With the defaults, a source that tries
+// many identities occupies eleven table entries, so evicting the pairs of other callers takes more than a thousand
+// sources.
 //
 // A nil *Backoff delays nothing.
 type Backoff struct {
-	now     func() time.Time
-	start   time.Time
-	free    int
-	first   time.Duration
-	longest time.Duration
+	now          func() time.Time
+	start        time.Time
+	freeFailures int
+	firstDelay   time.Duration
+	maxDelay     time.Duration
 
 	sourceSeed, identitySeed maphash.Seed
-	pairs                    *table // failures of a source and identity
-	sources                  *table // failing identities of a source
+	pairs                    *table // failures per source and identity
+	sources                  *table // failing identities per source
 
-	total, perSource int // bounds of waiting
-	mu               sync.Mutex
-	waiting          int            // guarded by mu
-	waitingOf        map[uint64]int // by source, without zeros; guarded by mu
+	maxWaiting, maxWaitingPerSource int // limits on the number of delayed responses
+	mu                              sync.Mutex
+	waiting                         int            // guarded by mu
+	waitingBySource                 map[uint64]int // by source, without zero entries; guarded by mu
 }
 
-// NewBackoff returns a Backoff that remembers no failure.
+// NewBackoff returns a Backoff with no recorded failures.
 func NewBackoff(c BackoffConfig) *Backoff {
 	if c.Now == nil {
 		c.Now = time.Now
@@ -54,64 +57,63 @@ func NewBackoff(c BackoffConfig) *Backoff {
 	forget := orDefault(c.Forget, 10*time.Minute)
 	entries := orDefault(c.Entries, defaultEntries)
 	return &Backoff{
-		now:          c.Now,
-		start:        c.Now(),
-		free:         max(orDefault(c.Free, 5), 0),
-		first:        orDefault(c.First, 100*time.Millisecond),
-		longest:      min(orDefault(c.Longest, 2*time.Second), time.Hour),
-		sourceSeed:   maphash.MakeSeed(),
-		identitySeed: maphash.MakeSeed(),
-		pairs:        newTable(entries, forget),
-		sources:      newTable(entries, forget),
-		total:        orDefault(c.Waiting, 512),
-		perSource:    orDefault(c.WaitingPerSource, 32),
-		waitingOf:    make(map[uint64]int),
+		now:                 c.Now,
+		start:               c.Now(),
+		freeFailures:        max(orDefault(c.Free, 5), 0),
+		firstDelay:          orDefault(c.First, 100*time.Millisecond),
+		maxDelay:            min(orDefault(c.Longest, 2*time.Second), time.Hour),
+		sourceSeed:          maphash.MakeSeed(),
+		identitySeed:        maphash.MakeSeed(),
+		pairs:               newTable(entries, forget),
+		sources:             newTable(entries, forget),
+		maxWaiting:          orDefault(c.Waiting, 512),
+		maxWaitingPerSource: orDefault(c.WaitingPerSource, 32),
+		waitingBySource:     make(map[uint64]int),
 	}
 }
 
-// Failed notes a failed attempt and returns how long its answer has to wait, 0 for not at all. Once
-// the free failures are used up, the delay doubles with each failure.
+// Failed records a failed attempt and returns how long its response must be delayed, which may be 0. Once the free
+// failures are used up, the delay doubles with each failure.
 func (b *Backoff) Failed(source, identity string) time.Duration {
 	if b == nil {
 		return 0
 	}
 	now := b.elapsed()
-	group := b.group(source)
-	identities := b.sources.note(group, now, 0, false)
-	useful := b.delay(identities) < b.longest
-	failures := b.pairs.note(b.pair(group, identity), now, 1, useful)
+	group := b.hashSource(source)
+	identities := b.sources.update(group, now, 0, false)
+	useful := b.delay(identities) < b.maxDelay
+	failures := b.pairs.update(b.hashPair(group, identity), now, 1, useful)
 	if failures == 1 {
-		identities = b.sources.note(group, now, 1, true)
+		identities = b.sources.update(group, now, 1, true)
 	}
 	return max(b.delay(failures), b.delay(identities))
 }
 
-// Succeeded forgets the failures of that pair. It costs one atomic read while no pair has failures,
-// and takes a lock only when this one has. The other identities that failed at the source still
-// count, so that owning one credential does not help to guess another.
+// Succeeded forgets the failures of the given source and identity. It costs one atomic read if no pair has failures,
+// and takes a lock only if this pair has some. Other identities that failed at the source still count, so that owning
+// one credential does not help to guess another.
 func (b *Backoff) Succeeded(source, identity string) {
 	if b == nil || b.pairs.live.Load() == 0 {
 		return
 	}
-	group := b.group(source)
-	pair := b.pair(group, identity)
+	group := b.hashSource(source)
+	pair := b.hashPair(group, identity)
 	if !b.pairs.has(pair) {
 		return
 	}
 	if now := b.elapsed(); b.pairs.remove(pair, now) {
-		b.sources.note(group, now, -1, false)
+		b.sources.update(group, now, -1, false)
 	}
 }
 
-// Wait waits for d or until ctx ends, and returns true. It returns false at once when too many
-// answers wait already, in all or of that source; the caller then answers 429 (RFC 6585, section 4).
-// That answer tells a failure as well as any other: what is bounded here is what waiting costs us,
-// not how often a caller can try.
+// Wait waits for d or until ctx ends, and returns true. It returns false immediately if too many responses are already
+// waiting, in total or for this source. The caller then responds with 429 (RFC 6585, section 4). A 429 still reveals
+// that the attempt failed, so this limit bounds only the node's cost of waiting, not the caller's rate of attempts.
 func (b *Backoff) Wait(ctx context.Context, source string, d time.Duration) bool {
 	if b == nil || d <= 0 {
 		return true
 	}
-	group := b.group(source)
+	group := b.hashSource(source)
 	if !b.enter(group) {
 		return false
 	}
@@ -128,11 +130,11 @@ func (b *Backoff) Wait(ctx context.Context, source string, d time.Duration) bool
 func (b *Backoff) enter(group uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.waiting >= b.total || b.waitingOf[group] >= b.perSource {
+	if b.waiting >= b.maxWaiting || b.waitingBySource[group] >= b.maxWaitingPerSource {
 		return false
 	}
 	b.waiting++
-	b.waitingOf[group]++
+	b.waitingBySource[group]++
 	return true
 }
 
@@ -140,25 +142,25 @@ func (b *Backoff) leave(group uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.waiting--
-	if b.waitingOf[group]--; b.waitingOf[group] == 0 {
-		delete(b.waitingOf, group)
+	if b.waitingBySource[group]--; b.waitingBySource[group] == 0 {
+		delete(b.waitingBySource, group)
 	}
 }
 
 // delay returns the delay after n failures.
 func (b *Backoff) delay(n int) time.Duration {
-	if n <= b.free {
+	if n <= b.freeFailures {
 		return 0
 	}
-	d := b.first
-	for i := b.free + 1; i < n && d < b.longest; i++ {
+	d := b.firstDelay
+	for i := b.freeFailures + 1; i < n && d < b.maxDelay; i++ {
 		d *= 2
 	}
-	return min(d, b.longest)
+	return min(d, b.maxDelay)
 }
 
-// group hashes the network that a source belongs to. What is no address stands for itself.
-func (b *Backoff) group(source string) uint64 {
+// hashSource hashes the network that a source belongs to. A source that is not an address is hashed as a string.
+func (b *Backoff) hashSource(source string) uint64 {
 	addr, ok := parseAddr(source)
 	switch {
 	case !ok:
@@ -172,13 +174,13 @@ func (b *Backoff) group(source string) uint64 {
 	}
 }
 
-// pair hashes a source and an identity. Two seeds keep an identity that spells a source from
-// cancelling it.
-func (b *Backoff) pair(group uint64, identity string) uint64 {
+// hashPair hashes a source and an identity. The two use different seeds, so that an identity equal to the source does
+// not cancel it out in the XOR.
+func (b *Backoff) hashPair(group uint64, identity string) uint64 {
 	return group ^ maphash.String(b.identitySeed, identity)
 }
 
-// elapsed returns the time since start, which no change of the wall clock moves.
+// elapsed returns the monotonic time since start.
 func (b *Backoff) elapsed() time.Duration { return b.now().Sub(b.start) }
 
 // orDefault returns v, or def when v is 0.

@@ -19,13 +19,13 @@ const (
 	there = "198.51.100.7"
 )
 
-// clock is a time that only tests move.
+// clock is a fake clock that only the test advances.
 type clock struct{ elapsed atomic.Int64 }
 
 func (c *clock) now() time.Time          { return time.Unix(1000, c.elapsed.Load()) }
 func (c *clock) advance(d time.Duration) { c.elapsed.Add(int64(d)) }
 
-// fail fails n times and returns the last delay.
+// fail records n failures and returns the last delay.
 func fail(b *Backoff, source, identity string, n int) (d time.Duration) {
 	for range n {
 		d = b.Failed(source, identity)
@@ -102,7 +102,7 @@ func TestSuccessOfForgottenPairLeavesItsSource(t *testing.T) {
 	b := NewBackoff(BackoffConfig{Now: c.now, Free: 1})
 	b.Failed(here, alice)
 	c.advance(11 * time.Minute)
-	b.Failed(here, bob) // the source starts anew, without alice
+	b.Failed(here, bob) // The source's count restarts and no longer includes alice.
 	b.Succeeded(here, alice)
 	if d := b.Failed(here, "AKIACAROL"); d == 0 {
 		t.Error("a success took a failure of another identity off the source")
@@ -126,7 +126,7 @@ func TestGroups(t *testing.T) {
 		{"@", "", false},
 	}
 	for _, tt := range tests {
-		if same := b.group(tt.a) == b.group(tt.b); same != tt.same {
+		if same := b.hashSource(tt.a) == b.hashSource(tt.b); same != tt.same {
 			t.Errorf("%q and %q: same group is %v, want %v", tt.a, tt.b, same, tt.same)
 		}
 	}
@@ -171,12 +171,12 @@ func TestOldestIsEvicted(t *testing.T) {
 	table := newTable(1, time.Hour) // one set
 	for key := range uint64(ways) {
 		c.advance(1)
-		table.note(key+10, time.Duration(c.elapsed.Load()), 1, true)
+		table.update(key+10, time.Duration(c.elapsed.Load()), 1, true)
 	}
 	c.advance(1)
 	now := time.Duration(c.elapsed.Load())
-	table.note(10, now, 1, true) // 11 is the oldest now
-	table.note(100, now, 1, true)
+	table.update(10, now, 1, true) // Key 11 is now the oldest.
+	table.update(100, now, 1, true)
 	for key, want := range map[uint64]bool{10: true, 11: false, 12: true, 17: true, 100: true} {
 		if table.has(key) != want {
 			t.Errorf("has(%d) is %v", key, !want)
@@ -221,7 +221,7 @@ func stored(t *table) (n int64) {
 	return n
 }
 
-// TestSucceededTakesNoLock hangs when Succeeded of a pair without failures locks anything.
+// TestSucceededTakesNoLock hangs if Succeeded takes a lock for a pair without failures.
 func TestSucceededTakesNoLock(t *testing.T) {
 	b := NewBackoff(BackoffConfig{Now: new(clock).now, Entries: 1})
 	b.Failed(here, alice)
@@ -232,7 +232,7 @@ func TestSucceededTakesNoLock(t *testing.T) {
 	}
 }
 
-// TestBackoffModel compares with maps that forget nothing too early, on a table that never fills.
+// TestBackoffModel compares Backoff with a model based on maps, using a table that never fills up.
 func TestBackoffModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		type pair struct{ source, identity string }
@@ -343,8 +343,8 @@ func TestWait(t *testing.T) {
 		if !b.Wait(ctx, here, time.Minute) || time.Since(start) != time.Second {
 			t.Errorf("with a context that ends: waited %v, want 1s", time.Since(start))
 		}
-		if b.waiting != 0 || len(b.waitingOf) != 0 {
-			t.Errorf("%d wait, %d of sources, want none", b.waiting, len(b.waitingOf))
+		if b.waiting != 0 || len(b.waitingBySource) != 0 {
+			t.Errorf("%d wait, %d of sources, want none", b.waiting, len(b.waitingBySource))
 		}
 	})
 }
@@ -353,7 +353,7 @@ func TestWaitIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := NewBackoff(BackoffConfig{Waiting: 5, WaitingPerSource: 3})
 		var admitted atomic.Int64
-		// try lets n answers of source wait and returns how many then wait in all.
+		// try starts n delayed responses for source and returns the total number that are waiting.
 		try := func(source string, n int) int {
 			for range n {
 				go func() {
@@ -379,10 +379,10 @@ func TestWaitIsBounded(t *testing.T) {
 		if !b.Wait(t.Context(), "2001:db8::1", 0) {
 			t.Error("no delay, and yet refused")
 		}
-		time.Sleep(time.Second) // of the bubble's clock
+		time.Sleep(time.Second) // on synctest's fake clock
 		synctest.Wait()
-		if admitted.Load() != 5 || b.waiting != 0 || len(b.waitingOf) != 0 {
-			t.Errorf("%d were admitted, %d wait, %d of sources", admitted.Load(), b.waiting, len(b.waitingOf))
+		if admitted.Load() != 5 || b.waiting != 0 || len(b.waitingBySource) != 0 {
+			t.Errorf("%d were admitted, %d wait, %d of sources", admitted.Load(), b.waiting, len(b.waitingBySource))
 		}
 		if !b.Wait(t.Context(), here, time.Second) {
 			t.Error("refused when nobody waits any more")

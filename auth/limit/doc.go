@@ -1,13 +1,12 @@
-// Package limit bounds what one caller can ask of a node: Backoff delays the answers to failed
-// authentication, Quota counts the requests of an identity, and Source finds the address that both
-// of them and the audit trail should name.
+// Package limit limits the load that one caller can put on a node. Backoff delays the responses to failed
+// authentication, Quota limits the request rate of an identity, and Source determines the client address that both of
+// them and the audit trail use.
 //
-// It promises that its memory is bounded by the configuration, whatever callers send, that nothing
-// a caller chose is stored (only hashes under a seed of this process), and that a request which
-// authenticates takes no lock, unless its identity just failed or was idle. It does not promise that
-// secrets cannot be guessed, which is the business of their length, and it shares nothing between
-// nodes: a caller that spreads over n nodes has n times the quota.
+// Memory use is bounded by the configuration, whatever callers send. No caller-chosen data is stored, only hashes with
+// a per-process seed. A request that authenticates takes no lock, unless its identity has just failed or was idle. The
+// package does not prevent guessing of secrets; that depends on their length. Nodes share no state, so a caller that
+// spreads its requests over n nodes gets n times the quota.
 //
-// The invariant that matters most: a correct credential is never delayed and never refused by Backoff. The caller verifies first and asks
-// about failures only, so nobody can lock another out.
+// The most important invariant is that Backoff never delays or refuses a correct credential. The caller verifies the
+// credential first and consults Backoff only after a failure, so nobody can lock out another user.
 package limit

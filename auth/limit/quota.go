@@ -10,55 +10,59 @@ import (
 
 // QuotaConfig configures a Quota.
 type QuotaConfig struct {
-	PerSecond float64          // requests a second of one identity, to the nanosecond between two; not positive is unlimited
-	Burst     int              // requests at once after a pause, those of one second by default and at least 1
-	Now       func() time.Time // the clock, time.Now by default
-	Entries   int              // identities that are counted apart at once, 16384 by default, 64 bytes each
+	// PerSecond is the request rate of one identity. The interval between requests is rounded to a nanosecond. Zero or
+	// less means unlimited.
+	PerSecond float64
+	// Burst is the number of requests allowed at once after a pause. The default is one second's worth, but at least 1.
+	Burst int
+	Now   func() time.Time // the clock, time.Now by default
+	// Entries is the number of identities that are tracked separately. The default is 16384. An entry takes 64 bytes.
+	Entries int
 }
 
-// Quota limits the requests of each identity, as a token bucket does: it holds up to Burst tokens,
-// fills with PerSecond, and a request takes one.
+// Quota limits the requests of each identity like a token bucket. The bucket holds up to Burst tokens and refills at
+// PerSecond, and each request takes one token.
 //
-// It is the generic cell rate algorithm (ITU-T I.371), which is the same bucket told by the one time
-// at which it is full again. One number needs no lock: a request moves it with one compare-and-swap
-// and shares nothing with the requests of other identities, where a bucket of tokens and a time
-// (as golang.org/x/time/rate has) needs a mutex around both.
+// It uses the generic cell rate algorithm (ITU-T I.371), which represents a bucket by a single value: the time at which
+// it is full again. A request updates that value with one compare-and-swap and shares nothing with the requests of
+// other identities. A token count plus a time, as in golang.org/x/time/rate, would need a mutex.
 //
-// An identity whose bucket is full again is as good as unknown, so its place goes to the next one
-// that needs it. When every place is in use, new identities share one bucket: they are neither
-// unlimited nor at the cost of those that came before.
+// A full bucket carries no information, so it can be given to another identity. When all buckets are in use, new
+// identities share one overflow bucket. They are still limited, and they do not affect the identities that already have
+// a bucket.
 //
 // A nil *Quota limits nothing.
 type Quota struct {
 	now       func() time.Time
 	start     time.Time
-	interval  time.Duration // between two requests at the rate
-	tolerance time.Duration // interval for each request of a burst
+	interval  time.Duration // time between two requests at the configured rate
+	tolerance time.Duration // interval multiplied by the burst size
 	seed      maphash.Seed
 
 	mu       sync.Mutex // held while an identity claims a bucket
 	buckets  []bucket   // a hash table with linear probing; the length is a power of two
-	overflow bucket     // of the identities that found no place
+	overflow bucket     // shared by the identities that found no free bucket
 }
 
 // bucket is the state of one identity.
 type bucket struct {
-	key  atomic.Uint64 // hash of the identity, 0 for nobody yet, or claimed; written with Quota.mu held
-	full atomic.Int64  // when the bucket is full again, in nanoseconds since Quota.start
+	// key is the hash of the identity, 0 if the bucket was never used, or claimed. It is written with Quota.mu held.
+	key    atomic.Uint64
+	fullAt atomic.Int64 // when the bucket is full again, in nanoseconds since Quota.start
 }
 
 const (
-	// With a quarter of the table in use, one of 64 neighbours is as good as always to be had.
+	// With at most a quarter of the table in use, 64 probes almost always find a free bucket.
 	bucketsPerEntry = 4
 	maxProbes       = 64
 
-	claimed = 1 // the key of a bucket that changes its owner
+	claimed = 1 // key of a bucket while its owner is being changed
 
 	maxInterval  = 24 * time.Hour
-	maxTolerance = 1 << 61 // far from an overflow when added to a time since start
+	maxTolerance = 1 << 61 // small enough not to overflow when added to the time since start
 )
 
-// NewQuota returns a Quota of full buckets, or nil when c has no positive and finite rate.
+// NewQuota returns a Quota with all buckets full. It returns nil if the rate in c is not positive and finite.
 func NewQuota(c QuotaConfig) *Quota {
 	if !(c.PerSecond > 0) || math.IsInf(c.PerSecond, 1) {
 		return nil
@@ -86,8 +90,8 @@ func NewQuota(c QuotaConfig) *Quota {
 	}
 }
 
-// Take takes one request of the identity. When it may not be served, ok is false and retry is how
-// long the next one has to wait.
+// Take counts one request of the identity. If the request exceeds the quota, ok is false and retry is the time until
+// the next request is allowed.
 func (q *Quota) Take(identity string) (ok bool, retry time.Duration) {
 	if q == nil {
 		return true, 0
@@ -98,7 +102,7 @@ func (q *Quota) Take(identity string) (ok bool, retry time.Duration) {
 		b, full, owned := q.find(key, now)
 		if b == nil {
 			b, owned = &q.overflow, true
-			full = b.full.Load()
+			full = b.fullAt.Load()
 		}
 		if !owned {
 			if q.claim(key, now) {
@@ -110,14 +114,14 @@ func (q *Quota) Take(identity string) (ok bool, retry time.Duration) {
 		if wait := next - now - q.tolerance; wait > 0 {
 			return false, wait
 		}
-		if b.full.CompareAndSwap(full, int64(next)) {
+		if b.fullAt.CompareAndSwap(full, int64(next)) {
 			return true, 0
 		}
 	}
 }
 
-// claim gives key a bucket and takes its first request from it, so that the bucket is in use before
-// another identity can look for one. It returns false when another request was faster.
+// claim assigns a bucket to key and counts the first request, so that the bucket is in use before another identity can
+// search for a free bucket. It returns false if it lost a race with another request.
 func (q *Quota) claim(key uint64, now time.Duration) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -127,24 +131,24 @@ func (q *Quota) claim(key uint64, now time.Duration) bool {
 	}
 	owner := b.key.Load()
 	b.key.Store(claimed)
-	if !b.full.CompareAndSwap(full, int64(now+q.interval)) {
-		b.key.Store(owner) // its owner came back just now
+	if !b.fullAt.CompareAndSwap(full, int64(now+q.interval)) {
+		b.key.Store(owner) // The previous owner has just used the bucket again.
 		return false
 	}
 	b.key.Store(key)
 	return true
 }
 
-// find returns the bucket that key owns, or else one that it may claim, or nil when all are in use.
-// A bucket that had an owner always has one, so the first without ends the search.
+// find returns the bucket that key owns, or else a bucket that key may claim, or nil if all are in use. A bucket never
+// loses its owner without getting a new owner, so the search ends at the first bucket that was never used.
 //
-// The time is read before the owner. Since a claim changes them in the other order and the time only
-// grows, a request can move the time it got here only while the bucket is still its own.
+// The time is read before the owner. A claim writes them in the opposite order and the time only grows, so a
+// compare-and-swap on the returned time succeeds only while key still owns the bucket.
 func (q *Quota) find(key uint64, now time.Duration) (b *bucket, full int64, owned bool) {
 	mask := uint64(len(q.buckets) - 1)
 	for i := range min(maxProbes, uint64(len(q.buckets))) {
 		candidate := &q.buckets[(key+i)&mask]
-		t := candidate.full.Load()
+		t := candidate.fullAt.Load()
 		owner := candidate.key.Load()
 		if owner == key {
 			return candidate, t, true

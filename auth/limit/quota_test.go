@@ -12,8 +12,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// taken takes n times and returns how many were served.
-func taken(q *Quota, identity string, n int) (served int) {
+// takeN calls Take n times and returns how many calls were allowed.
+func takeN(q *Quota, identity string, n int) (served int) {
 	for range n {
 		if ok, _ := q.Take(identity); ok {
 			served++
@@ -25,10 +25,10 @@ func taken(q *Quota, identity string, n int) (served int) {
 func TestTake(t *testing.T) {
 	c := new(clock)
 	q := NewQuota(QuotaConfig{PerSecond: 10, Burst: 3, Now: c.now})
-	if n := taken(q, alice, 10); n != 3 {
+	if n := takeN(q, alice, 10); n != 3 {
 		t.Errorf("a full bucket served %d, want 3", n)
 	}
-	if n := taken(q, bob, 10); n != 3 {
+	if n := takeN(q, bob, 10); n != 3 {
 		t.Errorf("another identity was served %d, want 3", n)
 	}
 	ok, retry := q.Take(alice)
@@ -40,11 +40,11 @@ func TestTake(t *testing.T) {
 		t.Errorf("got %v and %v, want a retry in 1ns", ok, retry)
 	}
 	c.advance(1)
-	if n := taken(q, alice, 10); n != 1 {
+	if n := takeN(q, alice, 10); n != 1 {
 		t.Errorf("at the time of the retry %d were served, want 1", n)
 	}
 	c.advance(time.Hour)
-	if n := taken(q, alice, 10); n != 3 {
+	if n := takeN(q, alice, 10); n != 3 {
 		t.Errorf("after an hour %d were served, want 3", n)
 	}
 }
@@ -53,7 +53,7 @@ func TestNewQuota(t *testing.T) {
 	tests := []struct {
 		perSecond float64
 		burst     int
-		want      int // served of 20,000 at once
+		want      int // requests served out of a burst of 20,000
 	}{
 		{0, 5, 20_000},
 		{-1, 5, 20_000},
@@ -71,13 +71,13 @@ func TestNewQuota(t *testing.T) {
 		if q != nil && (q.tolerance < q.interval || q.tolerance > maxTolerance) {
 			t.Errorf("%v a second, burst %d: tolerance %d", tt.perSecond, tt.burst, q.tolerance)
 		}
-		if n := taken(q, alice, 20_000); n != tt.want {
+		if n := takeN(q, alice, 20_000); n != tt.want {
 			t.Errorf("%v a second, burst %d: served %d, want %d", tt.perSecond, tt.burst, n, tt.want)
 		}
 	}
 }
 
-// TestQuotaIsATokenBucket compares with a bucket that counts tokens, in parts of the interval.
+// TestQuotaIsATokenBucket compares Quota with a plain token bucket that counts fractions of the interval.
 func TestQuotaIsATokenBucket(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		interval := time.Duration(rapid.Int64Range(1, int64(time.Minute)).Draw(t, "interval"))
@@ -110,7 +110,7 @@ func TestEveryEntryIsCountedApart(t *testing.T) {
 			t.Fatalf("identity %d was refused its first request", i)
 		}
 	}
-	if q.overflow.full.Load() != 0 {
+	if q.overflow.fullAt.Load() != 0 {
 		t.Error("an identity shares the overflow bucket")
 	}
 	for i := range defaultEntries {
@@ -124,24 +124,24 @@ func TestOverflow(t *testing.T) {
 	c := new(clock)
 	q := NewQuota(QuotaConfig{PerSecond: 1, Burst: 10, Now: c.now, Entries: 1})
 	for i := range bucketsPerEntry {
-		taken(q, strconv.Itoa(i), 1)
+		takeN(q, strconv.Itoa(i), 1)
 	}
-	if n := taken(q, alice, 6) + taken(q, bob, 20); n != 10 {
+	if n := takeN(q, alice, 6) + takeN(q, bob, 20); n != 10 {
 		t.Errorf("two new identities were served %d, want 10 together", n)
 	}
 	for i := range bucketsPerEntry {
-		if n := taken(q, strconv.Itoa(i), 20); n != 9 {
+		if n := takeN(q, strconv.Itoa(i), 20); n != 9 {
 			t.Errorf("identity %d was served %d more, want 9", i, n)
 		}
 	}
-	// A second later no bucket is full, so nobody lost a place.
+	// A second later no bucket is full, so no identity has lost its bucket.
 	c.advance(time.Second)
-	if n := taken(q, alice, 20) + taken(q, bob, 20); n != 1 {
+	if n := takeN(q, alice, 20) + takeN(q, bob, 20); n != 1 {
 		t.Errorf("the overflow bucket served %d after a second, want 1", n)
 	}
-	// Full buckets are as good as free.
+	// Full buckets can be reassigned.
 	c.advance(10 * time.Second)
-	if n := taken(q, alice, 20) + taken(q, bob, 20); n != 20 {
+	if n := takeN(q, alice, 20) + takeN(q, bob, 20); n != 20 {
 		t.Errorf("two identities were served %d, want 10 each", n)
 	}
 }
@@ -167,12 +167,12 @@ func TestQuotaFloodAllocatesNothing(t *testing.T) {
 	}
 }
 
-// TestKnownIdentityTakesNoLock hangs when Take of an active identity locks anything.
+// TestKnownIdentityTakesNoLock hangs if Take takes a lock for an active identity.
 func TestKnownIdentityTakesNoLock(t *testing.T) {
 	q := NewQuota(QuotaConfig{PerSecond: 1, Burst: 100, Now: new(clock).now})
 	q.Take(alice)
 	q.mu.Lock()
-	if n := taken(q, alice, 200); n != 99 {
+	if n := takeN(q, alice, 200); n != 99 {
 		t.Errorf("served %d, want 99", n)
 	}
 }
@@ -199,8 +199,8 @@ func TestQuotaConcurrently(t *testing.T) {
 	}
 }
 
-// TestHandOver is a request that found its bucket idle and is overtaken by the claim of another
-// identity: it must not take from that identity's bucket.
+// TestHandOver covers a request that finds its bucket idle just before another identity claims the bucket. The request
+// must not take a token from that identity.
 func TestHandOver(t *testing.T) {
 	c := new(clock)
 	q := NewQuota(QuotaConfig{PerSecond: 1, Burst: 2, Now: c.now, Entries: 1})
@@ -227,18 +227,18 @@ func TestHandOver(t *testing.T) {
 		}
 	}
 	for i, f := range idle {
-		if f.b.full.CompareAndSwap(f.full, int64(now+q.interval)) {
+		if f.b.fullAt.CompareAndSwap(f.full, int64(now+q.interval)) {
 			t.Errorf("the last owner of bucket %d took from the next one's", i)
 		}
 	}
-	if q.overflow.full.Load() != 0 {
+	if q.overflow.fullAt.Load() != 0 {
 		t.Error("a new identity found no place among idle ones")
 	}
 }
 
 func TestNilQuota(t *testing.T) {
 	var q *Quota
-	if n := taken(q, alice, 1000); n != 1000 {
+	if n := takeN(q, alice, 1000); n != 1000 {
 		t.Errorf("served %d", n)
 	}
 }

@@ -7,21 +7,19 @@ import (
 )
 
 const (
-	maxHops  = 32 // entries of X-Forwarded-For that are looked at
-	maxEntry = 80 // bytes of an address with brackets, zone and port
+	maxHops       = 32 // maximum number of X-Forwarded-For entries to examine
+	maxAddrLength = 80 // maximum length of an address with brackets, zone and port
 )
 
-// Source returns the address of the client that a request comes from. The TCP peer is the client
-// unless it is a trusted proxy. Then forwarded, the values of all X-Forwarded-For lines in their
-// order, is read from the right, where the proxy next to us wrote: the first address that is not
-// trusted is the client, and everything left of it is what that client claims. When all are trusted
-// it is the leftmost.
+// Source returns the address of the client that sent a request. The TCP peer is the client, unless it is a trusted
+// proxy. In that case Source reads forwarded, the values of all X-Forwarded-For lines in order, from the right, where
+// the nearest proxy appended its entry. The first untrusted address is the client, and all entries to its left are
+// unverified claims of that client. If all addresses are trusted, the leftmost is the client.
 //
-// An entry that is no address ends the walk, as does the 33rd entry, and the address to its right is
-// returned: what a proxy could not name is laid on the proxy. Addresses may have a port; the result
-// has none, no zone, and is IPv4 when it was IPv4 mapped into IPv6. A trusted prefix of mapped
-// addresses therefore matches nothing. A peer that is no address, as that of a Unix socket, is
-// returned as it is.
+// The walk stops at an entry that is not an address, or at the 33rd entry. The address to its right is then returned,
+// so the request is attributed to that proxy. Addresses may have a port. The result has no port or zone, and an
+// IPv4-mapped IPv6 address is returned as IPv4. A trusted prefix of mapped addresses therefore matches nothing. A peer
+// that is not an IP address, such as a Unix socket, is returned unchanged.
 func Source(peer string, forwarded []string, trusted []netip.Prefix) string {
 	source, ok := parseAddr(peer)
 	if !ok {
@@ -47,7 +45,7 @@ func Source(peer string, forwarded []string, trusted []netip.Prefix) string {
 	return source.String()
 }
 
-// cutLast splits off the last entry of a list and reports whether there are others.
+// cutLast splits off the last entry of a comma-separated list and reports whether more entries precede it.
 func cutLast(list string) (rest, entry string, more bool) {
 	i := strings.LastIndexByte(list, ',')
 	if i < 0 {
@@ -56,9 +54,9 @@ func cutLast(list string) (rest, entry string, more bool) {
 	return list[:i], list[i+1:], true
 }
 
-// parseAddr reads an address with or without a port, IPv6 in brackets when it has one.
+// parseAddr parses an address with or without a port. An IPv6 address with a port must be in brackets.
 func parseAddr(s string) (netip.Addr, bool) {
-	if s == "" || len(s) > maxEntry {
+	if s == "" || len(s) > maxAddrLength {
 		return netip.Addr{}, false
 	}
 	var addr netip.Addr
@@ -67,7 +65,7 @@ func parseAddr(s string) (netip.Addr, bool) {
 	case bracketed && strings.HasSuffix(s, "]"):
 		addr, err = netip.ParseAddr(strings.TrimSuffix(inner, "]"))
 		if addr.Is4() {
-			return netip.Addr{}, false // brackets are for IPv6 (RFC 3986, section 3.2.2)
+			return netip.Addr{}, false // Brackets are only for IPv6 (RFC 3986, section 3.2.2).
 		}
 	case bracketed || strings.Count(s, ":") == 1:
 		var port netip.AddrPort

@@ -49,7 +49,7 @@ func TestSource(t *testing.T) {
 		{"port out of range", "10.0.0.1:80", []string{"192.0.2.1:65536"}, "10.0.0.1"},
 		{"IPv4 in brackets", "10.0.0.1:80", []string{"[192.0.2.1]"}, "10.0.0.1"},
 		{"open bracket", "10.0.0.1:80", []string{"[2001:db8::1"}, "10.0.0.1"},
-		{"zone without end", "10.0.0.1:80", []string{"2001:db8::1%" + strings.Repeat("z", maxEntry)}, "10.0.0.1"},
+		{"zone without end", "10.0.0.1:80", []string{"2001:db8::1%" + strings.Repeat("z", maxAddrLength)}, "10.0.0.1"},
 
 		{"port", "10.0.0.1:80", []string{"192.0.2.1:5678"}, "192.0.2.1"},
 		{"IPv6 with port", "10.0.0.1:80", []string{"[::1]:80"}, "::1"},
@@ -77,8 +77,8 @@ func TestSource(t *testing.T) {
 	}
 }
 
-// FuzzSource compares with a walk over the split list, and checks what a client cannot do: change
-// the result by what it writes to the left of its own address.
+// FuzzSource compares Source with a simple walk over the split list. It also checks that a client cannot change the
+// result with entries to the left of its own address.
 func FuzzSource(f *testing.F) {
 	f.Add("10.0.0.1:80", "192.0.2.1, 10.0.0.2")
 	f.Add("192.0.2.1:80", "10.0.0.2")

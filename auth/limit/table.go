@@ -9,39 +9,38 @@ import (
 
 const (
 	defaultEntries = 16384
-	maxEntries     = 1 << 22 // bounds what a configuration can make us allocate
-	ways           = 8       // keys of a set, one cache line
+	maxEntries     = 1 << 22 // limits the memory that a configuration can allocate
+	ways           = 8       // keys per set; fills one cache line
 )
 
-// table counts failures by key in a fixed number of sets of eight. A key can only be in its own set,
-// and a new key replaces the oldest of its set. Keys are hashes under a secret seed, so nobody can
-// aim at a set.
+// table counts failures by key in a fixed number of sets with eight slots each. Each key maps to one set, and a new key
+// evicts the oldest key of that set. Keys are hashed with a secret seed, so an attacker cannot target a set.
 type table struct {
-	forget time.Duration
-	sets   []set
-	live   atomic.Int64 // keys that are stored
+	forgetAfter time.Duration
+	sets        []set
+	live        atomic.Int64 // number of stored keys
 }
 
-// set is eight keys with their failures.
+// set holds eight keys and their failure counts.
 type set struct {
-	keys  [ways]atomic.Uint64 // written with mu held, read without; 0 is free
+	keys  [ways]atomic.Uint64 // written with mu held, read without it; 0 marks a free slot
 	mu    sync.Mutex
 	slots [ways]slot // guarded by mu
 }
 
 type slot struct {
 	failures int
-	last     time.Duration // when the last failure came
+	last     time.Duration // time of the last failure
 }
 
 func newTable(entries int, forget time.Duration) *table {
 	entries = min(max(entries, 1), maxEntries)
-	return &table{forget: forget, sets: make([]set, (entries+ways-1)/ways)}
+	return &table{forgetAfter: forget, sets: make([]set, (entries+ways-1)/ways)}
 }
 
-// note adds by to the failures of key and returns how many there are. A key that is not stored has
-// none, and is stored only when add is true.
-func (t *table) note(key uint64, now time.Duration, by int, add bool) int {
+// update adds by to the failure count of key and returns the new count. A missing key has a count of 0, and is inserted
+// only if add is true.
+func (t *table) update(key uint64, now time.Duration, by int, add bool) int {
 	key = hashKey(key)
 	s := t.set(key)
 	s.mu.Lock()
@@ -59,9 +58,9 @@ func (t *table) note(key uint64, now time.Duration, by int, add bool) int {
 		s.slots[i] = slot{last: now}
 	}
 	c := &s.slots[i]
-	if now-c.last > t.forget {
+	if now-c.last > t.forgetAfter {
 		c.failures = 0
-		if !add { // what is forgotten is as if it were not stored
+		if !add { // Treat an expired entry as missing.
 			by = 0
 		}
 	}
@@ -73,14 +72,14 @@ func (t *table) note(key uint64, now time.Duration, by int, add bool) int {
 	return s.slots[i].failures
 }
 
-// has reports whether key is stored, without a lock.
+// has reports whether key is stored. It takes no lock.
 func (t *table) has(key uint64) bool {
 	key = hashKey(key)
 	_, found := t.set(key).find(key)
 	return found
 }
 
-// remove frees key and reports whether it had failures that were not forgotten.
+// remove deletes key and reports whether it had unexpired failures.
 func (t *table) remove(key uint64, now time.Duration) bool {
 	key = hashKey(key)
 	s := t.set(key)
@@ -90,7 +89,7 @@ func (t *table) remove(key uint64, now time.Duration) bool {
 	if !found {
 		return false
 	}
-	current := now-s.slots[i].last <= t.forget
+	current := now-s.slots[i].last <= t.forgetAfter
 	t.free(s, i)
 	return current
 }
@@ -102,7 +101,7 @@ func (t *table) free(s *set, i int) {
 	t.live.Add(-1)
 }
 
-// set returns the set of key: the upper half of key, scaled to the number of sets.
+// set returns the set of key. The index is the upper 32 bits of key, scaled to the number of sets.
 func (t *table) set(key uint64) *set {
 	return &t.sets[(key>>32)*uint64(len(t.sets))>>32]
 }
@@ -116,8 +115,7 @@ func (s *set) find(key uint64) (i int, found bool) {
 	return 0, false
 }
 
-// oldest returns a free slot, or else the one whose last failure is the longest ago. The caller
-// holds s.mu.
+// oldest returns a free slot, or else the slot with the oldest last failure. The caller holds s.mu.
 func (s *set) oldest() int {
 	oldest := 0
 	for i := range s.keys {
@@ -131,5 +129,5 @@ func (s *set) oldest() int {
 	return oldest
 }
 
-// hashKey keeps a hash apart from the values that mark what is free or claimed.
+// hashKey turns a hash into a key that differs from the reserved values for free and claimed.
 func hashKey(hash uint64) uint64 { return max(hash, claimed+1) }

@@ -18,7 +18,7 @@ import (
 
 func b64(s string) string { return base64.RawURLEncoding.EncodeToString([]byte(s)) }
 
-// payload returns the middle part of a token and what it decodes to.
+// payload returns the middle part of a token, encoded and decoded.
 func payload(t *testing.T, token string) (encoded, decoded string) {
 	t.Helper()
 	encoded = strings.Split(token, ".")[1]
@@ -29,10 +29,10 @@ func payload(t *testing.T, token string) (encoded, decoded string) {
 	return encoded, string(data)
 }
 
-// TestVerifyForm refuses what is no token of one signature, and asks no issuer for it.
+// TestVerifyForm checks that anything other than a token with one signature is refused without contacting the issuer.
 func TestVerifyForm(t *testing.T) {
 	w := newWorld(t, oidctest.New(t))
-	token := w.Token(good())
+	token := w.Token(validClaims())
 	parts := strings.Split(token, ".")
 	claims, text := payload(t, token)
 	jws, err := jose.ParseSignedCompact(token, algorithms)
@@ -78,11 +78,12 @@ func TestVerifyForm(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { w.refuses(t, bad, Malformed) })
 	}
-	w.fetches(t, 0)
+	w.wantFetches(t, 0)
 	w.accepts(t, token)
 }
 
-// TestVerifyCheapFirst refuses tokens of which no key could make good ones, and asks no issuer.
+// TestVerifyCheapFirst checks that tokens that would be invalid under any key are refused without contacting the
+// issuer.
 func TestVerifyCheapFirst(t *testing.T) {
 	w := newWorld(t, oidctest.New(t, jose.RS256, jose.ES256))
 	der, err := x509.MarshalPKIXPublicKey(w.PublicKey(jose.RS256))
@@ -90,18 +91,21 @@ func TestVerifyCheapFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	pemKey := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})
-	claims, _ := payload(t, w.Token(good()))
+	claims, _ := payload(t, w.Token(validClaims()))
 	kid := oidctest.Header("kid", w.KeyID(jose.RS256))
 	for name, test := range map[string]struct {
 		token string
 		want  Failure
 	}{
-		"alg none":              {b64(`{"alg":"none"}`) + "." + claims + ".", Algorithm},
-		"alg None":              {b64(`{"alg":"None"}`) + "." + claims + ".", Algorithm},
-		"alg empty":             {b64(`{"alg":""}`) + "." + claims + ".", Algorithm},
-		"HS256 with PEM":        {w.Token(good(), oidctest.Algorithm(jose.HS256), oidctest.Key(pemKey), kid), Algorithm},
-		"HS256 with DER":        {w.Token(good(), oidctest.Algorithm(jose.HS256), oidctest.Key(der), kid), Algorithm},
-		"HS512 with JWK Set":    {w.Token(good(), oidctest.Algorithm(jose.HS512), oidctest.Key([]byte(w.Keys())), kid), Algorithm},
+		"alg none":  {b64(`{"alg":"none"}`) + "." + claims + ".", Algorithm},
+		"alg None":  {b64(`{"alg":"None"}`) + "." + claims + ".", Algorithm},
+		"alg empty": {b64(`{"alg":""}`) + "." + claims + ".", Algorithm},
+		"HS256 with PEM": {w.Token(validClaims(), oidctest.Algorithm(jose.HS256), oidctest.Key(pemKey), kid),
+			Algorithm},
+		"HS256 with DER": {w.Token(validClaims(), oidctest.Algorithm(jose.HS256), oidctest.Key(der), kid),
+			Algorithm},
+		"HS512 with JWK Set": {w.Token(validClaims(), oidctest.Algorithm(jose.HS512), oidctest.Key([]byte(w.Keys())),
+			kid), Algorithm},
 		"wrong audience":        {w.Token(with("aud", "https://kubernetes.default.svc")), Audience},
 		"audience in part":      {w.Token(with("aud", audience+"/")), Audience},
 		"no audience":           {w.Token(with("aud", []string{})), Audience},
@@ -114,10 +118,10 @@ func TestVerifyCheapFirst(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { w.refuses(t, test.token, test.want) })
 	}
-	w.fetches(t, 0)
+	w.wantFetches(t, 0)
 }
 
-// TestVerifyForeignKey signs with keys that are not the provider's.
+// TestVerifyForeignKey checks tokens signed with keys that are not the provider's.
 func TestVerifyForeignKey(t *testing.T) {
 	w := newWorld(t, oidctest.New(t))
 	foreign := newWorld(t, oidctest.New(t))
@@ -127,7 +131,7 @@ func TestVerifyForeignKey(t *testing.T) {
 	}
 	jwk := jose.JSONWebKey{Key: key.Public(), KeyID: "mine", Algorithm: "ES256"}
 	withKey := func(options ...oidctest.Option) string {
-		return w.Token(good(), append(options, oidctest.Key(key))...)
+		return w.Token(validClaims(), append(options, oidctest.Key(key))...)
 	}
 	for name, test := range map[string]struct {
 		token string
@@ -146,33 +150,34 @@ func TestVerifyForeignKey(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { w.refuses(t, test.token, test.want) })
 	}
-	foreign.fetches(t, 0)
-	w.accepts(t, w.Token(good(), oidctest.Header("jwk", jwk)))
+	foreign.wantFetches(t, 0)
+	w.accepts(t, w.Token(validClaims(), oidctest.Header("jwk", jwk)))
 }
 
-// TestVerifyForeignCA has two accounts name one issuer: each gets the answers its own CA vouches for.
+// TestVerifyForeignCA configures one issuer in two accounts. Each account accepts only responses that its own CA
+// authenticates.
 func TestVerifyForeignCA(t *testing.T) {
 	w := newWorld(t, oidctest.New(t))
 	foreign := oidctest.New(t)
-	w.accepts(t, w.Token(good()))
+	w.accepts(t, w.Token(validClaims()))
 
 	wrong := *w.provider
 	wrong.CA = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: otherCertificate(t)}))
-	wantFailure(t, (&world{provider: &wrong, verifier: w.verifier}).verify(w.Token(good())), Unreachable)
+	wantFailure(t, (&world{provider: &wrong, verifier: w.verifier}).verify(w.Token(validClaims())), Unreachable)
 	system := *w.provider
 	system.CA = ""
-	wantFailure(t, (&world{provider: &system, verifier: w.verifier}).verify(w.Token(good())), Unreachable)
+	wantFailure(t, (&world{provider: &system, verifier: w.verifier}).verify(w.Token(validClaims())), Unreachable)
 	system.CA = foreign.CA() + "garbage"
-	wantFailure(t, (&world{provider: &system, verifier: w.verifier}).verify(w.Token(good())), Unreachable)
-	w.accepts(t, w.Token(good()))
-	w.fetches(t, 1)
+	wantFailure(t, (&world{provider: &system, verifier: w.verifier}).verify(w.Token(validClaims())), Unreachable)
+	w.accepts(t, w.Token(validClaims()))
+	w.wantFetches(t, 1)
 }
 
 // TestVerifyTampered changes each byte of a token in three ways.
 func TestVerifyTampered(t *testing.T) {
 	for _, algorithm := range []jose.SignatureAlgorithm{jose.ES256, jose.EdDSA} {
 		w := newWorld(t, oidctest.New(t, algorithm))
-		token := w.Token(good())
+		token := w.Token(validClaims())
 		w.accepts(t, token)
 		for i := range len(token) {
 			for _, b := range []byte{token[i] ^ 1, token[i] ^ 2, 'A'} {
@@ -190,13 +195,13 @@ func TestVerifyTampered(t *testing.T) {
 	}
 }
 
-// TestVerifyTries bounds the work for a token without a kid.
+// TestVerifyTries checks that the work for a token without a kid is limited.
 func TestVerifyTries(t *testing.T) {
 	w := newWorld(t, oidctest.New(t))
 	own := w.Keys()
 	own = strings.TrimSuffix(strings.TrimPrefix(own, `{"keys":[`), "]}")
 	foreign := strings.TrimSuffix(strings.TrimPrefix(oidctest.New(t).Keys(), `{"keys":[`), "]}")
-	token := w.Token(good(), oidctest.Header("kid", nil))
+	token := w.Token(validClaims(), oidctest.Header("kid", nil))
 
 	w.provider.Keys = `{"keys":[` + strings.Repeat(foreign+",", maxTries-1) + own + `]}`
 	w.accepts(t, token)
@@ -219,7 +224,7 @@ func TestPeek(t *testing.T) {
 		}
 		wantFailure(t, err, Malformed)
 	}
-	// The algorithm is for Verify to judge.
+	// Peek leaves the check of the algorithm to Verify.
 	issuer, err := Peek(b64(`{"alg":"none"}`) + "." + b64(`{"iss":"https://issuer.example"}`) + ".")
 	if err != nil || issuer != "https://issuer.example" {
 		t.Errorf("Peek = %q, %v", issuer, err)

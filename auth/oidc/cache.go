@@ -5,67 +5,74 @@ import (
 	"time"
 )
 
-// How long what we know of an issuer lasts.
+// Limits of the cache of issuers' keys.
 const (
-	minFresh        = 5 * time.Minute
-	defaultFresh    = time.Hour
-	maxFresh        = 24 * time.Hour
-	maxStale        = 24 * time.Hour   // after keys ceased to be fresh, if the issuer is unreachable
-	staleInterval   = 5 * time.Second  // between attempts while stale keys serve, so that a dead issuer does not hold up every login
-	refetchInterval = 30 * time.Second // so that made-up key ids do not flood the issuer
+	minFresh     = 5 * time.Minute
+	defaultFresh = time.Hour
+	maxFresh     = 24 * time.Hour
+	maxStale     = 24 * time.Hour // how long expired keys are still used while the issuer is unreachable
+	// Fetches are spaced by this interval while stale keys are in use, so that a dead issuer does not delay every
+	// login.
+	staleInterval = 5 * time.Second
+	// Fetches for unknown key ids are spaced by this interval, so that made-up ids cannot flood the issuer.
+	refetchInterval = 30 * time.Second
 	maxSources      = 256
 )
 
-// An issuer that failed is asked again as soon as somebody needs it, so that the first login after its return succeeds. It
-// may be as dead as before, and who waits holds a place that logins by other issuers need.
+// A failed issuer is retried as soon as a login needs it, so that the first login after its recovery succeeds. Waiting
+// is limited, because the issuer may still be down and a waiting login holds a request slot that logins with other
+// issuers need.
 const (
-	retryInterval = time.Second     // from a failure to the next attempt, for which logins wait
-	patience      = 2 * time.Second // of a login, after a failure
-	maxPatient    = 4               // logins that wait for one such attempt; others are told of the failure at once
+	retryInterval = time.Second     // delay between a failure and the next attempt
+	retryWait     = 2 * time.Second // how long a login waits for a retry
+	// At most this many logins wait for one retry. The others get the previous error immediately.
+	maxRetryWaiters = 4
 )
 
-// sourceKey has the CA because whoever chooses the CA chooses who may answer for the issuer.
+// sourceKey identifies a cached issuer. It includes the CA, because the CA determines which servers can speak for the
+// issuer.
 type sourceKey struct{ owner, issuer, ca string }
 
-// source is what is known of one issuer. Its fields are guarded by Verifier.mu.
+// source is the cached state of one issuer. Its fields are guarded by Verifier.mu.
 type source struct {
-	set       *keySet   // the last good answer, or nil
-	flight    *flight   // the fetch that is under way, or nil
-	failure   error     // of the last fetch, nil if it succeeded
-	failed    time.Time // when that was
-	refetched time.Time // when a fetch that did not fail was last made for a key that the set lacks
-	used      uint64    // Verifier.uses at the last look-up
+	set         *keySet   // the last keys fetched successfully, or nil
+	flight      *flight   // the fetch in progress, or nil
+	failure     error     // error of the last fetch, or nil
+	failedAt    time.Time // time of the last failure
+	refetchedAt time.Time // time of the last fetch for an unknown key, unless a fetch has failed since
+	lastUsed    uint64    // value of Verifier.lookups at the last lookup
 }
 
-// keySet is one answer of an issuer. It is immutable.
+// keySet is the result of one fetch from an issuer. It is immutable.
 type keySet struct {
-	keys  []key
-	fresh time.Time // until then it is used without asking
+	keys       []key
+	freshUntil time.Time // The keys are used without a new fetch until this time.
 }
 
-// flight is one fetch, for all who wait for it.
+// flight is one fetch, shared by all callers that wait for it.
 type flight struct {
-	done    chan struct{} // closed when set and err, which are immutable then, are there
-	set     *keySet
-	err     error
-	patient int // guarded by Verifier.mu: who waits in spite of a failure
+	done         chan struct{} // closed once set and err are final
+	set          *keySet
+	err          error
+	retryWaiters int // guarded by Verifier.mu: logins waiting despite an earlier failure
 }
 
-// current returns the keys of p's issuer: fresh ones, or else those of a fetch, or else stale ones.
-// Stale keys are for an issuer that cannot be asked; one that answers decides, even with no keys.
-func (v *Verifier) current(ctx context.Context, p *Provider) (*keySet, error) {
+// currentKeys returns the keys of p's issuer. It uses fresh cached keys if possible, and otherwise fetches them. It
+// falls back to stale keys only if the issuer is unreachable. A successful fetch always replaces the cache, even if it
+// returns no keys.
+func (v *Verifier) currentKeys(ctx context.Context, p *Provider) (*keySet, error) {
 	v.mu.Lock()
 	now := v.now()
 	s := v.source(p)
-	if s.set != nil && now.Before(s.set.fresh) {
+	if s.set != nil && now.Before(s.set.freshUntil) {
 		defer v.mu.Unlock()
 		return s.set, nil
 	}
-	if s.flight == nil && s.failure != nil && s.usable(now) && now.Sub(s.failed) < staleInterval {
+	if s.flight == nil && s.failure != nil && s.usable(now) && now.Sub(s.failedAt) < staleInterval {
 		defer v.mu.Unlock()
 		return s.set, nil
 	}
-	answer := v.ask(ctx, p, s)
+	answer := v.beginWait(ctx, p, s)
 	v.mu.Unlock()
 
 	set, err := answer()
@@ -80,9 +87,9 @@ func (v *Verifier) current(ctx context.Context, p *Provider) (*keySet, error) {
 	return nil, err
 }
 
-// newer returns keys that are newer than those of set, which lacks the key of a token, or set itself
-// if it asked the issuer for such a key a short while ago.
-func (v *Verifier) newer(ctx context.Context, p *Provider, set *keySet) (*keySet, error) {
+// refetchKeys returns newer keys than set, which lacks the key of a token. It returns set itself if the issuer was
+// recently asked for an unknown key.
+func (v *Verifier) refetchKeys(ctx context.Context, p *Provider, set *keySet) (*keySet, error) {
 	v.mu.Lock()
 	now := v.now()
 	s := v.source(p)
@@ -91,32 +98,33 @@ func (v *Verifier) newer(ctx context.Context, p *Provider, set *keySet) (*keySet
 		return s.set, nil
 	}
 	if s.flight == nil {
-		if !s.refetched.IsZero() && now.Sub(s.refetched) < refetchInterval {
+		if !s.refetchedAt.IsZero() && now.Sub(s.refetchedAt) < refetchInterval {
 			defer v.mu.Unlock()
 			return set, nil
 		}
-		s.refetched = now
+		s.refetchedAt = now
 	}
-	answer := v.ask(ctx, p, s)
+	answer := v.beginWait(ctx, p, s)
 	v.mu.Unlock()
 	return answer()
 }
 
-// usable reports whether the last good answer may serve while the issuer fails.
+// usable reports whether the cached keys may still be used while the issuer is failing.
 func (s *source) usable(now time.Time) bool {
-	return s.set != nil && now.Before(s.set.fresh.Add(maxStale))
+	return s.set != nil && now.Before(s.set.freshUntil.Add(maxStale))
 }
 
-// ask starts a fetch from the issuer, or joins one in progress. The caller holds v.mu, and releases it before calling the returned wait function.
-func (v *Verifier) ask(ctx context.Context, p *Provider, s *source) func() (*keySet, error) {
-	f, before := v.fly(ctx, p, s), s.failure
+// beginWait starts a fetch from the issuer, or joins the fetch in progress, and returns a function that waits for the
+// result. The caller holds v.mu and must release it before calling that function.
+func (v *Verifier) beginWait(ctx context.Context, p *Provider, s *source) func() (*keySet, error) {
+	f, before := v.startFetch(ctx, p, s), s.failure
 	var enough <-chan time.Time
 	if before != nil {
-		if f.patient == maxPatient {
+		if f.retryWaiters == maxRetryWaiters {
 			return func() (*keySet, error) { return nil, before }
 		}
-		f.patient++
-		enough = time.After(patience)
+		f.retryWaiters++
+		enough = time.After(retryWait)
 	}
 	return func() (*keySet, error) {
 		select {
@@ -130,8 +138,8 @@ func (v *Verifier) ask(ctx context.Context, p *Provider, s *source) func() (*key
 	}
 }
 
-// source returns what is known of p's issuer. It forgets another one when there are too many: that costs a fetch, and frees its
-// refetch limit. v.mu is held.
+// source returns the cached state of p's issuer. If the cache is full, it evicts another issuer, which then needs a new
+// fetch and loses its refetch limit. The caller holds v.mu.
 func (v *Verifier) source(p *Provider) *source {
 	v.lookups++
 	k := sourceKey{p.Owner, p.Issuer, p.CA}
@@ -143,7 +151,7 @@ func (v *Verifier) source(p *Provider) *source {
 		s = &source{}
 		v.sources[k] = s
 	}
-	s.used = v.lookups
+	s.lastUsed = v.lookups
 	return s
 }
 
@@ -156,16 +164,17 @@ func (v *Verifier) forgetOne() {
 	var out sourceKey
 	var oldest *source
 	for k, s := range v.sources {
-		if more := count[k.owner] - count[out.owner]; oldest == nil || more > 0 || more == 0 && s.used < oldest.used {
+		if more := count[k.owner] - count[out.owner]; oldest == nil || more > 0 || more == 0 &&
+			s.lastUsed < oldest.lastUsed {
 			out, oldest = k, s
 		}
 	}
 	delete(v.sources, out)
 }
 
-// fly starts a fetch, or joins the one that is under way. The fetch does not end with the request
-// that started it, since others may have joined. v.mu is held.
-func (v *Verifier) fly(ctx context.Context, p *Provider, s *source) *flight {
+// startFetch starts a fetch, or returns the fetch in progress. The fetch is not canceled with the request that started
+// it, because other requests may have joined. The caller holds v.mu.
+func (v *Verifier) startFetch(ctx context.Context, p *Provider, s *source) *flight {
 	if s.flight != nil {
 		return s.flight
 	}
@@ -174,29 +183,30 @@ func (v *Verifier) fly(ctx context.Context, p *Provider, s *source) *flight {
 	k := sourceKey{p.Owner, p.Issuer, p.CA}
 	var pause time.Duration
 	if s.failure != nil {
-		pause = min(retryInterval-v.now().Sub(s.failed), retryInterval) // clocks are set back, too
+		// Cap the pause in case the clock was set back.
+		pause = min(retryInterval-v.now().Sub(s.failedAt), retryInterval)
 	}
 	go func() {
 		time.Sleep(pause)
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), v.timeout)
 		defer cancel()
 		keys, fresh, err := v.fetch(ctx, k)
-		v.land(s, f, keys, fresh, err)
+		v.finishFetch(s, f, keys, fresh, err)
 	}()
 	return f
 }
 
-func (v *Verifier) land(s *source, f *flight, keys []key, fresh time.Duration, err error) {
+func (v *Verifier) finishFetch(s *source, f *flight, keys []key, fresh time.Duration, err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	now := v.now()
 	s.flight = nil
 	s.failure = err
 	if err != nil {
-		s.failed, s.refetched = now, time.Time{}
+		s.failedAt, s.refetchedAt = now, time.Time{}
 		f.err = err
 	} else {
-		s.set = &keySet{keys: keys, fresh: now.Add(fresh)}
+		s.set = &keySet{keys: keys, freshUntil: now.Add(fresh)}
 		f.set = s.set
 	}
 	close(f.done)

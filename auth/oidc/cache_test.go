@@ -56,16 +56,17 @@ func TestCacheLifetime(t *testing.T) {
 		}
 		return false
 	})
-	w.accepts(t, w.Token(good()))
+	w.accepts(t, w.Token(validClaims()))
 	w.clock.advance(2*time.Hour - 1)
-	w.accepts(t, w.Token(good()))
-	w.fetches(t, 1)
+	w.accepts(t, w.Token(validClaims()))
+	w.wantFetches(t, 1)
 	w.clock.advance(1)
-	w.accepts(t, w.Token(good()))
-	w.fetches(t, 2)
+	w.accepts(t, w.Token(validClaims()))
+	w.wantFetches(t, 2)
 }
 
-// TestCacheRevoked has a key end with its freshness, although the token is of that key.
+// TestCacheRevoked checks that a withdrawn key stops working once the cache expires, even for a token signed with that
+// key.
 func TestCacheRevoked(t *testing.T) {
 	w := newWorld(t, oidctest.New(t))
 	token := w.Token(with("exp", w.clock.Now().Add(24*time.Hour).Unix()))
@@ -74,7 +75,7 @@ func TestCacheRevoked(t *testing.T) {
 	w.clock.advance(time.Hour)
 	w.refuses(t, token, UnknownKey)
 
-	// An issuer that publishes no key at all has answered, too.
+	// An empty key set is also a valid response.
 	token = w.Token(with("exp", w.clock.Now().Add(24*time.Hour).Unix()))
 	w.clock.advance(time.Minute)
 	w.accepts(t, token)
@@ -96,12 +97,12 @@ func TestCacheRotation(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, oidctest.New(t))
-			w.accepts(t, w.Token(good(), option))
+			w.accepts(t, w.Token(validClaims(), option))
 			w.Rotate()
-			w.accepts(t, w.Token(good(), option))
-			w.fetches(t, 2)
-			w.accepts(t, w.Token(good(), option))
-			w.fetches(t, 2)
+			w.accepts(t, w.Token(validClaims(), option))
+			w.wantFetches(t, 2)
+			w.accepts(t, w.Token(validClaims(), option))
+			w.wantFetches(t, 2)
 		})
 	}
 }
@@ -112,45 +113,45 @@ func TestCacheRefetchLimit(t *testing.T) {
 	flood := func() {
 		t.Helper()
 		for i := range 20 {
-			w.refuses(t, w.Token(good(), oidctest.Header("kid", fmt.Sprint("made up ", i))), UnknownKey)
+			w.refuses(t, w.Token(validClaims(), oidctest.Header("kid", fmt.Sprint("made up ", i))), UnknownKey)
 		}
 	}
-	w.accepts(t, w.Token(good()))
+	w.accepts(t, w.Token(validClaims()))
 	flood()
-	w.fetches(t, 2)
+	w.wantFetches(t, 2)
 	w.clock.advance(refetchInterval - 1)
 	flood()
-	w.fetches(t, 2)
-	w.accepts(t, w.Token(good()))
+	w.wantFetches(t, 2)
+	w.accepts(t, w.Token(validClaims()))
 	w.clock.advance(1)
 	flood()
-	w.fetches(t, 3)
-	// The key's own signature being wrong is no reason to ask.
+	w.wantFetches(t, 3)
+	// A wrong signature for a known key does not trigger a fetch.
 	w.clock.advance(refetchInterval)
-	token := w.Token(good())
+	token := w.Token(validClaims())
 	w.refuses(t, token[:len(token)-4]+"AAAA", Signature)
-	w.fetches(t, 3)
+	w.wantFetches(t, 3)
 }
 
-// TestCacheNewer has a caller who looked at old keys get those that came since, without a fetch.
+// TestCacheNewer checks that a caller with an outdated key set gets the newer cached keys without a fetch.
 func TestCacheNewer(t *testing.T) {
 	w := newWorld(t, oidctest.New(t))
 	ctx := context.Background()
-	old, err := w.verifier.current(ctx, w.provider)
+	old, err := w.verifier.currentKeys(ctx, w.provider)
 	if err != nil {
 		t.Fatal(err)
 	}
 	w.Rotate()
-	w.accepts(t, w.Token(good()))
-	got, err := w.verifier.newer(ctx, w.provider, old)
+	w.accepts(t, w.Token(validClaims()))
+	got, err := w.verifier.refetchKeys(ctx, w.provider, old)
 	if err != nil || got == old || got.keys[0].id != w.KeyID(jose.ES256) {
 		t.Errorf("keys %v, %v", got, err)
 	}
-	w.fetches(t, 2)
+	w.wantFetches(t, 2)
 }
 
 func TestCacheStale(t *testing.T) {
-	asleep(t, func(t *testing.T, w *world) {
+	withFakeTime(t, func(t *testing.T, w *world) {
 		token := w.Token(with("exp", time.Now().Add(72*time.Hour).Unix()))
 		asked := func(want int) {
 			t.Helper()
@@ -170,8 +171,8 @@ func TestCacheStale(t *testing.T) {
 		time.Sleep(time.Nanosecond)
 		w.accepts(t, token)
 		asked(3)
-		// A key that the stale ones lack is worth another attempt.
-		w.refuses(t, w.Token(good(), oidctest.Header("kid", "new")), Unreachable)
+		// A key that is missing from the stale set triggers another attempt.
+		w.refuses(t, w.Token(validClaims(), oidctest.Header("kid", "new")), Unreachable)
 		asked(4)
 		time.Sleep(maxStale - staleInterval - retryInterval - 1)
 		w.accepts(t, token)
@@ -182,52 +183,52 @@ func TestCacheStale(t *testing.T) {
 	})
 }
 
-// TestCacheRefetchFails keeps the known keys when the issuer fails while one is looked for, and finds the one that is looked for
-// with the first token after the issuer's return.
+// TestCacheRefetchFails checks that the known keys are kept if a fetch for an unknown key fails. The first token after
+// the issuer recovers finds the new key.
 func TestCacheRefetchFails(t *testing.T) {
-	asleep(t, func(t *testing.T, w *world) {
-		old := w.Token(good())
+	withFakeTime(t, func(t *testing.T, w *world) {
+		old := w.Token(validClaims())
 		w.accepts(t, old)
 		w.Rotate()
 		w.Intercept(unavailable)
 		for range 3 {
-			w.refuses(t, w.Token(good()), Unreachable)
+			w.refuses(t, w.Token(validClaims()), Unreachable)
 			w.accepts(t, old)
 		}
 		w.Intercept(nil)
-		w.accepts(t, w.Token(good()))
-		w.refuses(t, w.Token(good(), oidctest.Header("kid", "made up")), UnknownKey)
+		w.accepts(t, w.Token(validClaims()))
+		w.refuses(t, w.Token(validClaims(), oidctest.Header("kid", "made up")), UnknownKey)
 		if got := w.Requests(oidctest.DiscoveryPath); got != 5 {
 			t.Fatalf("%d requests, want 5", got)
 		}
 	})
 }
 
-// TestCacheReturn has the first login after an issuer's return succeed, whenever that is, and the issuer asked once a second at
-// most until then.
+// TestCacheReturn checks that the first login after an issuer recovers succeeds, whenever that is. Until then the
+// issuer is contacted at most once a second.
 func TestCacheReturn(t *testing.T) {
 	for _, away := range []time.Duration{1, retryInterval / 2, retryInterval, time.Minute} {
-		asleep(t, func(t *testing.T, w *world) {
+		withFakeTime(t, func(t *testing.T, w *world) {
 			w.Intercept(unavailable)
-			w.refuses(t, w.Token(good()), Unreachable)
+			w.refuses(t, w.Token(validClaims()), Unreachable)
 			begin := time.Now()
 			for range 5 {
-				w.refuses(t, w.Token(good()), Unreachable)
+				w.refuses(t, w.Token(validClaims()), Unreachable)
 			}
 			if got := w.Requests(oidctest.DiscoveryPath); got != 6 || time.Since(begin) != 5*retryInterval {
 				t.Errorf("%d requests in %v", got, time.Since(begin))
 			}
 			time.Sleep(away)
 			w.Intercept(nil)
-			w.accepts(t, w.Token(good()))
+			w.accepts(t, w.Token(validClaims()))
 		})
 	}
 }
 
-// TestCacheCrowd has 200 logins a second while the issuer does not answer: it has one request at a time, and after the first failure few
-// wait, and not for long.
+// TestCacheCrowd runs 200 logins a second while the issuer does not respond. The issuer gets one request at a time.
+// After the first failure, only a few logins wait, and only briefly.
 func TestCacheCrowd(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world, release func()) {
+	withBlockedIssuer(t, func(t *testing.T, w *world, release func()) {
 		token := w.Token(with("exp", time.Now().Add(time.Hour).Unix()))
 		w.refuses(t, token, Unreachable)
 		const seconds, each = 15, 200
@@ -244,17 +245,18 @@ func TestCacheCrowd(t *testing.T) {
 				time.Sleep(time.Second / each)
 			}
 		}
-		time.Sleep(patience)
+		time.Sleep(retryWait)
 		waited := 0
 		for range seconds * each {
-			if d := <-took; d > patience {
+			if d := <-took; d > retryWait {
 				t.Fatalf("a login took %v", d)
 			} else if d > 0 {
 				waited++
 			}
 		}
 		attempts := w.Requests(oidctest.DiscoveryPath)
-		if most := 1 + int((seconds*time.Second+patience)/fetchTimeout); attempts < 2 || attempts > most+1 || waited > attempts*maxPatient {
+		if most := 1 + int((seconds*time.Second+retryWait)/fetchTimeout); attempts < 2 || attempts > most+1 ||
+			waited > attempts*maxRetryWaiters {
 			t.Errorf("%d requests, %d logins waited", attempts, waited)
 		}
 		release()
@@ -263,7 +265,7 @@ func TestCacheCrowd(t *testing.T) {
 	})
 }
 
-// inProcess answers without a network, so that a synctest bubble sees all that waits.
+// inProcess serves requests without a network, so that a synctest bubble can see every blocked goroutine.
 type inProcess struct{ http.Handler }
 
 func (h inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -281,8 +283,9 @@ func (h inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// asleep runs f in a synctest bubble, whose time is the issuer's and the verifier's. It fails if a goroutine is left behind.
-func asleep(t *testing.T, f func(t *testing.T, w *world)) {
+// withFakeTime runs f in a synctest bubble, whose clock the issuer and the verifier share. It fails if a goroutine is
+// leaked.
+func withFakeTime(t *testing.T, f func(t *testing.T, w *world)) {
 	issuer := oidctest.New(t)
 	w := newWorld(t, issuer)
 	synctest.Test(t, func(t *testing.T) {
@@ -292,9 +295,10 @@ func asleep(t *testing.T, f func(t *testing.T, w *world)) {
 	})
 }
 
-// bubble is asleep with requests that wait until release is called or they are cancelled.
-func bubble(t *testing.T, f func(t *testing.T, w *world, release func())) {
-	asleep(t, func(t *testing.T, w *world) {
+// withBlockedIssuer is like withFakeTime, but the issuer's requests block until release is called or they are
+// cancelled.
+func withBlockedIssuer(t *testing.T, f func(t *testing.T, w *world, release func())) {
+	withFakeTime(t, func(t *testing.T, w *world) {
 		gate := make(chan struct{})
 		w.Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
 			select {
@@ -308,7 +312,7 @@ func bubble(t *testing.T, f func(t *testing.T, w *world, release func())) {
 }
 
 func TestCacheSingleFlight(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world, release func()) {
+	withBlockedIssuer(t, func(t *testing.T, w *world, release func()) {
 		const callers = 50
 		errs := make(chan error, 2*callers)
 		verify := func(token string) {
@@ -317,38 +321,38 @@ func TestCacheSingleFlight(t *testing.T) {
 			}
 			synctest.Wait()
 		}
-		verify(w.Token(good()))
+		verify(w.Token(validClaims()))
 		release()
 		for range callers {
 			if err := <-errs; err != nil {
 				t.Fatal(err)
 			}
 		}
-		w.fetches(t, 1)
+		w.wantFetches(t, 1)
 
-		// Those who miss a rotated key also wait for one fetch, in spite of the refetch limit.
+		// Callers that need a rotated key also share one fetch, despite the refetch limit.
 		w.Rotate()
-		verify(w.Token(good()))
+		verify(w.Token(validClaims()))
 		for range callers {
 			if err := <-errs; err != nil {
 				t.Fatal(err)
 			}
 		}
-		w.fetches(t, 2)
+		w.wantFetches(t, 2)
 	})
 }
 
-// TestCacheCancel has one caller leave: it is answered at once, and the fetch goes on for the other.
+// TestCacheCancel cancels one of two callers. That caller returns immediately, and the fetch continues for the other.
 func TestCacheCancel(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world, release func()) {
+	withBlockedIssuer(t, func(t *testing.T, w *world, release func()) {
 		ctx, cancel := context.WithCancel(context.Background())
 		first, second := make(chan error), make(chan error)
 		go func() {
-			_, err := w.verifier.Verify(ctx, w.provider, w.Token(good()))
+			_, err := w.verifier.Verify(ctx, w.provider, w.Token(validClaims()))
 			first <- err
 		}()
 		synctest.Wait()
-		go func() { second <- w.verify(w.Token(good())) }()
+		go func() { second <- w.verify(w.Token(validClaims())) }()
 		synctest.Wait()
 		cancel()
 		err := <-first
@@ -360,21 +364,21 @@ func TestCacheCancel(t *testing.T) {
 		if err := <-second; err != nil {
 			t.Fatal(err)
 		}
-		w.fetches(t, 1)
+		w.wantFetches(t, 1)
 	})
 }
 
-// TestCacheSlow has an issuer that does not answer: the fetch ends by itself, once.
+// TestCacheSlow uses an issuer that never responds. A single fetch is made, and it times out.
 func TestCacheSlow(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world, _ func()) {
-		begin := time.Now() // of the bubble, whose clock moves only when all wait
-		err := w.verify(w.Token(good()))
+	withBlockedIssuer(t, func(t *testing.T, w *world, _ func()) {
+		begin := time.Now() // The bubble's clock advances only when all goroutines are blocked.
+		err := w.verify(w.Token(validClaims()))
 		wantFailure(t, err, Unreachable)
 		if !errors.Is(err, context.DeadlineExceeded) || time.Since(begin) != fetchTimeout {
 			t.Errorf("after %v: %v", time.Since(begin), errors.Unwrap(err))
 		}
-		w.refuses(t, w.Token(good()), Unreachable)
-		if time.Since(begin) != fetchTimeout+patience {
+		w.refuses(t, w.Token(validClaims()), Unreachable)
+		if time.Since(begin) != fetchTimeout+retryWait {
 			t.Errorf("the next one took until %v", time.Since(begin))
 		}
 		time.Sleep(fetchTimeout)
@@ -403,7 +407,7 @@ func TestCacheBound(t *testing.T) {
 
 func TestVerifyConcurrent(t *testing.T) {
 	w := newWorld(t, oidctest.New(t))
-	claims := with("exp", w.clock.Now().Add(24*time.Hour).Unix()) // others move the clock, too
+	claims := with("exp", w.clock.Now().Add(24*time.Hour).Unix()) // Other goroutines also advance the clock.
 	errs := make(chan error)
 	const callers = 8
 	for i := range callers {
@@ -414,7 +418,7 @@ func TestVerifyConcurrent(t *testing.T) {
 				if i == 0 && j%5 == 0 {
 					w.Rotate()
 				}
-				// Rotation may overtake a token, so an unknown key is as good as none.
+				// A rotation may happen after a token is signed, so an unknown key is not an error.
 				var e *Error
 				if err := w.verify(w.Token(claims)); errors.As(err, &e) && e.Failure != UnknownKey {
 					failed = append(failed, err.Error())

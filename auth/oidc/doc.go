@@ -1,16 +1,14 @@
-// Package oidc verifies OpenID Connect ID tokens of providers that an account trusts, for
-// AssumeRoleWithWebIdentity: service accounts of Kubernetes, jobs of GitHub or GitLab, and every
-// other issuer that follows OpenID Connect Core 1.0 and Discovery 1.0.
+// Package oidc verifies the OpenID Connect ID tokens of providers that an account trusts, for
+// AssumeRoleWithWebIdentity. It supports Kubernetes service accounts, GitHub and GitLab jobs, and any other issuer that
+// follows OpenID Connect Core 1.0 and Discovery 1.0.
 //
-// It promises that Verify returns claims only of a token that one key of that very provider signed
-// with an asymmetric algorithm, whose issuer is the provider's to the byte, that names an accepted
-// audience and that is valid now. Keys come from the provider's configuration or from its own
-// discovery document, never from the token.
+// Verify returns claims only if a key of the given provider signed the token with an asymmetric algorithm, the issuer
+// matches the provider's byte for byte, the audience is accepted, and the token is valid now. Keys come from the
+// provider's configuration or from its discovery document, never from the token.
 //
-// It does not promise that a token is used once, that it was not revoked at its issuer, or that it
-// is an ID token rather than an access token with the same claims. Whether its subject may do
-// anything is for a policy to say.
+// The package does not check that a token is used only once, that its issuer has not revoked it, or that it is an ID
+// token rather than an access token with the same claims. Policies decide what the token's subject may do.
 //
-// The invariant that matters most: keys are kept by issuer and CA together, so what one account configures for an issuer's name never
-// answers for another account's provider.
+// The most important invariant is that keys are cached by issuer and CA together. One account's configuration for an
+// issuer therefore never supplies the keys for another account's provider.
 package oidc

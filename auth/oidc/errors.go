@@ -5,19 +5,19 @@ import "fmt"
 // Failure says why a token was refused.
 type Failure uint8
 
-// The failures. Only Unreachable is worth a retry with the same token: for AWS STS it is an
-// IDPCommunicationError.
+// The reasons for refusing a token. Only Unreachable is worth a retry with the same token. It corresponds to
+// IDPCommunicationError in AWS STS.
 // https://docs.aws.amazon.com/STS/latest/APIReference/API_AssumeRoleWithWebIdentity.html
 const (
-	Malformed     Failure = iota + 1 // not a JWT in compact serialization, or a claim is missing or of another form
-	Algorithm                        // the algorithm is not accepted, or is not one of the key that the token names
-	UnknownIssuer                    // the token is of another issuer than the provider
+	Malformed     Failure = iota + 1 // not a compact JWT, or a claim is missing or has the wrong type
+	Algorithm                        // unsupported algorithm, or wrong algorithm for the named key
+	UnknownIssuer                    // issuer differs from the provider's
 	Audience                         // no accepted audience
 	Expired                          // past its exp
 	NotYet                           // before its nbf or iat
-	Signature                        // no key of the provider made the signature
+	Signature                        // signature matches no key of the provider
 	UnknownKey                       // the provider has no such key
-	Unreachable                      // the provider could not be asked or its answer was unusable
+	Unreachable                      // provider is unreachable or its response is unusable
 )
 
 // String returns the failure's name, for logs and metrics.
@@ -33,9 +33,9 @@ func (f Failure) String() string {
 	return names[f]
 }
 
-// Error is the error of Peek and Verify. Message may be shown to the caller: of the token it holds
-// at most issuer, audience or key id, quoted and cut. The wrapped cause may name addresses of the
-// operator's network and is for logs alone, so Error does not include it.
+// Error is the error type of Peek and Verify. Message is safe to show to the caller: it includes at most the token's
+// issuer, audience or key id, quoted and truncated. The wrapped cause may contain addresses in the operator's network,
+// so it is only for logs and the Error method leaves it out.
 type Error struct {
 	Failure Failure
 	Message string // a whole sentence
@@ -45,14 +45,14 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Message }
 
-// Unwrap returns what led to the failure, or nil.
+// Unwrap returns the underlying cause, or nil.
 func (e *Error) Unwrap() error { return e.cause }
 
 func fail(f Failure, cause error, format string, args ...any) *Error {
 	return &Error{Failure: f, Message: fmt.Sprintf(format, args...), cause: cause}
 }
 
-// shown returns what a token says in a form that is safe in messages: quoted, ASCII, cut.
-func shown(s string) string {
+// quoteClaim makes a string from a token safe for messages by quoting it, escaping it to ASCII and truncating it.
+func quoteClaim(s string) string {
 	return fmt.Sprintf("%+.128q", s)
 }

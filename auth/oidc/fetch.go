@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	fetchTimeout = 5 * time.Second // for both documents
+	fetchTimeout = 5 * time.Second // covers both the discovery document and the JWK Set
 	maxRedirects = 3
 	maxHeader    = 64 << 10
 
@@ -30,20 +30,23 @@ func (v *Verifier) newTransport(roots *x509.CertPool) http.RoundTripper {
 	}
 }
 
-// fetch asks an issuer for its keys and returns how long they are fresh. The error is an *Error of
-// Unreachable.
+// fetch fetches an issuer's keys and returns them with the duration for which they are fresh. The error is an *Error
+// with the failure Unreachable.
 func (v *Verifier) fetch(ctx context.Context, k sourceKey) ([]key, time.Duration, error) {
 	keys, fresh, err := v.fetchKeys(ctx, k)
 	if err != nil {
 		v.log.WarnContext(ctx, "the keys of an OpenID Connect issuer could not be fetched", "issuer", k.issuer, "error", err)
-		return nil, 0, fail(Unreachable, err, "The provider %s cannot be reached, or its answer cannot be used.", shown(k.issuer))
+		return nil, 0, fail(Unreachable, err, "The provider %s cannot be reached, or its answer cannot be used.",
+			quoteClaim(k.issuer))
 	}
 	v.log.InfoContext(ctx, "the keys of an OpenID Connect issuer were fetched", "issuer", k.issuer, "keys", len(keys), "fresh", fresh)
 	return keys, fresh, nil
 }
 
-// discover returns the issuer's discovery document, and a client for what it names, whose connections the caller closes.
-func (v *Verifier) discover(ctx context.Context, p *pace, k sourceKey) (_ *http.Client, _ map[string]any, err error) {
+// discover returns the issuer's discovery document and a client for the endpoints in it. The caller must close the
+// client's idle connections.
+func (v *Verifier) discover(ctx context.Context, p *fetchLimiter, k sourceKey) (
+	_ *http.Client, _ map[string]any, err error) {
 	roots, err := parseRoots(k.ca)
 	if err != nil {
 		return nil, nil, fmt.Errorf("oidc: the CA %w", err)
@@ -66,7 +69,7 @@ func (v *Verifier) discover(ctx context.Context, p *pace, k sourceKey) (_ *http.
 	if err != nil {
 		return nil, nil, fmt.Errorf("oidc: the discovery document: %w", err)
 	}
-	// Who can put a document on some path of a host must not answer for another issuer there.
+	// Somebody who controls one path on a host must not be able to speak for another issuer on that host.
 	if document["issuer"] != k.issuer {
 		return nil, nil, errors.New("oidc: the discovery document is of another issuer")
 	}
@@ -74,7 +77,7 @@ func (v *Verifier) discover(ctx context.Context, p *pace, k sourceKey) (_ *http.
 }
 
 func (v *Verifier) fetchKeys(ctx context.Context, k sourceKey) ([]key, time.Duration, error) {
-	client, document, err := v.discover(ctx, &v.pace, k)
+	client, document, err := v.discover(ctx, &v.keyLimiter, k)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -91,7 +94,7 @@ func (v *Verifier) fetchKeys(ctx context.Context, k sourceKey) ([]key, time.Dura
 	return keys, freshness(header), nil
 }
 
-// get returns a bounded body. It never asks an address that parseURL refuses.
+// get fetches a URL and returns its body, up to maxDocument bytes. It never requests a URL that parseURL rejects.
 func (v *Verifier) get(ctx context.Context, client *http.Client, address string) ([]byte, http.Header, error) {
 	if _, err := parseURL(address, v.allowLoopbackHTTP); err != nil {
 		return nil, nil, fmt.Errorf("oidc: the issuer's address %w", err)
@@ -119,8 +122,8 @@ func (v *Verifier) get(ctx context.Context, client *http.Client, address string)
 	return body, response.Header, nil
 }
 
-// checkRedirect keeps a redirect on the scheme, host and port it comes from: the issuer's own word
-// says where keys are, and that is jwks_uri.
+// checkRedirect allows redirects only within the same scheme, host and port. Only jwks_uri in the issuer's discovery
+// document may point to another host.
 func (v *Verifier) checkRedirect(request *http.Request, via []*http.Request) error {
 	if len(via) > maxRedirects {
 		return fmt.Errorf("oidc: more than %d redirects", maxRedirects)
@@ -134,9 +137,9 @@ func (v *Verifier) checkRedirect(request *http.Request, via []*http.Request) err
 	return nil
 }
 
-// freshness returns how long an answer is fresh by its Cache-Control (RFC 9111, 5.2.2), in our
-// bounds: no less, so that a login is not a fetch, and no more, so that a key that was taken away
-// ends.
+// freshness returns how long a response is fresh according to its Cache-Control header (RFC 9111, 5.2.2). The result is
+// at least minFresh, so that not every login causes a fetch, and at most maxFresh, so that a withdrawn key stops
+// working.
 func freshness(header http.Header) time.Duration {
 	fresh := defaultFresh
 	for directive := range strings.SplitSeq(strings.Join(header.Values("Cache-Control"), ","), ",") {

@@ -17,8 +17,8 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
 )
 
-// TestFetchRefuses has issuers whose answers must not be used. reached counts what the refused
-// answer points to: it must never be asked.
+// TestFetchRefuses covers issuers whose responses must be rejected. reached counts the requests to the server that
+// those responses point to, and must stay 0.
 func TestFetchRefuses(t *testing.T) {
 	reached := 0
 	elsewhere := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { reached++ }))
@@ -55,7 +55,7 @@ func TestFetchRefuses(t *testing.T) {
 	at := oidctest.KeysPath
 	for name, test := range map[string]struct {
 		answer handler
-		cause  string // words of the cause, so that a case fails for its own reason
+		cause  string // part of the cause, so that each case fails for the intended reason
 	}{
 		"status": {func(_ *world, rw http.ResponseWriter, r *http.Request) bool { return unavailable(rw, r) }, "status 503"},
 		"no content": {func(_ *world, rw http.ResponseWriter, _ *http.Request) bool {
@@ -90,13 +90,13 @@ func TestFetchRefuses(t *testing.T) {
 		"redirect to own http": {redirect(at, "http://HOST/"), "another host"},
 		"redirect for ever":    {redirect(at, "ISSUER"+at), "more than 3 redirects"},
 		"redirect four times": {func(_ *world, rw http.ResponseWriter, r *http.Request) bool {
-			return hops(rw, r, maxRedirects+1)
+			return redirectKeys(rw, r, maxRedirects+1)
 		}, "more than 3 redirects"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, oidctest.New(t))
 			w.Intercept(func(rw http.ResponseWriter, r *http.Request) bool { return test.answer(w, rw, r) })
-			err := w.verify(w.Token(good()))
+			err := w.verify(w.Token(validClaims()))
 			wantFailure(t, err, Unreachable)
 			if cause := errors.Unwrap(err); cause == nil || !strings.Contains(cause.Error(), test.cause) {
 				t.Errorf("cause %v, want %q", cause, test.cause)
@@ -108,8 +108,8 @@ func TestFetchRefuses(t *testing.T) {
 	}
 }
 
-// hops redirects the keys n times on the same host before it lets them be served.
-func hops(rw http.ResponseWriter, r *http.Request, n int) bool {
+// redirectKeys redirects the request for the keys n times on the same host before letting it through.
+func redirectKeys(rw http.ResponseWriter, r *http.Request, n int) bool {
 	if r.URL.Path != oidctest.KeysPath || r.URL.RawQuery == strings.Repeat("x", n) {
 		return false
 	}
@@ -119,14 +119,14 @@ func hops(rw http.ResponseWriter, r *http.Request, n int) bool {
 
 func TestFetchRedirects(t *testing.T) {
 	w := newWorld(t, oidctest.New(t))
-	w.Intercept(func(rw http.ResponseWriter, r *http.Request) bool { return hops(rw, r, maxRedirects) })
-	w.accepts(t, w.Token(good()))
+	w.Intercept(func(rw http.ResponseWriter, r *http.Request) bool { return redirectKeys(rw, r, maxRedirects) })
+	w.accepts(t, w.Token(validClaims()))
 }
 
-// TestFetchElsewhere has the keys on another host than the issuer, as Google has them.
+// TestFetchElsewhere serves the keys from a different host than the issuer, as Google does.
 func TestFetchElsewhere(t *testing.T) {
 	w := newWorld(t, oidctest.New(t))
-	elsewhere := oidctest.New(t) // httptest servers share one certificate
+	elsewhere := oidctest.New(t) // All httptest servers share one certificate.
 	elsewhere.SetNow(w.clock.Now)
 	w.Intercept(func(rw http.ResponseWriter, r *http.Request) bool {
 		if r.URL.Path == oidctest.DiscoveryPath {
@@ -135,7 +135,7 @@ func TestFetchElsewhere(t *testing.T) {
 		}
 		return false
 	})
-	w.refuses(t, w.Token(good()), Signature) // both have a key of that id
+	w.refuses(t, w.Token(validClaims()), Signature) // Both servers have a key with that id.
 	w.provider.Audiences = []string{audience}
 	w.accepts(t, elsewhere.Token(with("iss", w.URL())))
 	if elsewhere.Requests(oidctest.DiscoveryPath) != 0 || elsewhere.Requests(oidctest.KeysPath) != 1 {
@@ -187,40 +187,40 @@ func TestFetchLoopbackHTTP(t *testing.T) {
 	w.accepts(t, token)
 }
 
-// counting counts how often a transport was told to let go of its connections.
-type counting struct {
+// closeCounter is a transport that counts the calls to CloseIdleConnections.
+type closeCounter struct {
 	http.RoundTripper
 	closed int
 }
 
-func (c *counting) CloseIdleConnections() { c.closed++ }
+func (c *closeCounter) CloseIdleConnections() { c.closed++ }
 
 func TestFetchClosesConnections(t *testing.T) {
 	w := newWorld(t, oidctest.New(t))
-	var used []*counting
+	var used []*closeCounter
 	w.verifier = New(Config{Now: w.clock.Now, Transport: func(roots *x509.CertPool) http.RoundTripper {
 		if roots == nil {
 			t.Error("the CA was not handed over")
 		}
-		used = append(used, &counting{RoundTripper: inProcess{w.Issuer}})
+		used = append(used, &closeCounter{RoundTripper: inProcess{w.Issuer}})
 		return used[len(used)-1]
 	}})
-	w.accepts(t, w.Token(good()))
+	w.accepts(t, w.Token(validClaims()))
 	w.Intercept(unavailable)
 	w.clock.advance(maxFresh + maxStale)
-	w.refuses(t, w.Token(good()), Unreachable)
+	w.refuses(t, w.Token(validClaims()), Unreachable)
 	if len(used) != 2 || used[0].closed != 1 || used[1].closed != 1 {
 		t.Errorf("transports %v", used)
 	}
 }
 
-// TestFetchLog has the cause in the log, and neither it nor a token in what a caller sees.
+// TestFetchLog checks that the cause is logged, and that the caller sees neither the cause nor a token.
 func TestFetchLog(t *testing.T) {
 	w := newWorld(t, oidctest.New(t))
 	var log bytes.Buffer
 	w.verifier = New(Config{Now: w.clock.Now, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	w.Intercept(unavailable)
-	token := w.Token(good())
+	token := w.Token(validClaims())
 	_, err := w.verifier.Verify(context.Background(), w.provider, token)
 	wantFailure(t, err, Unreachable)
 	if !strings.Contains(log.String(), "503") || strings.Contains(strings.ReplaceAll(err.Error(), w.URL(), ""), "503") {

@@ -12,7 +12,7 @@ import (
 )
 
 func seeds(f *testing.F, issuer *oidctest.Issuer) {
-	token := issuer.Token(good())
+	token := issuer.Token(validClaims())
 	parts := strings.Split(token, ".")
 	f.Add(token)
 	f.Add(token[:len(token)-1])
@@ -25,7 +25,7 @@ func seeds(f *testing.F, issuer *oidctest.Issuer) {
 	f.Add("")
 }
 
-// FuzzPeek wants an issuer within bounds or Malformed.
+// FuzzPeek checks that Peek returns either an issuer within the limits or a Malformed error.
 func FuzzPeek(f *testing.F) {
 	seeds(f, oidctest.New(f))
 	f.Fuzz(func(t *testing.T, raw string) {
@@ -40,7 +40,7 @@ func FuzzPeek(f *testing.F) {
 	})
 }
 
-// FuzzVerify wants every string that no key signed refused. The seeds that are signed are known.
+// FuzzVerify checks that every string is refused, except for the seeds that are properly signed.
 func FuzzVerify(f *testing.F) {
 	issuer := oidctest.New(f)
 	c := newClock()
@@ -74,7 +74,7 @@ func FuzzVerify(f *testing.F) {
 	})
 }
 
-// FuzzKeys wants every key of a set usable, and a set that Check accepts to have one.
+// FuzzKeys checks that every parsed key is usable, and that a set accepted by Check has at least one key.
 func FuzzKeys(f *testing.F) {
 	f.Add(oidctest.New(f).Keys())
 	f.Add(set(rsaJWK(2048, []byte{1, 0, 1})))

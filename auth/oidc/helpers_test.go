@@ -14,7 +14,7 @@ import (
 
 const audience = "sts.amazonaws.com"
 
-// clock is a clock that tests move.
+// clock is a fake clock that the tests advance.
 type clock struct {
 	mu  sync.Mutex
 	now time.Time
@@ -34,7 +34,7 @@ func (c *clock) advance(d time.Duration) {
 	c.now = c.now.Add(d)
 }
 
-// world is an issuer, the provider that names it, and a verifier with a clock.
+// world is the test fixture: an issuer, a provider for it, and a verifier with a fake clock.
 type world struct {
 	*oidctest.Issuer
 	clock    *clock
@@ -58,12 +58,12 @@ func newWorld(t *testing.T, issuer *oidctest.Issuer) *world {
 	return w
 }
 
-// good returns the claims of a token that is accepted.
-func good() map[string]any { return map[string]any{"sub": "subject", "aud": audience} }
+// validClaims returns the claims of a token that is accepted.
+func validClaims() map[string]any { return map[string]any{"sub": "subject", "aud": audience} }
 
-// with returns good claims and one more, or one less if value is nil.
+// with returns validClaims with one claim added, or removed if value is nil.
 func with(name string, value any) map[string]any {
-	claims := good()
+	claims := validClaims()
 	claims[name] = value
 	return claims
 }
@@ -85,7 +85,7 @@ func (w *world) refuses(t *testing.T, token string, want Failure) {
 	wantFailure(t, w.verify(token), want)
 }
 
-// wantFailure also looks at the message: a sentence of printable ASCII.
+// wantFailure checks the failure, and checks that the message is a sentence of printable ASCII.
 func wantFailure(t *testing.T, err error, want Failure) {
 	t.Helper()
 	var e *Error
@@ -95,13 +95,14 @@ func wantFailure(t *testing.T, err error, want Failure) {
 	if e.Failure != want {
 		t.Fatalf("failure %s (%v, caused by %v), want %s", e.Failure, e, e.cause, want)
 	}
-	if !ascii(strings.ReplaceAll(e.Message, " ", "")) || !strings.HasSuffix(e.Message, ".") || len(e.Message) > 1000 {
+	if !isPrintableASCII(strings.ReplaceAll(e.Message, " ", "")) || !strings.HasSuffix(e.Message, ".") ||
+		len(e.Message) > 1000 {
 		t.Errorf("message %q", e.Message)
 	}
 }
 
-// fetches checks how often both documents were asked for.
-func (w *world) fetches(t *testing.T, want int) {
+// wantFetches checks how often the discovery document and the keys were requested.
+func (w *world) wantFetches(t *testing.T, want int) {
 	t.Helper()
 	discovery, keys := w.Requests(oidctest.DiscoveryPath), w.Requests(oidctest.KeysPath)
 	if discovery != want || keys != want {

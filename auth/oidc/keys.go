@@ -15,7 +15,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// Bounds of a JWK Set.
+// Limits of a JWK Set.
 const (
 	maxDocument = 256 << 10
 	maxKeys     = 64
@@ -23,8 +23,8 @@ const (
 	maxRSABits  = 8192
 )
 
-// algorithms are those a token may be signed with: asymmetric ones, so that what verifies a token
-// cannot make one.
+// algorithms lists the accepted signature algorithms. All are asymmetric, so a key that verifies tokens cannot be used
+// to forge them.
 var algorithms = []jose.SignatureAlgorithm{
 	jose.RS256, jose.RS384, jose.RS512,
 	jose.PS256, jose.PS384, jose.PS512,
@@ -35,13 +35,13 @@ var algorithms = []jose.SignatureAlgorithm{
 // key is a public key that verifies signatures.
 type key struct {
 	id        string // its kid, or ""
-	algorithm string // the one algorithm its alg allows, or "" for all that fit
+	algorithm string // the only algorithm allowed by its alg, or "" for any that suits the key
 	public    crypto.PublicKey
 }
 
-// fits reports whether k may verify signatures of that algorithm. The type of the key decides, not
-// the token: an RSA key never meets HMAC, and each curve has one algorithm (RFC 7518, 3.4).
-func (k *key) fits(algorithm jose.SignatureAlgorithm) bool {
+// supports reports whether k may verify signatures made with the algorithm. The key's type decides, not the token: an
+// RSA key is never used for HMAC, and each curve has one algorithm (RFC 7518, 3.4).
+func (k *key) supports(algorithm jose.SignatureAlgorithm) bool {
 	if k.algorithm != "" && k.algorithm != string(algorithm) {
 		return false
 	}
@@ -64,13 +64,13 @@ func (k *key) fits(algorithm jose.SignatureAlgorithm) bool {
 }
 
 var (
-	errUnsupported = errors.New("holds a key of a type that signs no token")
-	errUnsuited    = errors.New("holds a key that is not for signatures")
-	errSecret      = errors.New("holds a private or symmetric key")
+	errUnsupported   = errors.New("holds a key of a type that signs no token")
+	errNotSigningKey = errors.New("holds a key that is not for signatures")
+	errPrivateKey    = errors.New("holds a private or symmetric key")
 )
 
-// parseKeys returns the usable keys of a JWK Set. A key that is not understood is left out, as RFC
-// 7517, 5 wants it, and so is one that is not for signatures or that is not public.
+// parseKeys returns the usable keys of a JWK Set. It skips keys that it does not understand, as RFC 7517, 5 asks. It
+// also skips keys that are not public or not for signatures.
 func parseKeys(document []byte) ([]key, error) {
 	entries, err := parseSet(document)
 	if err != nil {
@@ -85,8 +85,8 @@ func parseKeys(document []byte) ([]key, error) {
 	return keys, nil
 }
 
-// checkKeys is for a set that somebody configures, so it refuses what parseKeys leaves out, except
-// for keys that are for encryption. The error continues a sentence whose subject is the set.
+// checkKeys validates a JWK Set that a user configures. It rejects the keys that parseKeys would skip, except for
+// encryption keys. The error text continues a sentence whose subject is the set.
 func checkKeys(document string) error {
 	entries, err := parseSet([]byte(document))
 	if err != nil {
@@ -97,7 +97,7 @@ func checkKeys(document string) error {
 		switch _, err := parseKey(entry); {
 		case err == nil:
 			usable++
-		case !errors.Is(err, errUnsuited):
+		case !errors.Is(err, errNotSigningKey):
 			return err
 		}
 	}
@@ -128,12 +128,12 @@ func parseSet(document []byte) ([]map[string]any, error) {
 	return entries, nil
 }
 
-// parseKey reads one JWK (RFC 7517, 4). Of its members only those that make the public key are
-// looked at: x5c and the like are another way to name a key and are not needed to have one.
+// parseKey parses one JWK (RFC 7517, 4). It builds the public key only from the key parameters. Fields such as x5c
+// describe the same key in another way and are ignored.
 func parseKey(jwk map[string]any) (key, error) {
 	for _, private := range [...]string{"d", "p", "q", "dp", "dq", "qi", "oth", "k", "priv"} {
 		if _, ok := jwk[private]; ok {
-			return key{}, errSecret
+			return key{}, errPrivateKey
 		}
 	}
 	text := make(map[string]string)
@@ -145,15 +145,15 @@ func parseKey(jwk map[string]any) (key, error) {
 		text[name] = value
 	}
 	if text["kty"] == "oct" {
-		return key{}, errSecret
+		return key{}, errPrivateKey
 	}
 	if use := text["use"]; use != "" && use != "sig" {
-		return key{}, errUnsuited
+		return key{}, errNotSigningKey
 	}
 	if operations, ok := jwk["key_ops"]; ok {
 		list, _ := operations.([]any)
 		if !slices.Contains(list, any("verify")) {
-			return key{}, errUnsuited
+			return key{}, errNotSigningKey
 		}
 	}
 	public, err := publicKey(text)
@@ -161,8 +161,8 @@ func parseKey(jwk map[string]any) (key, error) {
 		return key{}, err
 	}
 	k := key{id: text["kid"], algorithm: text["alg"], public: public}
-	if !slices.ContainsFunc(algorithms, k.fits) {
-		return key{}, errUnsuited
+	if !slices.ContainsFunc(algorithms, k.supports) {
+		return key{}, errNotSigningKey
 	}
 	return k, nil
 }
@@ -188,8 +188,8 @@ func publicKey(text map[string]string) (crypto.PublicKey, error) {
 	return parsed.Key, nil
 }
 
-// rsaKey exists because go-jose bounds RSA keys at 4096 bits by a package variable, which is not
-// ours to change, while issuers with keys of 8192 bits exist.
+// rsaKey parses an RSA public key without go-jose. Some issuers have 8192-bit keys, but go-jose limits RSA keys to 4096
+// bits through a package variable that this package should not change.
 func rsaKey(modulus, exponent string) (*rsa.PublicKey, error) {
 	n, err := base64.RawURLEncoding.DecodeString(modulus)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
-// Bounds of a provider. Those of the issuer and the audiences are AWS IAM's.
+// Limits of a provider. The limits on the issuer and the audiences are the same as in AWS IAM.
 // https://docs.aws.amazon.com/IAM/latest/APIReference/API_CreateOpenIDConnectProvider.html
 const (
 	maxIssuer    = 255
@@ -25,45 +25,52 @@ const (
 
 // Provider is an issuer that an account trusts.
 type Provider struct {
-	Owner     string   // whose provider it is; what is cached is for one owner, so that none sees another's logins by their speed
-	Issuer    string   // the URL that is the iss of its tokens: https, no query, no fragment, no user info
-	Audiences []string // the accepted client ids; none accepts no token
-	CA        string   // PEM of the CAs that sign the issuer's TLS certificate; "" means the system's roots
-	Keys      string   // a JWK Set (RFC 7517) for issuers that cannot be reached; "" means OpenID Connect Discovery 1.0
+	// Owner identifies the owner of the provider. Each owner has a separate cache, so that response times do not reveal
+	// another owner's logins.
+	Owner string
+	// Issuer is the iss claim of the provider's tokens: an https URL without query, fragment or user info.
+	Issuer    string
+	Audiences []string // accepted client ids; if empty, no token is accepted
+	// CA holds the PEM certificates of the CAs that sign the issuer's TLS certificate. If it is empty, the system's
+	// roots are used.
+	CA string
+	// Keys is a JWK Set (RFC 7517) for an issuer that cannot be reached. If it is empty, the keys are found through
+	// OpenID Connect Discovery 1.0.
+	Keys string
 }
 
-// invalid is an error whose text is a whole sentence for the person who configures a provider.
-type invalid string
+// configError is an error whose text is a complete sentence for the person who configures a provider.
+type configError string
 
-func (i invalid) Error() string { return string(i) }
+func (i configError) Error() string { return string(i) }
 
-func invalidf(format string, args ...any) error {
-	return invalid(fmt.Sprintf(format, args...))
+func configErrorf(format string, args ...any) error {
+	return configError(fmt.Sprintf(format, args...))
 }
 
-// Check reports what is wrong with p, as a sentence that names the field. With allowLoopbackHTTP
-// the issuer may also be http on 127.0.0.1, ::1 or localhost.
+// Check validates p. The error is a sentence that names the invalid field. With allowLoopbackHTTP, the issuer may also
+// be an http URL on 127.0.0.1, ::1 or localhost.
 func (p *Provider) Check(allowLoopbackHTTP bool) error {
 	if err := p.checkIssuer(allowLoopbackHTTP); err != nil {
 		return err
 	}
 	if len(p.Audiences) > maxAudiences {
-		return invalidf("A provider has at most %d audiences.", maxAudiences)
+		return configErrorf("A provider has at most %d audiences.", maxAudiences)
 	}
 	for _, audience := range p.Audiences {
 		if len(audience) < 1 || len(audience) > maxAudience || !printable(audience) {
-			return invalidf("An audience must be 1 to %d printable characters.", maxAudience)
+			return configErrorf("An audience must be 1 to %d printable characters.", maxAudience)
 		}
 	}
 	if _, err := parseRoots(p.CA); err != nil {
-		return invalidf("The CA %s.", err)
+		return configErrorf("The CA %s.", err)
 	}
 	if len(p.Keys) > maxKeysText {
-		return invalidf("The JWK Set must be at most %d bytes.", maxKeysText)
+		return configErrorf("The JWK Set must be at most %d bytes.", maxKeysText)
 	}
 	if p.Keys != "" {
 		if err := checkKeys(p.Keys); err != nil {
-			return invalidf("The JWK Set %s.", err)
+			return configErrorf("The JWK Set %s.", err)
 		}
 	}
 	return nil
@@ -71,22 +78,22 @@ func (p *Provider) Check(allowLoopbackHTTP bool) error {
 
 func (p *Provider) checkIssuer(allowLoopbackHTTP bool) error {
 	if len(p.Issuer) < 1 || len(p.Issuer) > maxIssuer {
-		return invalidf("The issuer must be a URL of 1 to %d characters.", maxIssuer)
+		return configErrorf("The issuer must be a URL of 1 to %d characters.", maxIssuer)
 	}
 	u, err := parseURL(p.Issuer, allowLoopbackHTTP)
 	if err != nil {
-		return invalidf("The issuer %s.", err)
+		return configErrorf("The issuer %s.", err)
 	}
 	if u.RawQuery != "" || u.ForceQuery {
-		return invalid("The issuer must not have a query.")
+		return configError("The issuer must not have a query.")
 	}
 	return nil
 }
 
-// parseURL parses a URL that may be asked. Private addresses are allowed, since an issuer of
-// Kubernetes usually has one. The error continues a sentence whose subject is the URL.
+// parseURL parses a URL and checks that it may be fetched. Private addresses are allowed, because a Kubernetes issuer
+// usually has a private address. The error text continues a sentence whose subject is the URL.
 func parseURL(raw string, allowLoopbackHTTP bool) (*url.URL, error) {
-	if len(raw) > maxURL || !ascii(raw) {
+	if len(raw) > maxURL || !isPrintableASCII(raw) {
 		return nil, fmt.Errorf("must be at most %d printable ASCII characters without a space", maxURL)
 	}
 	u, err := url.Parse(raw)
@@ -99,18 +106,19 @@ func parseURL(raw string, allowLoopbackHTTP bool) (*url.URL, error) {
 		return nil, errors.New("must not have a fragment")
 	case u.Scheme == "https":
 		return u, nil
-	case u.Scheme == "http" && allowLoopbackHTTP && loopback(u.Hostname()):
+	case u.Scheme == "http" && allowLoopbackHTTP && isLoopbackHost(u.Hostname()):
 		return u, nil
 	}
 	return nil, errors.New("must be an https URL")
 }
 
-// loopback compares names instead of resolving them: what resolves to loopback today may not later.
-func loopback(host string) bool {
+// isLoopbackHost compares names instead of resolving them, because a name that resolves to loopback now may resolve
+// elsewhere later.
+func isLoopbackHost(host string) bool {
 	return host == "127.0.0.1" || host == "::1" || host == "localhost"
 }
 
-func ascii(s string) bool {
+func isPrintableASCII(s string) bool {
 	for i := range len(s) {
 		if s[i] <= ' ' || s[i] > '~' {
 			return false
@@ -119,8 +127,8 @@ func ascii(s string) bool {
 	return true
 }
 
-// parseRoots reads PEM certificates; "" gives nil, which means the system's roots. Anything that is
-// not a certificate is refused, since a dropped one would be missed only at the next login.
+// parseRoots parses PEM certificates. For "" it returns nil, which means the system's roots. It rejects anything that
+// is not a certificate, because a silently skipped certificate would be noticed only at the next login.
 func parseRoots(ca string) (*x509.CertPool, error) {
 	if ca == "" {
 		return nil, nil

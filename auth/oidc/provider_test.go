@@ -84,7 +84,7 @@ func TestCheckIssuer(t *testing.T) {
 	}
 }
 
-// wantSentence wants an error that is a whole sentence with some words, or no error.
+// wantSentence checks that err is a complete sentence that contains words, or that err is nil if words is empty.
 func wantSentence(t *testing.T, what string, err error, words string) {
 	t.Helper()
 	switch {
@@ -187,7 +187,7 @@ func TestCheckKeys(t *testing.T) {
 	}
 }
 
-// TestParseKeysLeavesOut has one usable key between those that Check refuses.
+// TestParseKeysLeavesOut checks that parseKeys finds the one usable key among keys that Check rejects.
 func TestParseKeysLeavesOut(t *testing.T) {
 	public := strings.TrimSuffix(strings.TrimPrefix(oidctest.New(t).Keys(), `{"keys":[`), "]}")
 	keys, err := parseKeys([]byte(set(`{"kty":"oct","k":"c2VjcmV0"}`, `{"kty":"new"}`, public, rsaJWK(1024, []byte{1, 0, 1}))))

@@ -15,22 +15,24 @@ import (
 	"time"
 )
 
-// Whoever may configure a provider chooses where nodes ask for its documents, and an issuer chooses it too, by jwks_uri and
-// redirects. So each address is judged when it is dialled: a name may lead anywhere by then.
+// Anyone who may configure a provider controls which addresses the nodes connect to, and so does the issuer, through
+// jwks_uri and redirects. Each address is therefore checked when it is dialed, because a name may resolve to anything
+// by then.
 
-// Reach says where issuers are asked. The zero value is everywhere but where no issuer can be.
+// Reach restricts the addresses at which issuers may be contacted. The zero value allows all addresses except those
+// that no issuer can have.
 type Reach struct {
 	hosts    []string // names, in lower case
 	networks []netip.Prefix
 
-	// Node reports whether a node of the cluster serves at an address; nil means that none does.
+	// Node reports whether a node of the cluster listens at an address. If Node is nil, the check is skipped.
 	Node func(ctx context.Context, at netip.AddrPort) bool
 }
 
 var hostName = regexp.MustCompile(`^([a-z0-9_]([a-z0-9_-]*[a-z0-9_])?\.)*[a-z]([a-z0-9-]*[a-z0-9])?$`)
 
-// ParseReach reads the only places where issuers are asked: names of hosts, addresses and CIDRs. None means everywhere. The error
-// names the one that cannot be read.
+// ParseReach parses an allow-list of host names, addresses and CIDRs at which issuers may be contacted. An empty list
+// imposes no restriction. The error names the entry that is invalid.
 func ParseReach(places []string) (r Reach, err error) {
 	for _, place := range places {
 		network, err := netip.ParsePrefix(place)
@@ -50,12 +52,13 @@ func ParseReach(places []string) (r Reach, err error) {
 	return r, nil
 }
 
-// judge returns why an issuer is not asked at an address to which the name or address host led; nil when it is.
-func (r *Reach) judge(ctx context.Context, host string, at netip.AddrPort) error {
-	address := plain(at.Addr())
+// checkAddress returns an error if an issuer may not be contacted at an address. host is the name or address that
+// resolved to it.
+func (r *Reach) checkAddress(ctx context.Context, host string, at netip.AddrPort) error {
+	address := unembedIPv4(at.Addr())
 	within := func(n netip.Prefix) bool { return n.Contains(address) }
 	switch {
-	case nowhere(address):
+	case isForbiddenAddr(address):
 		return fmt.Errorf("oidc: no issuer is asked at %s, which means something on one machine or link only", at)
 	case slices.Contains(r.hosts, strings.ToLower(strings.TrimSuffix(host, "."))):
 		return nil
@@ -67,11 +70,12 @@ func (r *Reach) judge(ctx context.Context, host string, at netip.AddrPort) error
 	return nil
 }
 
-// special are networks beside those that package netip knows, whose addresses mean something on one machine or link only.
-var special = []netip.Prefix{
+// forbiddenNetworks lists the networks whose addresses are meaningful only on one machine or link, in addition to those
+// that package netip recognizes.
+var forbiddenNetworks = []netip.Prefix{
 	netip.MustParsePrefix("0.0.0.0/8"), netip.MustParsePrefix("255.255.255.255/32"),
 
-	// Where clouds tell machines about themselves; most do it on a link-local address.
+	// Instance metadata services of cloud providers. Most providers use a link-local address, which is already covered.
 	netip.MustParsePrefix("fd00:ec2::/32"),          // AWS
 	netip.MustParsePrefix("fd20:ce::254/128"),       // Google
 	netip.MustParsePrefix("168.63.129.16/32"),       // Azure
@@ -83,23 +87,26 @@ var special = []netip.Prefix{
 	netip.MustParsePrefix("fd00:42::42/128"),        // Scaleway
 }
 
-// nowhere reports whether no issuer can have an address. Loopback and private ones are as good as any.
-func nowhere(a netip.Addr) bool {
-	return a.IsLinkLocalUnicast() || a.IsMulticast() || a.IsUnspecified() || slices.ContainsFunc(special, func(n netip.Prefix) bool { return n.Contains(a) })
+// isForbiddenAddr reports whether no issuer can have the address. Loopback and private addresses are allowed.
+func isForbiddenAddr(a netip.Addr) bool {
+	return a.IsLinkLocalUnicast() || a.IsMulticast() || a.IsUnspecified() ||
+		slices.ContainsFunc(forbiddenNetworks, func(n netip.Prefix) bool { return n.Contains(a) })
 }
 
-// embedding are networks whose IPv6 addresses stand for an IPv4 address, which begins at a byte: NAT64, SIIT, 6to4, IPv4-compatible.
-var embedding = []struct {
+// ipv4Embeddings lists the IPv6 networks that embed an IPv4 address, with its byte offset: NAT64, SIIT, 6to4 and
+// IPv4-compatible addresses.
+var ipv4Embeddings = []struct {
 	netip.Prefix
 	at int
 }{{netip.MustParsePrefix("64:ff9b::/96"), 12}, {netip.MustParsePrefix("::ffff:0:0:0/96"), 12}, {netip.MustParsePrefix("2002::/16"), 2}, {netip.MustParsePrefix("::/96"), 12}}
 
-// plain returns the IPv4 address that an IPv6 one stands for, else the address itself, without a zone.
-func plain(a netip.Addr) netip.Addr {
+// unembedIPv4 returns the IPv4 address that is embedded in an IPv6 address. Otherwise it returns the address itself,
+// without a zone.
+func unembedIPv4(a netip.Addr) netip.Addr {
 	if a = a.Unmap().WithZone(""); a.IsLoopback() || a.IsUnspecified() {
 		return a
 	}
-	for _, e := range embedding {
+	for _, e := range ipv4Embeddings {
 		if e.Contains(a) {
 			b := a.As16()
 			return netip.AddrFrom4([4]byte(b[e.at:]))
@@ -119,30 +126,34 @@ func (r *Reach) dial(ctx context.Context, network, address string) (net.Conn, er
 		if err != nil {
 			return err
 		}
-		return r.judge(ctx, host, at)
+		return r.checkAddress(ctx, host, at)
 	}}
 	return d.DialContext(ctx, network, address)
 }
 
-// Tokens are verified for strangers, so strangers decide when issuers are asked. After a pause, so many fetches begin at once; from
-// then on one each interval. An owner that asks for more than its share has half of the bursts: the rest is for the others.
+// Rate limits for fetches. Unauthenticated callers can submit tokens, so they control when fetches happen. After an
+// idle period a burst of fetches may start at once, followed by one fetch per interval. An owner that exceeds its own
+// rate may use only half of each burst, which leaves the rest for other owners.
 const (
-	burstAll, everyAll       = maxSources, 50 * time.Millisecond
-	burstIssuer, everyIssuer = 32, 250 * time.Millisecond // the accounts that trust one issuer fetch its keys each for itself
-	burstOwner, everyOwner   = 8, 5 * time.Second
+	burstAll, intervalAll = maxSources, 50 * time.Millisecond
+	// Each account that trusts an issuer fetches its keys separately.
+	burstIssuer, intervalIssuer = 32, 250 * time.Millisecond
+	burstOwner, intervalOwner   = 8, 5 * time.Second
 )
 
-// pace spaces the fetches of a node: of all issuers, and of each.
-type pace struct {
-	mu   sync.Mutex
-	free map[string]time.Time // guarded by mu: by issuer, by owner, "" for all: when nothing is left of its fetches' intervals
+// fetchLimiter limits the rate of a node's fetches, in total and per issuer.
+type fetchLimiter struct {
+	mu sync.Mutex
+	// free holds the time at which each bucket is full again, keyed by issuer, by owner, or by "" for the total.
+	// Guarded by mu.
+	free map[string]time.Time
 }
 
-var errPace = errors.New("oidc: too many fetches are asked for")
+var errTooManyFetches = errors.New("oidc: too many fetches are asked for")
 
-// wait waits until a fetch may begin. It fails at once when that is later than ctx ends.
-func (p *pace) wait(ctx context.Context, owner, issuer string) error {
-	owner = "of " + owner // which no issuer is called
+// wait waits until a fetch may start. It fails immediately if that would be after the deadline of ctx.
+func (p *fetchLimiter) wait(ctx context.Context, owner, issuer string) error {
+	owner = "of " + owner // The prefix keeps owner keys apart from issuer URLs.
 	p.mu.Lock()
 	now := time.Now()
 	maps.DeleteFunc(p.free, func(_ string, free time.Time) bool { return !free.After(now) })
@@ -152,15 +163,15 @@ func (p *pace) wait(ctx context.Context, owner, issuer string) error {
 		}
 		return now.Add(every)
 	}
-	one, all, own := later(issuer, everyIssuer), later("", everyAll), later(owner, everyOwner)
+	one, all, own := later(issuer, intervalIssuer), later("", intervalAll), later(owner, intervalOwner)
 	part := time.Duration(1)
-	if own.Sub(now) > burstOwner*everyOwner {
-		part, own = 2, p.free[owner] // what is beyond the share does not put off its return
+	if own.Sub(now) > burstOwner*intervalOwner {
+		part, own = 2, p.free[owner] // Fetches beyond the owner's share do not delay the refill of that share.
 	}
-	begin := max(one.Sub(now)-burstIssuer/part*everyIssuer, all.Sub(now)-burstAll/part*everyAll, 0)
+	begin := max(one.Sub(now)-burstIssuer/part*intervalIssuer, all.Sub(now)-burstAll/part*intervalAll, 0)
 	if end, ok := ctx.Deadline(); ok && end.Sub(now) <= begin {
 		p.mu.Unlock()
-		return errPace
+		return errTooManyFetches
 	}
 	p.free[issuer], p.free[""], p.free[owner] = one, all, own
 	p.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
 )
 
-// TestJudge judges addresses as they are dialled. None of them is.
+// TestJudge tests the address check that runs when an issuer is dialed. No address is actually dialed.
 func TestJudge(t *testing.T) {
 	node := func(_ context.Context, at netip.AddrPort) bool { return at == netip.MustParseAddrPort("10.0.0.1:8200") }
 	const (
@@ -65,7 +65,8 @@ func TestJudge(t *testing.T) {
 		{"", "issuer.example", "10.0.0.1:8200", ofCluster},
 		{"", "issuer.example", "[::ffff:10.0.0.1]:8200", ofCluster},
 		{"10.0.0.0/8", "issuer.example", "10.0.0.1:8200", ofCluster},
-		{"issuer.example", "issuer.example", "10.0.0.1:8200", asked}, // a proxy may serve both, by name
+		// A proxy may serve both the node and the issuer, under different names.
+		{"issuer.example", "issuer.example", "10.0.0.1:8200", asked},
 
 		{"Issuer.example,10.0.0.0/8,192.0.2.1,fd00::/8", "issuer.example", "93.184.216.34:443", asked},
 		{"issuer.example", "ISSUER.example.", "93.184.216.34:443", asked},
@@ -83,7 +84,7 @@ func TestJudge(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.Node = node
-		err = r.judge(t.Context(), c.host, netip.MustParseAddrPort(c.at))
+		err = r.checkAddress(t.Context(), c.host, netip.MustParseAddrPort(c.at))
 		if (err == nil) != (c.want == asked) || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q, %s at %s: %v, want %q", c.places, c.host, c.at, err, c.want)
 		}
@@ -95,7 +96,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// TestReach: the issuer, and the address that it names for its keys, are judged where they are dialled.
+// TestReach checks that both the issuer's address and the address of its keys are checked when they are dialed.
 func TestReach(t *testing.T) {
 	elsewhere := oidctest.New(t)
 	port := elsewhere.URL()[strings.LastIndexByte(elsewhere.URL(), ':'):]
@@ -115,7 +116,7 @@ func TestReach(t *testing.T) {
 			}
 			reach.Node = func(_ context.Context, at netip.AddrPort) bool { return strings.HasSuffix(at.String(), port) }
 			w.verifier = New(Config{Now: w.clock.Now, Reach: reach})
-			w.refuses(t, w.Token(good()), Unreachable)
+			w.refuses(t, w.Token(validClaims()), Unreachable)
 			if asked := w.Requests(oidctest.DiscoveryPath) > 0; asked != (name != "not listed") || elsewhere.Requests(oidctest.KeysPath) > 0 {
 				t.Errorf("the issuer was asked: %v; the keys %d times", asked, elsewhere.Requests(oidctest.KeysPath))
 			}
@@ -123,7 +124,8 @@ func TestReach(t *testing.T) {
 	}
 }
 
-// TestPace: strangers cannot have issuers asked more often than is good for them, by whatever number of accounts and issuers.
+// TestPace checks that unauthenticated callers cannot make a node exceed the fetch rate limits, with any number of
+// accounts and issuers.
 func TestPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, c := range map[string]struct {
@@ -131,10 +133,10 @@ func TestPace(t *testing.T) {
 			burst  int
 			every  time.Duration
 		}{
-			"one issuer": {func(int) string { return "a" }, burstIssuer, everyIssuer},
-			"all":        {func(i int) string { return fmt.Sprint(i) }, burstAll, everyAll},
+			"one issuer": {func(int) string { return "a" }, burstIssuer, intervalIssuer},
+			"all":        {func(i int) string { return fmt.Sprint(i) }, burstAll, intervalAll},
 		} {
-			p := pace{free: map[string]time.Time{}}
+			p := fetchLimiter{free: map[string]time.Time{}}
 			began := time.Now()
 			for i := range c.burst + 3 {
 				if err := p.wait(t.Context(), fmt.Sprint(i), c.issuer(i)); err != nil {
@@ -145,7 +147,7 @@ func TestPace(t *testing.T) {
 				t.Errorf("%s: 3 fetches beyond the burst waited %v", name, got)
 			}
 			soon, cancel := context.WithTimeout(t.Context(), c.every/2)
-			if err := p.wait(soon, "new", c.issuer(0)); !errors.Is(err, errPace) {
+			if err := p.wait(soon, "new", c.issuer(0)); !errors.Is(err, errTooManyFetches) {
 				t.Errorf("%s: a fetch that would come too late: %v", name, err)
 			}
 			cancel()
@@ -157,17 +159,17 @@ func TestPace(t *testing.T) {
 	})
 }
 
-// TestOwnersApart has three accounts use issuers up, by clients that do not wait: logins of others go on, by keys that are known and by
-// those that are fetched, also of an issuer that the three trust.
+// TestOwnersApart lets three accounts flood the verifier with fetches from clients that do not wait. Logins of other
+// accounts must still work, with cached and with newly fetched keys, even for an issuer that the three also trust.
 func TestOwnersApart(t *testing.T) {
-	asleep(t, func(t *testing.T, w *world) {
+	withFakeTime(t, func(t *testing.T, w *world) {
 		w.verifier = New(Config{Transport: func(*x509.CertPool) http.RoundTripper { return inProcess{w.Issuer} }})
 		token := w.Token(with("exp", time.Now().Add(time.Hour).Unix()))
 		w.provider.Owner = "known"
 		w.accepts(t, token)
 		gone, cancel := context.WithCancel(t.Context())
 		cancel()
-		defer time.Sleep(2 * fetchTimeout) // until the last fetch ends
+		defer time.Sleep(2 * fetchTimeout) // Wait until the last fetch has ended.
 		changes := 0
 		crowd := func() {
 			for i := range 300 {
@@ -176,7 +178,7 @@ func TestOwnersApart(t *testing.T) {
 					changes++
 					p.Issuer, p.CA = w.URL(), w.provider.CA+strings.Repeat("\n", changes)
 				}
-				_, _ = w.verifier.current(gone, p)
+				_, _ = w.verifier.currentKeys(gone, p)
 			}
 			synctest.Wait()
 		}
@@ -198,7 +200,7 @@ func TestOwnersApart(t *testing.T) {
 	})
 }
 
-// TestFetchesArePaced has many accounts that trust one issuer log in at once.
+// TestFetchesArePaced logs in to many accounts that trust the same issuer at once.
 func TestFetchesArePaced(t *testing.T) {
 	w := newWorld(t, oidctest.New(t))
 	synctest.Test(t, func(t *testing.T) {
@@ -206,9 +208,9 @@ func TestFetchesArePaced(t *testing.T) {
 		began := time.Now()
 		for i := range burstIssuer + 2 {
 			w.provider.Owner = fmt.Sprint(i)
-			w.accepts(t, w.Token(good()))
+			w.accepts(t, w.Token(validClaims()))
 		}
-		if got := time.Since(began); got != 2*everyIssuer {
+		if got := time.Since(began); got != 2*intervalIssuer {
 			t.Errorf("%d fetches took %v", burstIssuer+2, got)
 		}
 	})

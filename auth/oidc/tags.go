@@ -2,13 +2,15 @@ package oidc
 
 import "strings"
 
-// SessionTags are the tags that an issuer wants on the sessions of a token, as AWS STS reads them from the claim
-// https://aws.amazon.com/tags: nested, or flattened into claims whose names begin with it.
+// SessionTags holds the tags that an issuer requests for the sessions of a token. As in AWS STS, they are read from the
+// claim https://aws.amazon.com/tags, either nested or flattened into claims whose names start with that URL.
 // https://docs.aws.amazon.com/IAM/latest/UserGuide/id_session-tags.html
 type SessionTags struct {
 	Tags       map[string]string
-	Transitive []string // keys of those that go on to the sessions that a session asks for
-	Malformed  string   // the first name in the claim, in their order, whose value is of another form: a tag has one text; "" when none is
+	Transitive []string // keys of the tags that are inherited by chained sessions
+	// Malformed is the first claim name, in sort order, whose value is invalid, or "" if there is none. A tag must have
+	// exactly one string value.
+	Malformed string
 }
 
 const (
@@ -17,7 +19,7 @@ const (
 	transitiveKeys = tagsClaim + "/transitive_tag_keys"
 )
 
-// readTags returns the session tags of a token, nil when it has none.
+// readTags returns the session tags of a token, or nil if it has none.
 func (t *token) readTags() *SessionTags {
 	s := &SessionTags{Tags: map[string]string{}}
 	for name, value := range t.claims {
@@ -41,7 +43,7 @@ func (s *SessionTags) read(name string, value any) {
 	key, tag := strings.CutPrefix(name, principalTags)
 	list, ok := stringList(value)
 	switch {
-	case value == nil: // as if it were not there
+	case value == nil: // A null value counts as absent.
 	case tag && ok && len(list) == 1:
 		s.Tags[key] = list[0]
 	case name == transitiveKeys && ok:

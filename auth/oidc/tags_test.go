@@ -24,7 +24,7 @@ func TestSessionTags(t *testing.T) {
 			&SessionTags{Tags: map[string]string{"c": "d"}, Malformed: principalTags + "a"}},
 		"keys that are none": {object{tagsClaim: object{"transitive_tag_keys": 1}}, &SessionTags{Tags: map[string]string{}, Malformed: transitiveKeys}},
 	} {
-		claims := good()
+		claims := validClaims()
 		for k, v := range test.claims {
 			claims[k] = v
 		}

@@ -13,30 +13,33 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// Bounds of a token.
+// Limits of a token.
 const (
-	maxToken   = 20_000 // that of AWS STS, https://docs.aws.amazon.com/STS/latest/APIReference/API_AssumeRoleWithWebIdentity.html
-	maxSubject = 255    // OpenID Connect Core 1.0, 2
-	maxStrings = 256    // claims in Claims.Strings
-	maxName    = 256    // bytes of a name in Claims.Strings
+	// The limit is the same as in AWS STS:
+	// https://docs.aws.amazon.com/STS/latest/APIReference/API_AssumeRoleWithWebIdentity.html
+	maxToken   = 20_000
+	maxSubject = 255 // OpenID Connect Core 1.0, 2
+	maxStrings = 256 // claims in Claims.Strings
+	maxName    = 256 // bytes of a name in Claims.Strings
 )
 
-// Claims are what a verified token says.
+// Claims holds the claims of a verified token.
 type Claims struct {
-	Issuer          string
-	Subject         string   // 1 to 255 bytes without control characters
-	Audience        []string // at least one of them is accepted by the provider
-	AuthorizedParty string   // azp, or ""; if not "", accepted by the provider too. AWS takes it for the value of its condition key aud
+	Issuer   string
+	Subject  string   // 1 to 255 bytes without control characters
+	Audience []string // at least one of them is accepted by the provider
+	// AuthorizedParty is the azp claim, or "". If it is set, the provider accepts it as an audience. AWS uses it as the
+	// value of the condition key aud.
+	AuthorizedParty string
 	AMR             []string
-	IssuedAt        time.Time // zero if the token does not say
+	IssuedAt        time.Time // zero if the token has no iat
 	Expires         time.Time
 
-	// Strings holds the other claims that are a string or a list of strings, for condition keys.
-	// What is inside an object is named by the path to it, joined with "/", such as
-	// "kubernetes.io/serviceaccount/name". Numbers, booleans, null, empty lists and lists that
-	// hold anything but strings are left out. Nothing is left out for its size: a token with more
-	// than 256 of these, with a name longer than 256 bytes, or with two claims of the same name
-	// once joined is Malformed.
+	// Strings holds the other claims whose value is a string or a list of strings, for use as condition keys. A nested
+	// claim is named by its path, joined with "/", such as "kubernetes.io/serviceaccount/name". Numbers, booleans,
+	// null, empty lists and lists with non-string elements are left out. No claim is dropped because of its size.
+	// Instead, a token is Malformed if it has more than 256 such claims, a name longer than 256 bytes, or two claims
+	// with the same joined name.
 	Strings map[string][]string
 
 	Tags *SessionTags // nil when the token has none
@@ -44,7 +47,7 @@ type Claims struct {
 	notBefore time.Time
 }
 
-// token is a JWT that was parsed and not verified.
+// token is a JWT that has been parsed but not verified.
 type token struct {
 	raw       string
 	algorithm jose.SignatureAlgorithm
@@ -52,8 +55,8 @@ type token struct {
 	claims    map[string]any
 }
 
-// Peek returns the issuer that a token claims to be of, without verifying anything, so that the
-// caller can find the provider to verify it with. The error is an *Error of Malformed.
+// Peek returns a token's issuer without verifying anything, so that the caller can find the provider to verify it with.
+// The error is an *Error with the failure Malformed.
 func Peek(raw string) (issuer string, err error) {
 	t, err := parseToken(raw)
 	if err != nil {
@@ -62,7 +65,7 @@ func Peek(raw string) (issuer string, err error) {
 	return t.issuer()
 }
 
-// parseToken reads the compact serialization (RFC 7515, 7.1) of exactly one signature.
+// parseToken parses a JWT in compact serialization (RFC 7515, 7.1), which has exactly one signature.
 func parseToken(raw string) (*token, error) {
 	if len(raw) > maxToken {
 		return nil, fail(Malformed, nil, "The token is longer than %d bytes.", maxToken)
@@ -89,8 +92,8 @@ func parseToken(raw string) (*token, error) {
 	return t, nil
 }
 
-// decodePart decodes base64url (RFC 7515, 2). One sequence of bytes has one encoding: line breaks
-// and stray bits at the end, which decoders tend to skip, are refused.
+// decodePart decodes base64url (RFC 7515, 2) strictly, so that each byte sequence has only one encoding. It rejects
+// line breaks and non-zero trailing bits, which decoders often ignore.
 func decodePart(part string) ([]byte, error) {
 	if strings.ContainsAny(part, "\r\n") {
 		return nil, errors.New("oidc: line break in base64")
@@ -98,8 +101,8 @@ func decodePart(part string) ([]byte, error) {
 	return base64.RawURLEncoding.Strict().DecodeString(part)
 }
 
-// readHeader takes alg and kid and ignores the rest, above all the headers that would have a token
-// bring its own key: jwk, jku, x5c, x5u.
+// readHeader reads alg and kid. It ignores other headers, in particular those that would let a token supply its own
+// key: jwk, jku, x5c and x5u.
 func (t *token) readHeader(data []byte) error {
 	header, err := parseObject(data)
 	if err != nil {
@@ -131,8 +134,8 @@ func (t *token) issuer() (string, error) {
 	return issuer, nil
 }
 
-// read reads the claims (RFC 7519, 4.1; OpenID Connect Core 1.0, 2).
-func (t *token) read() (*Claims, error) {
+// parseClaims parses the claims (RFC 7519, 4.1; OpenID Connect Core 1.0, 2).
+func (t *token) parseClaims() (*Claims, error) {
 	c := &Claims{Strings: make(map[string][]string)}
 	var err error
 	if c.Issuer, err = t.issuer(); err != nil {
@@ -180,8 +183,8 @@ func (t *token) readTimes(c *Claims) error {
 	return nil
 }
 
-// numericDate reads seconds since 1970, up to the end of the year 9999. RFC 7519, 2 allows a
-// fraction, which is cut off.
+// numericDate parses seconds since 1970, up to the end of the year 9999. RFC 7519, 2 allows a fraction, which is
+// truncated.
 func numericDate(value any) (time.Time, bool) {
 	number, ok := value.(json.Number)
 	if !ok {
@@ -207,7 +210,8 @@ func (t *token) readStrings(c *Claims) error {
 	return nil
 }
 
-// flatten puts value under name, or under names that begin with it, and reports whether it could.
+// flatten stores value under name, or the fields of an object under names that start with name. It returns false if a
+// limit is exceeded or a name is a duplicate.
 func flatten(to map[string][]string, name string, value any) bool {
 	if object, ok := value.(map[string]any); ok {
 		for inner, value := range object {
@@ -228,7 +232,8 @@ func flatten(to map[string][]string, name string, value any) bool {
 	return true
 }
 
-// stringList accepts a string as a list of one, as aud does (RFC 7519, 4.1.3).
+// stringList returns value as a list of strings. A single string counts as a list of one element, as for aud (RFC 7519,
+// 4.1.3).
 func stringList(value any) ([]string, bool) {
 	switch value := value.(type) {
 	case string:
@@ -246,7 +251,8 @@ func stringList(value any) ([]string, bool) {
 	return nil, false
 }
 
-// printable reports whether s is text without control characters: what it names ends up in logs.
+// printable reports whether s is valid UTF-8 without control characters. This matters because the values end up in
+// logs.
 func printable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }

@@ -13,57 +13,58 @@ import (
 )
 
 const (
-	leeway   = 5 * time.Minute // after exp, as AWS STS has it, and before nbf and iat: clocks differ
+	leeway   = 5 * time.Minute // leeway is the allowed clock skew after exp, as in AWS STS, and before nbf and iat.
 	maxTries = 16              // keys to try for one token
 )
 
-// Config says how a Verifier works. The zero value is ready for production.
+// Config configures a Verifier. The zero value is ready for production.
 type Config struct {
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
 
-	// Transport makes what asks an issuer; roots is nil for the system's. It is used for one
-	// fetch and its idle connections are closed after it. nil means HTTP/1.1 over TLS 1.2 or
-	// later without a proxy: the environment does not decide where keys come from. A caller
-	// whose issuers are behind a proxy says so here.
+	// Transport returns the RoundTripper for requests to an issuer. roots is nil for the system's roots. Each
+	// RoundTripper is used for one fetch, and its idle connections are closed afterwards. If Transport is nil, requests
+	// use HTTP/1.1 over TLS 1.2 or later without a proxy, so that environment variables cannot redirect them. Set
+	// Transport if the issuers are behind a proxy.
 	Transport func(roots *x509.CertPool) http.RoundTripper
 
-	// Reach says where that may ask. A Transport of the caller's own judges for itself.
+	// Reach restricts the addresses that the default transport may dial. A custom Transport must enforce its own
+	// restrictions.
 	Reach Reach
 
 	// AllowLoopbackHTTP allows http to 127.0.0.1, ::1 and localhost.
 	AllowLoopbackHTTP bool
 
-	// Logger is told of every fetch; nil means none. Tokens are never logged.
+	// Logger logs every fetch, and may be nil. Tokens are never logged.
 	Logger *slog.Logger
 }
 
-// Verifier verifies tokens and keeps the keys of issuers. It is safe for concurrent use, and it has
-// no background work: a fetch is started by a token and ends within some 5 seconds, even if the
-// caller who needed it has left.
+// Verifier verifies tokens and caches the keys of issuers. It is safe for concurrent use. It does no periodic work: a
+// token triggers each fetch, and the fetch ends within about 5 seconds, even if the caller has gone.
 type Verifier struct {
-	now               func() time.Time
-	transport         func(*x509.CertPool) http.RoundTripper
-	reach             Reach
-	pace              pace
-	signIns           pace // of its own: strangers begin sign-ins, and must not hold up the fetching of keys
+	now        func() time.Time
+	transport  func(*x509.CertPool) http.RoundTripper
+	reach      Reach
+	keyLimiter fetchLimiter
+	// Sign-ins have a separate limiter, because unauthenticated callers start them and must not delay key fetches.
+	signInLimiter     fetchLimiter
 	allowLoopbackHTTP bool
 	log               *slog.Logger
-	timeout           time.Duration // of one fetch
+	timeout           time.Duration // timeout of one fetch
 
 	mu      sync.Mutex
 	sources map[sourceKey]*source // guarded by mu, at most maxSources
-	lookups uint64                // guarded by mu; counts look-ups, to know the least recent
+	lookups uint64                // guarded by mu; counts lookups, for LRU eviction
 }
 
-// New returns a Verifier that knows no keys yet.
+// New returns a Verifier with an empty key cache.
 func New(c Config) *Verifier {
 	v := &Verifier{
 		now:               c.Now,
 		transport:         c.Transport,
-		signIns:           pace{free: map[string]time.Time{}},
+		signInLimiter:     fetchLimiter{free: map[string]time.Time{}},
 		reach:             c.Reach,
-		pace:              pace{free: map[string]time.Time{}},
+		keyLimiter:        fetchLimiter{free: map[string]time.Time{}},
 		allowLoopbackHTTP: c.AllowLoopbackHTTP,
 		log:               c.Logger,
 		timeout:           fetchTimeout,
@@ -81,9 +82,9 @@ func New(c Config) *Verifier {
 	return v
 }
 
-// Verify returns the claims of a token of provider p, which must have passed its Check. The error
-// is an *Error. Claims that decide cheaply are looked at before the signature, so that a token
-// which cannot be good never makes us ask an issuer.
+// Verify verifies a token against provider p and returns its claims. p must have passed Check. The error is an *Error.
+// The cheap checks of the claims come before the signature check, so that a token which cannot be valid never triggers
+// a fetch.
 func (v *Verifier) Verify(ctx context.Context, p *Provider, raw string) (*Claims, error) {
 	t, err := parseToken(raw)
 	if err != nil {
@@ -92,12 +93,12 @@ func (v *Verifier) Verify(ctx context.Context, p *Provider, raw string) (*Claims
 	if !slices.Contains(algorithms, t.algorithm) {
 		return nil, fail(Algorithm, nil, "The token's signature algorithm is not supported.")
 	}
-	c, err := t.read()
+	c, err := t.parseClaims()
 	if err != nil {
 		return nil, err
 	}
 	if c.Issuer != p.Issuer {
-		return nil, fail(UnknownIssuer, nil, "The token's issuer %s is not the provider's.", shown(c.Issuer))
+		return nil, fail(UnknownIssuer, nil, "The token's issuer %s is not the provider's.", quoteClaim(c.Issuer))
 	}
 	if err := c.checkAudience(p.Audiences); err != nil {
 		return nil, err
@@ -111,17 +112,17 @@ func (v *Verifier) Verify(ctx context.Context, p *Provider, raw string) (*Claims
 	return c, nil
 }
 
-// checkAudience wants an accepted aud, and an accepted azp if there is one, however many values aud
-// has: AWS takes azp for the audience of such a token, so a policy will see that value.
+// checkAudience requires an accepted aud. If azp is present, it must be accepted too, however many values aud has. AWS
+// treats azp as the audience of such a token, so policies will see that value.
 func (c *Claims) checkAudience(accepted []string) error {
 	if !slices.ContainsFunc(c.Audience, func(a string) bool { return slices.Contains(accepted, a) }) {
 		if len(c.Audience) == 1 {
-			return fail(Audience, nil, "The token's audience %s is not accepted.", shown(c.Audience[0]))
+			return fail(Audience, nil, "The token's audience %s is not accepted.", quoteClaim(c.Audience[0]))
 		}
 		return fail(Audience, nil, "None of the token's audiences is accepted.")
 	}
 	if c.AuthorizedParty != "" && !slices.Contains(accepted, c.AuthorizedParty) {
-		return fail(Audience, nil, "The token's azp %s is not an accepted audience.", shown(c.AuthorizedParty))
+		return fail(Audience, nil, "The token's azp %s is not an accepted audience.", quoteClaim(c.AuthorizedParty))
 	}
 	return nil
 }
@@ -137,7 +138,7 @@ func (c *Claims) checkTimes(now time.Time) error {
 }
 
 func (v *Verifier) checkSignature(ctx context.Context, p *Provider, t *token) error {
-	// The library reads the header again. It may refuse what we ignore, such as a bad jwk.
+	// The library parses the header again. It may reject a header that readHeader ignores, such as an invalid jwk.
 	jws, err := jose.ParseSignedCompact(t.raw, algorithms)
 	if err != nil {
 		return fail(Malformed, err, "The token's header cannot be read.")
@@ -147,15 +148,15 @@ func (v *Verifier) checkSignature(ctx context.Context, p *Provider, t *token) er
 		if err != nil {
 			return fail(UnknownKey, err, "The provider's keys cannot be read.")
 		}
-		return t.refusal(t.verify(jws, keys))
+		return t.signatureError(t.verify(jws, keys))
 	}
-	set, err := v.current(ctx, p)
+	set, err := v.currentKeys(ctx, p)
 	if err != nil {
 		return err
 	}
 	failure := t.verify(jws, set.keys)
 	if failure == UnknownKey || failure == Signature && t.keyID == "" {
-		newer, err := v.newer(ctx, p, set)
+		newer, err := v.refetchKeys(ctx, p, set)
 		if err != nil {
 			return err
 		}
@@ -163,11 +164,11 @@ func (v *Verifier) checkSignature(ctx context.Context, p *Provider, t *token) er
 			failure = t.verify(jws, newer.keys)
 		}
 	}
-	return t.refusal(failure)
+	return t.signatureError(failure)
 }
 
-// verify returns 0 if one of the keys made the token's signature. A token with a kid is of a key of
-// that kid only; one without may be of any key that fits.
+// verify returns 0 if one of the keys made the token's signature. A token with a kid is checked only against keys with
+// that id. A token without a kid is checked against every key that supports its algorithm.
 func (t *token) verify(jws *jose.JSONWebSignature, keys []key) Failure {
 	named, tried := false, 0
 	for i := range keys {
@@ -176,7 +177,7 @@ func (t *token) verify(jws *jose.JSONWebSignature, keys []key) Failure {
 			continue
 		}
 		named = t.keyID != ""
-		if !k.fits(t.algorithm) || tried == maxTries {
+		if !k.supports(t.algorithm) || tried == maxTries {
 			continue
 		}
 		tried++
@@ -193,17 +194,17 @@ func (t *token) verify(jws *jose.JSONWebSignature, keys []key) Failure {
 	return UnknownKey
 }
 
-func (t *token) refusal(f Failure) error {
+func (t *token) signatureError(f Failure) error {
 	switch f {
 	case 0:
 		return nil
 	case Algorithm:
-		return fail(f, nil, "The key %s is not one for the token's signature algorithm.", shown(t.keyID))
+		return fail(f, nil, "The key %s is not one for the token's signature algorithm.", quoteClaim(t.keyID))
 	case Signature:
 		return fail(f, nil, "The token's signature is not valid.")
 	}
 	if t.keyID == "" {
 		return fail(UnknownKey, nil, "The provider has no key for the token's signature algorithm.")
 	}
-	return fail(UnknownKey, nil, "The provider has no key %s.", shown(t.keyID))
+	return fail(UnknownKey, nil, "The provider has no key %s.", quoteClaim(t.keyID))
 }

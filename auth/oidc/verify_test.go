@@ -112,27 +112,28 @@ func TestVerifyJobs(t *testing.T) {
 			}
 		})
 	}
-	w.fetches(t, 1)
+	w.wantFetches(t, 1)
 }
 
-// TestVerifyAlgorithms also has every key refuse every other algorithm, under its own id.
+// TestVerifyAlgorithms verifies a token for each algorithm. It also checks that each key rejects tokens that carry its
+// key id but use another algorithm.
 func TestVerifyAlgorithms(t *testing.T) {
 	issuer := oidctest.New(t, algorithms...)
 	w := newWorld(t, issuer)
 	for _, algorithm := range algorithms {
-		w.accepts(t, w.Token(good(), oidctest.Algorithm(algorithm)))
-		w.accepts(t, w.Token(good(), oidctest.Algorithm(algorithm), oidctest.Header("kid", nil)))
+		w.accepts(t, w.Token(validClaims(), oidctest.Algorithm(algorithm)))
+		w.accepts(t, w.Token(validClaims(), oidctest.Algorithm(algorithm), oidctest.Header("kid", nil)))
 		for _, other := range algorithms {
 			if other != algorithm {
 				kid := oidctest.Header("kid", w.KeyID(other))
-				w.refuses(t, w.Token(good(), oidctest.Algorithm(algorithm), kid), Algorithm)
+				w.refuses(t, w.Token(validClaims(), oidctest.Algorithm(algorithm), kid), Algorithm)
 			}
 		}
 	}
-	w.fetches(t, 1)
+	w.wantFetches(t, 1)
 }
 
-// TestKeyFits is TestVerifyAlgorithms without the alg that an issuer may leave out.
+// TestKeyFits is like TestVerifyAlgorithms, for keys without the optional alg field.
 func TestKeyFits(t *testing.T) {
 	issuer := oidctest.New(t, jose.RS256, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA)
 	for algorithm, want := range map[jose.SignatureAlgorithm][]jose.SignatureAlgorithm{
@@ -142,7 +143,7 @@ func TestKeyFits(t *testing.T) {
 		k := key{public: issuer.PublicKey(algorithm)}
 		var got []jose.SignatureAlgorithm
 		for _, a := range append([]jose.SignatureAlgorithm{"none", jose.HS256, jose.HS384, jose.HS512}, algorithms...) {
-			if k.fits(a) {
+			if k.supports(a) {
 				got = append(got, a)
 			}
 		}
@@ -158,14 +159,14 @@ func TestVerifyStaticKeys(t *testing.T) {
 	if err := w.provider.Check(false); err != nil {
 		t.Fatal(err)
 	}
-	w.accepts(t, w.Token(good()))
+	w.accepts(t, w.Token(validClaims()))
 	w.Rotate()
-	w.refuses(t, w.Token(good()), UnknownKey)
-	w.refuses(t, w.Token(good(), oidctest.Header("kid", nil)), Signature)
-	w.fetches(t, 0)
+	w.refuses(t, w.Token(validClaims()), UnknownKey)
+	w.refuses(t, w.Token(validClaims(), oidctest.Header("kid", nil)), Signature)
+	w.wantFetches(t, 0)
 }
 
-// TestVerifyLargestRSA verifies a recorded token, since making such a key takes too long.
+// TestVerifyLargestRSA verifies a recorded token, because generating such a large key takes too long.
 func TestVerifyLargestRSA(t *testing.T) {
 	data, err := os.ReadFile("testdata/rsa8192.json")
 	if err != nil {
@@ -246,7 +247,7 @@ func TestVerifyTimes(t *testing.T) {
 func TestVerifyClaimBounds(t *testing.T) {
 	w := newWorld(t, oidctest.New(t))
 	many := func(n int) map[string]any {
-		claims := good()
+		claims := validClaims()
 		for i := range n {
 			claims["claim-"+strings.Repeat("x", i)] = "v"
 		}
@@ -315,7 +316,7 @@ func BenchmarkVerify(b *testing.B) {
 		p := &Provider{Issuer: issuer.URL(), Audiences: []string{audience}, CA: issuer.CA()}
 		static := &Provider{Issuer: issuer.URL(), Audiences: []string{audience}, Keys: issuer.Keys()}
 		v := New(Config{})
-		token := issuer.Token(good())
+		token := issuer.Token(validClaims())
 		for name, p := range map[string]*Provider{"cached": p, "static": static} {
 			b.Run(string(algorithm)+"/"+name, func(b *testing.B) {
 				b.ReportAllocs()
@@ -330,7 +331,7 @@ func BenchmarkVerify(b *testing.B) {
 }
 
 func BenchmarkPeek(b *testing.B) {
-	token := oidctest.New(b).Token(good())
+	token := oidctest.New(b).Token(validClaims())
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := Peek(token); err != nil {

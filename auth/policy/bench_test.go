@@ -2,8 +2,8 @@ package policy
 
 import "testing"
 
-// benchPolicy has ten statements with conditions, as a key of several teams would. The last one
-// allows.
+// benchPolicy has ten statements with conditions, like the policy of a key shared by several teams. Only the last
+// statement allows the request.
 const benchPolicy = `{
   "Version": "2012-10-17",
   "Id": "team-key",
@@ -21,7 +21,7 @@ const benchPolicy = `{
   ]
 }`
 
-// requestKeys is a Context as a server has one: it answers from fields and does not allocate.
+// requestKeys is a Context like the server's: it reads from fields and does not allocate.
 type requestKeys struct{ contextKeys []string }
 
 func (k *requestKeys) Lookup(name, sub string) (Values, bool) {
@@ -82,7 +82,7 @@ func BenchmarkEvaluate(b *testing.B) {
 	}
 }
 
-// BenchmarkEvaluateDefault is the policy that most keys have: it delegates to the account.
+// BenchmarkEvaluateDefault measures the policy that most keys have, which delegates to the account.
 func BenchmarkEvaluateDefault(b *testing.B) {
 	q := benchQuery(b)
 	q.KeyPolicy = keyPolicy(b, allowTo(rootARN))

@@ -5,32 +5,31 @@ import "strings"
 type quantifier uint8
 
 const (
-	single quantifier = iota // no set operator: any value of the key
+	single quantifier = iota // no set operator; any value of the key may match
 	forAll
 	forAny
 )
 
-// test is the values a policy compares a condition key with, compiled for one operator.
-type test interface {
-	// match says whether value is one of them. For a negated operator it answers as the operator
-	// that is not.
-	match(value string, e *evaluation) answer
+// valueMatcher holds the values that a policy compares a condition key with, compiled for one operator.
+type valueMatcher interface {
+	// match reports whether value matches any of the policy's values. It ignores negation, which the caller applies.
+	match(value string, e *evaluation) matchResult
 }
 
-// condition is one key of one operator.
+// condition is the test of one condition key by one operator.
 type condition struct {
 	name, sub  string
 	quantifier quantifier
 	negated    bool
 	ifExists   bool
-	null       bool // the Null operator: absent says what it wants
+	null       bool // the Null operator; absent says whether the key must be absent
 	absent     bool
-	size       int // values of the policy
-	test       test
+	numValues  int // number of values in the policy
+	matcher    valueMatcher
 }
 
-// holds evaluates the condition. A variable without a value never lets a request pass: what is compared
-// with it holds in no Allow statement, and in a Deny statement where the operator is negated.
+// holds evaluates the condition. A policy variable without a value never lets a request pass. A comparison with such a
+// variable is false in an Allow statement, and is true in a Deny statement only if the operator is negated.
 func (c *condition) holds(e *evaluation, deny bool) bool {
 	values, present := e.lookUp(c.name, c.sub)
 	switch {
@@ -39,14 +38,14 @@ func (c *condition) holds(e *evaluation, deny bool) bool {
 	case !present && c.ifExists:
 		return true
 	}
-	// ForAllValues speaks of every value. So does a negated operator without a set operator, as its
-	// opposite then speaks of any. What speaks of every value is true of none.
+	// ForAllValues requires every value to pass. So does a negated operator without a set operator, because it is the
+	// negation of "any value matches". Both are true if there are no values.
 	every := c.quantifier == forAll || c.quantifier == single && c.negated
 	if !present || c.quantifier != single && values.Len() == 1 && values.At(0) == "" {
-		return every // for a set operator a lone empty string is an empty set
+		return every // A set operator treats a single empty string as an empty set.
 	}
 	for i := range values.Len() {
-		if e.spend(c.size); e.over() {
+		if e.spend(c.numValues); e.exhausted() {
 			return false
 		}
 		if ok := c.accepts(values.At(i), e, deny); ok != every {
@@ -56,9 +55,9 @@ func (c *condition) holds(e *evaluation, deny bool) bool {
 	return every
 }
 
-// accepts compares one value of the key.
+// accepts reports whether one value of the key passes the condition.
 func (c *condition) accepts(value string, e *evaluation, deny bool) bool {
-	switch c.test.match(value, e) {
+	switch c.matcher.match(value, e) {
 	case yes:
 		return !c.negated
 	case unresolved:
@@ -72,42 +71,43 @@ type operator struct {
 	name    string
 	negated bool
 	null    bool
-	compile func(c *compiler, values []node) test
+	compile func(c *compiler, values []node) valueMatcher
 }
 
-// operators are those of reference_policies_elements_condition_operators.html in the IAM User Guide.
+// operators lists the condition operators of reference_policies_elements_condition_operators.html in the IAM User
+// Guide.
 var operators = [...]operator{
-	{name: "StringEquals", compile: texts(syntax{})},
-	{name: "StringNotEquals", negated: true, compile: texts(syntax{})},
-	{name: "StringEqualsIgnoreCase", compile: texts(syntax{fold: true})},
-	{name: "StringNotEqualsIgnoreCase", negated: true, compile: texts(syntax{fold: true})},
-	{name: "StringLike", compile: texts(syntax{wildcards: true})},
-	{name: "StringNotLike", negated: true, compile: texts(syntax{wildcards: true})},
-	{name: "ArnEquals", compile: texts(syntax{wildcards: true, arn: true})},
-	{name: "ArnLike", compile: texts(syntax{wildcards: true, arn: true})},
-	{name: "ArnNotEquals", negated: true, compile: texts(syntax{wildcards: true, arn: true})},
-	{name: "ArnNotLike", negated: true, compile: texts(syntax{wildcards: true, arn: true})},
-	{name: "NumericEquals", compile: numbers(equal)},
-	{name: "NumericNotEquals", negated: true, compile: numbers(equal)},
-	{name: "NumericLessThan", compile: numbers(less)},
-	{name: "NumericLessThanEquals", compile: numbers(lessOrEqual)},
-	{name: "NumericGreaterThan", compile: numbers(greater)},
-	{name: "NumericGreaterThanEquals", compile: numbers(greaterOrEqual)},
-	{name: "DateEquals", compile: dates(equal)},
-	{name: "DateNotEquals", negated: true, compile: dates(equal)},
-	{name: "DateLessThan", compile: dates(less)},
-	{name: "DateLessThanEquals", compile: dates(lessOrEqual)},
-	{name: "DateGreaterThan", compile: dates(greater)},
-	{name: "DateGreaterThanEquals", compile: dates(greaterOrEqual)},
-	{name: "Bool", compile: booleans},
-	{name: "BinaryEquals", compile: binaries},
-	{name: "IpAddress", compile: addresses},
-	{name: "NotIpAddress", negated: true, compile: addresses},
+	{name: "StringEquals", compile: compileTexts(syntax{})},
+	{name: "StringNotEquals", negated: true, compile: compileTexts(syntax{})},
+	{name: "StringEqualsIgnoreCase", compile: compileTexts(syntax{fold: true})},
+	{name: "StringNotEqualsIgnoreCase", negated: true, compile: compileTexts(syntax{fold: true})},
+	{name: "StringLike", compile: compileTexts(syntax{wildcards: true})},
+	{name: "StringNotLike", negated: true, compile: compileTexts(syntax{wildcards: true})},
+	{name: "ArnEquals", compile: compileTexts(syntax{wildcards: true, arn: true})},
+	{name: "ArnLike", compile: compileTexts(syntax{wildcards: true, arn: true})},
+	{name: "ArnNotEquals", negated: true, compile: compileTexts(syntax{wildcards: true, arn: true})},
+	{name: "ArnNotLike", negated: true, compile: compileTexts(syntax{wildcards: true, arn: true})},
+	{name: "NumericEquals", compile: compileNumbers(equal)},
+	{name: "NumericNotEquals", negated: true, compile: compileNumbers(equal)},
+	{name: "NumericLessThan", compile: compileNumbers(less)},
+	{name: "NumericLessThanEquals", compile: compileNumbers(lessOrEqual)},
+	{name: "NumericGreaterThan", compile: compileNumbers(greater)},
+	{name: "NumericGreaterThanEquals", compile: compileNumbers(greaterOrEqual)},
+	{name: "DateEquals", compile: compileDates(equal)},
+	{name: "DateNotEquals", negated: true, compile: compileDates(equal)},
+	{name: "DateLessThan", compile: compileDates(less)},
+	{name: "DateLessThanEquals", compile: compileDates(lessOrEqual)},
+	{name: "DateGreaterThan", compile: compileDates(greater)},
+	{name: "DateGreaterThanEquals", compile: compileDates(greaterOrEqual)},
+	{name: "Bool", compile: compileBooleans},
+	{name: "BinaryEquals", compile: compileBinaries},
+	{name: "IpAddress", compile: compileAddresses},
+	{name: "NotIpAddress", negated: true, compile: compileAddresses},
 	{name: "Null", null: true},
 }
 
-// findOperator splits a condition operator such as "ForAllValues:StringLikeIfExists". Operators are
-// compared without case, as AWS does.
+// findOperator parses a condition operator such as "ForAllValues:StringLikeIfExists". As in AWS, operator names are
+// case-insensitive.
 func findOperator(written string) (op operator, quantified quantifier, ifExists, ok bool) {
 	rest := written
 	if prefix, after, has := strings.Cut(written, ":"); has {

@@ -75,7 +75,7 @@ var setRows = conditionGroup{"reference_policies_condition-single-vs-multi-value
 	{condition: `"ForAnyValue:StringLike":{"kms:resourcealiases":"alias/app-*"}`, keys: keys{"kms:resourcealiases": {"alias/x", "alias/app-1"}}, want: true},
 	{condition: `"forallvalues:stringequals":{"aws:tagkeys":"a"}`, keys: keys{"aws:tagkeys": {"a", "b"}}},
 	{condition: `"FORANYVALUE:StringEquals":{"aws:tagkeys":"a"}`, keys: keys{"aws:tagkeys": {"a", "b"}}, want: true},
-	// Without a set operator any value of a set matches, and a negated operator is the opposite.
+	// Without a set operator, the condition holds if any value matches. A negated operator gives the opposite result.
 	{condition: `"StringEquals":{"aws:tagkeys":"a"}`, keys: keys{"aws:tagkeys": {"b", "a"}}, want: true},
 	{condition: `"StringEquals":{"aws:tagkeys":"a"}`, keys: keys{"aws:tagkeys": {"b", "c"}}},
 	{condition: `"StringEquals":{"aws:tagkeys":"a"}`, keys: keys{"aws:tagkeys": {}}},
@@ -130,7 +130,7 @@ var variableRows = conditionGroup{"reference_policies_variables.html", []conditi
 	{condition: `"StringLike":{"aws:x":"${aws:username,'*'}"}`, keys: keys{"aws:x": {"alice"}}},
 	{condition: `"StringEquals":{"aws:x":"${aws:username,''}"}`, keys: keys{"aws:x": {""}}, want: true},
 	{condition: `"StringEquals":{"aws:x":"${aws:username, 'a}b,c'}-z"}`, keys: keys{"aws:x": {"a}b,c-z"}}, want: true},
-	// Without a value a comparison does not succeed, and its opposite does only where it denies.
+	// A comparison with a variable that has no value is false. Its negation is true only in a Deny statement.
 	{condition: `"StringEquals":{"aws:x":"${aws:username}"}`, keys: keys{"aws:x": {"${aws:username}"}}},
 	{condition: `"StringEquals":{"aws:x":"${aws:username}"}`, keys: keys{"aws:x": {""}}},
 	{condition: `"StringEquals":{"aws:x":"${aws:username}"}`, keys: keys{"aws:x": {"a"}, "aws:username": {"a", "b"}}},

@@ -2,8 +2,8 @@ package policy
 
 import "testing"
 
-// conditionRow is a Condition, the keys of a request, and whether the statement applies. doubt marks
-// a row whose answer depends on a variable without a value: an Allow does not apply, a Deny does.
+// conditionRow is a test case: a Condition, the keys of a request, and whether the statement applies. doubt marks a
+// case that depends on a variable without a value, where an Allow does not apply but a Deny does.
 type conditionRow struct {
 	condition string
 	keys      keys
@@ -12,7 +12,7 @@ type conditionRow struct {
 }
 
 type conditionGroup struct {
-	page string // of the IAM User Guide, or of the KMS Developer Guide
+	page string // page of the IAM User Guide or the KMS Developer Guide
 	rows []conditionRow
 }
 

@@ -1,27 +1,25 @@
 package policy
 
-// Context holds the condition keys of one request.
+// Context provides the condition keys of one request.
 //
-// A name is lower case, because condition keys are compared without case. Keys of a family come in
-// two parts: "aws:PrincipalTag/Team" asks for ("aws:principaltag", "Team"), and so do
-// aws:ResourceTag and aws:RequestTag; "kms:EncryptionContext:App" asks for
-// ("kms:encryptioncontext", "App"). All other keys, those of identity providers included, are one
-// name with an empty sub.
+// name is in lower case, because condition keys are case-insensitive. A key that belongs to a family is looked up in
+// two parts. "aws:PrincipalTag/Team" becomes ("aws:principaltag", "Team"), and aws:ResourceTag and aws:RequestTag work
+// the same way. "kms:EncryptionContext:App" becomes ("kms:encryptioncontext", "App"). All other keys, including those
+// of identity providers, have an empty sub.
 //
-// sub is as the policy wrote it. AWS compares tag keys and encryption context keys that are part of
-// a condition key without case, so an implementation does too.
+// sub is spelled as in the policy. An implementation must compare it case-insensitively, as AWS does for the tag keys
+// and encryption context keys within a condition key.
 //
-// An implementation must be safe to call more than once for one key and must not allocate if the
-// evaluation is not to. A policy can have it asked thousands of times: no call may take longer for what a request or a
-// resource carries.
+// Lookup may be called more than once for a key, and evaluation is free of allocations only if Lookup is. A policy can
+// cause thousands of calls, so the time of a call must not grow with the size of the request or the resource.
 type Context interface {
 	Lookup(name, sub string) (Values, bool)
 }
 
-// Values are those of one condition key. The zero value is one empty string.
+// Values holds the values of one condition key. The zero value is a single empty string.
 //
-// Numbers are decimal ("30", "0.5"), booleans "true" or "false", times RFC 3339 in UTC or epoch
-// seconds, addresses without a zone, binary values standard base64.
+// Numbers are decimal ("30", "0.5"), booleans are "true" or "false", times are RFC 3339 in UTC or epoch seconds,
+// addresses have no zone, and binary values are standard base64.
 type Values struct {
 	one   string
 	many  []string
@@ -31,8 +29,8 @@ type Values struct {
 // One returns the value of a single-valued key. It does not allocate.
 func One(value string) Values { return Values{one: value} }
 
-// Many returns the values of a multivalued key. It keeps the slice. Evaluation treats a key without
-// values as one that is absent: AWS calls both null.
+// Many returns the values of a multivalued key. It retains the slice. Evaluation treats a key without values as absent,
+// because AWS considers both to be null.
 func Many(values []string) Values { return Values{many: values, multi: true} }
 
 // Len returns the number of values.

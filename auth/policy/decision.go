@@ -3,7 +3,7 @@ package policy
 // Effect is the outcome of an evaluation. The zero value denies.
 type Effect uint8
 
-// The effects.
+// These are the possible effects.
 const (
 	ImplicitDeny Effect = iota // nothing allows the request
 	ExplicitDeny               // a Deny statement applies
@@ -23,7 +23,7 @@ func (e Effect) String() string {
 // Source says which type of policy decided.
 type Source uint8
 
-// The sources. FromNothing is that of a request no policy speaks of.
+// These are the possible sources. FromNothing means that no policy applies to the request.
 const (
 	FromNothing     Source = iota
 	FromKeyPolicy          // the resource-based policy
@@ -44,16 +44,16 @@ func (s Source) String() string {
 	return "unknown source"
 }
 
-// Via says how a resource-based policy or a grant names the caller. A greater Via is the closer
-// one: what it gives is limited by fewer other policies.
+// Via says how a resource-based policy or a grant names the caller. A greater Via is more direct, so fewer other
+// policies can limit the permission.
 type Via uint8
 
-// The ways of naming a caller.
+// These are the ways of naming a caller.
 const (
 	ViaNone    Via = iota
-	ViaAccount     // by its account: delegates to the account, whose identity policies decide
-	ViaRole        // by the role of its session: limited by the boundary and session policies
-	ViaDirect      // by itself: user, session, service, provider, root user, or everyone
+	ViaAccount     // by account; the account's identity policies decide
+	ViaRole        // by the session's role; limited by the boundary and session policies
+	ViaDirect      // directly, as a user, session, service, provider, root user or "*"
 )
 
 func (v Via) String() string {
@@ -68,11 +68,11 @@ func (v Via) String() string {
 	return "none"
 }
 
-// Reason explains a decision. It is for logs, audit and explain commands: it may tell what a
-// foreign account holds and must not reach a caller who is denied.
+// Reason explains a decision, for logs, audit records and explain commands. It may reveal the contents of another
+// account, so it must not reach a caller who is denied.
 type Reason uint8
 
-// The reasons.
+// These are the possible reasons.
 const (
 	NothingAllows       Reason = iota // the zero value
 	DeniedByStatement                 // explicit deny
@@ -85,7 +85,7 @@ const (
 	GrantDelegates                    // allow
 	TrustAllows                       // allow
 	TrustDelegates                    // allow, if an identity policy allows it too
-	KeyPolicySilent                   // implicit deny, as all that follow
+	KeyPolicySilent                   // implicit deny, as are all the following reasons
 	DelegatedButIdentitySilent
 	ForeignIdentitySilent
 	ForeignWithoutPolicy
@@ -134,25 +134,24 @@ func (r Reason) String() string {
 	return "unknown reason"
 }
 
-// Decision is the outcome and why. It is a value and holds no secret.
+// Decision is the outcome of an evaluation and its reason. It is a plain value and holds no secret.
 type Decision struct {
 	Effect Effect
 	Source Source // the type of policy that decided
 	Reason Reason
 
-	Document  *Document // the policy that decided; nil for a grant, a root user, or when none spoke
+	Document  *Document // the policy that decided; nil for a grant or a root user, or if no policy applied
 	Statement int       // the index of the deciding statement in Document, or -1
 
-	// Via is how the resource-based policy or the grant named the caller, when one did.
+	// Via is how the resource-based policy or the grant named the caller, if either did.
 	Via Via
-	// Delegation is the index of the key policy's statement that let the caller in when another
-	// policy decided, or -1.
+	// Delegation is the index of the key policy statement that delegated to the deciding policy, or -1.
 	Delegation int
-	// Grant is the id of the grant that took part.
+	// Grant is the id of the grant that contributed to the decision.
 	Grant string
 }
 
-// Allow reports whether the request may go on.
+// Allow reports whether the request is allowed.
 func (d Decision) Allow() bool { return d.Effect == Allowed }
 
 // Sid returns the Sid of the deciding statement, or "".
@@ -163,11 +162,11 @@ func (d Decision) Sid() string {
 	return d.Document.statements[d.Statement].sid
 }
 
-func implicit(source Source, reason Reason) Decision {
+func implicitDeny(source Source, reason Reason) Decision {
 	return Decision{Source: source, Reason: reason, Statement: -1, Delegation: -1}
 }
 
-func explicit(source Source, doc *Document, statement int) Decision {
+func explicitDeny(source Source, doc *Document, statement int) Decision {
 	return Decision{Effect: ExplicitDeny, Source: source, Reason: DeniedByStatement, Document: doc, Statement: statement, Delegation: -1}
 }
 

@@ -31,8 +31,8 @@ var sessionRows = decisionGroup{"access_policies.html#policies_session", []decis
 	{name: "session of the root user", caller: root, policies: policies{key: []string{allowTo(rootARN)}, session: []string{allowDecrypt}}, source: FromSession, reason: LimitedBySession},
 }}
 
-// silent policies are present and say nothing of the action.
-func silent(key ...string) policies {
+// silentPolicies returns policies that exist, but do not mention the tested action.
+func silentPolicies(key ...string) policies {
 	return policies{key: key, identity: []string{allowDecrypt}, boundary: []string{allowDecrypt}, session: []string{allowDecrypt}}
 }
 
@@ -41,13 +41,17 @@ func silentUser(key ...string) policies {
 }
 
 var sameAccountTableRows = decisionGroup{"reference_policies_evaluation-logic_policy-eval-denyallow.html, table of resource-based policies and implicit denies", []decisionRow{
-	{name: "role session, role ARN, all silent", caller: session, policies: silent(allowTo(roleARN)), source: FromBoundary, reason: LimitedByBoundary},
-	{name: "role session, session ARN, all silent", caller: session, policies: silent(allowTo(sessionARN)), want: Allowed, source: FromKeyPolicy, reason: KeyPolicyAllows},
+	{name: "role session, role ARN, all silent", caller: session, policies: silentPolicies(allowTo(roleARN)),
+		source: FromBoundary, reason: LimitedByBoundary},
+	{name: "role session, session ARN, all silent", caller: session, policies: silentPolicies(allowTo(sessionARN)),
+		want: Allowed, source: FromKeyPolicy, reason: KeyPolicyAllows},
 	{name: "user, user ARN, all silent", caller: alice, policies: silentUser(allowTo(aliceARN)), want: Allowed, source: FromKeyPolicy, reason: KeyPolicyAllows},
-	{name: "federated session of a user, user ARN, all silent", caller: alice, policies: silent(allowTo(aliceARN)), source: FromBoundary, reason: LimitedByBoundary},
+	{name: "federated session of a user, user ARN, all silent", caller: alice,
+		policies: silentPolicies(allowTo(aliceARN)), source: FromBoundary, reason: LimitedByBoundary},
 	{name: "root user, root ARN", caller: root, policies: policies{key: []string{allowTo(rootARN)}}, want: Allowed, source: FromKeyPolicy, reason: KeyPolicyAllows},
 	{name: "service principal", caller: Caller{Kind: Service, ARN: "backup.amazonaws.com"}, policies: policies{key: []string{`{"Effect":"Allow","Principal":{"Service":"backup.amazonaws.com"},"Action":"kms:*","Resource":"*"}`}}, want: Allowed, source: FromKeyPolicy, reason: KeyPolicyAllows},
-	{name: "role session, account, all silent", caller: session, policies: silent(allowTo(rootARN)), source: FromIdentity, reason: DelegatedButIdentitySilent},
+	{name: "role session, account, all silent", caller: session, policies: silentPolicies(allowTo(rootARN)),
+		source: FromIdentity, reason: DelegatedButIdentitySilent},
 }}
 
 var crossAccountRows = decisionGroup{"reference_policies_evaluation-logic-cross-account.html; kms: key-policy-modifying-external-accounts.html", []decisionRow{
@@ -98,8 +102,8 @@ var grantRows = decisionGroup{"kms: grants.html, permission-required.html", []de
 	{name: "own root", caller: root, policies: policies{key: []string{allowTo(aliceARN)}, grant: grant{"g-1", ViaDirect}}, want: Allowed, source: FromGrant, reason: GrantAllows},
 }}
 
-// q puts names in quotes with commas between them.
-func q(names ...string) string {
+// quoteList quotes names and joins them with commas.
+func quoteList(names ...string) string {
 	out := ""
 	for i, n := range names {
 		if i > 0 {
@@ -111,24 +115,49 @@ func q(names ...string) string {
 }
 
 var notPrincipalRows = decisionGroup{"reference_policies_elements_notprincipal.html", []decisionRow{
-	{name: "user and account listed", caller: alice, policies: policies{key: []string{allowTo(aliceARN), denyAllBut(q(aliceARN, rootARN))}}, want: Allowed, source: FromKeyPolicy, reason: KeyPolicyAllows},
-	{name: "user and account id listed", caller: alice, policies: policies{key: []string{allowTo(aliceARN), denyAllBut(q(aliceARN, account))}}, want: Allowed, source: FromKeyPolicy, reason: KeyPolicyAllows},
-	{name: "user listed without its account", caller: alice, policies: policies{key: []string{allowTo(aliceARN), denyAllBut(q(aliceARN))}}, want: ExplicitDeny, source: FromKeyPolicy, reason: DeniedByStatement},
-	{name: "account listed, user not", caller: alice, policies: policies{key: []string{allowTo(aliceARN), denyAllBut(q(rootARN))}}, want: ExplicitDeny, source: FromKeyPolicy, reason: DeniedByStatement},
-	{name: "another user listed", caller: bob, policies: policies{key: []string{allowTo("arn:aws:iam::111122223333:user/bob"), denyAllBut(q(aliceARN, rootARN))}}, want: ExplicitDeny, source: FromKeyPolicy, reason: DeniedByStatement},
-	{name: "root listed", caller: root, policies: policies{key: []string{allowTo(rootARN), denyAllBut(q(rootARN))}}, want: Allowed, source: FromKeyPolicy, reason: KeyPolicyAllows},
-	{name: "root not listed", caller: root, policies: policies{key: []string{allowTo(rootARN), denyAllBut(q(aliceARN))}}, want: ExplicitDeny, source: FromKeyPolicy, reason: DeniedByStatement},
-	{name: "session, role and account listed", caller: session, policies: policies{key: []string{allowTo(sessionARN), denyAllBut(q(sessionARN, roleARN, rootARN))}}, want: Allowed, source: FromKeyPolicy, reason: KeyPolicyAllows},
-	{name: "session listed without its role", caller: session, policies: policies{key: []string{allowTo(sessionARN), denyAllBut(q(sessionARN, rootARN))}}, want: ExplicitDeny, source: FromKeyPolicy, reason: DeniedByStatement},
-	{name: "session listed without its account", caller: session, policies: policies{key: []string{allowTo(sessionARN), denyAllBut(q(sessionARN, roleARN))}}, want: ExplicitDeny, source: FromKeyPolicy, reason: DeniedByStatement},
-	{name: "role and account listed, session not", caller: session, policies: policies{key: []string{allowTo(roleARN), denyAllBut(q(roleARN, rootARN))}}, want: ExplicitDeny, source: FromKeyPolicy, reason: DeniedByStatement},
-	{name: "listed but bounded", caller: alice, policies: policies{key: []string{allowTo(aliceARN), denyAllBut(q(aliceARN, rootARN))}, boundary: []string{allowKMS}}, want: ExplicitDeny, source: FromKeyPolicy, reason: DeniedByStatement},
-	{name: "session listed but bounded", caller: session, policies: policies{key: []string{allowTo(sessionARN), denyAllBut(q(sessionARN, roleARN, rootARN))}, boundary: []string{allowKMS}}, want: ExplicitDeny, source: FromKeyPolicy, reason: DeniedByStatement},
+	{name: "user and account listed", caller: alice, policies: policies{key: []string{allowTo(aliceARN),
+		denyAllBut(quoteList(aliceARN, rootARN))}}, want: Allowed, source: FromKeyPolicy, reason: KeyPolicyAllows},
+	{name: "user and account id listed", caller: alice, policies: policies{key: []string{allowTo(aliceARN),
+		denyAllBut(quoteList(aliceARN, account))}}, want: Allowed, source: FromKeyPolicy, reason: KeyPolicyAllows},
+	{name: "user listed without its account", caller: alice, policies: policies{key: []string{allowTo(aliceARN),
+		denyAllBut(quoteList(aliceARN))}}, want: ExplicitDeny, source: FromKeyPolicy, reason: DeniedByStatement},
+	{name: "account listed, user not", caller: alice, policies: policies{key: []string{allowTo(aliceARN),
+		denyAllBut(quoteList(rootARN))}}, want: ExplicitDeny, source: FromKeyPolicy, reason: DeniedByStatement},
+	{name: "another user listed", caller: bob,
+		policies: policies{key: []string{allowTo("arn:aws:iam::111122223333:user/bob"),
+			denyAllBut(quoteList(aliceARN, rootARN))}}, want: ExplicitDeny, source: FromKeyPolicy,
+		reason: DeniedByStatement},
+	{name: "root listed", caller: root, policies: policies{key: []string{allowTo(rootARN),
+		denyAllBut(quoteList(rootARN))}}, want: Allowed, source: FromKeyPolicy, reason: KeyPolicyAllows},
+	{name: "root not listed", caller: root, policies: policies{key: []string{allowTo(rootARN),
+		denyAllBut(quoteList(aliceARN))}}, want: ExplicitDeny, source: FromKeyPolicy, reason: DeniedByStatement},
+	{name: "session, role and account listed", caller: session,
+		policies: policies{key: []string{allowTo(sessionARN), denyAllBut(quoteList(sessionARN, roleARN, rootARN))}},
+		want:     Allowed, source: FromKeyPolicy, reason: KeyPolicyAllows},
+	{name: "session listed without its role", caller: session,
+		policies: policies{key: []string{allowTo(sessionARN), denyAllBut(quoteList(sessionARN, rootARN))}},
+		want:     ExplicitDeny, source: FromKeyPolicy, reason: DeniedByStatement},
+	{name: "session listed without its account", caller: session,
+		policies: policies{key: []string{allowTo(sessionARN), denyAllBut(quoteList(sessionARN, roleARN))}},
+		want:     ExplicitDeny, source: FromKeyPolicy, reason: DeniedByStatement},
+	{name: "role and account listed, session not", caller: session,
+		policies: policies{key: []string{allowTo(roleARN), denyAllBut(quoteList(roleARN, rootARN))}},
+		want:     ExplicitDeny, source: FromKeyPolicy, reason: DeniedByStatement},
+	{name: "listed but bounded", caller: alice,
+		policies: policies{key: []string{allowTo(aliceARN), denyAllBut(quoteList(aliceARN, rootARN))},
+			boundary: []string{allowKMS}}, want: ExplicitDeny, source: FromKeyPolicy, reason: DeniedByStatement},
+	{name: "session listed but bounded", caller: session,
+		policies: policies{key: []string{allowTo(sessionARN), denyAllBut(quoteList(sessionARN, roleARN, rootARN))},
+			boundary: []string{allowKMS}}, want: ExplicitDeny, source: FromKeyPolicy, reason: DeniedByStatement},
 	{name: "everyone listed", caller: bob, policies: policies{key: []string{allowTo("*"), `{"Effect":"Deny","NotPrincipal":"*","Action":"kms:*","Resource":"*"}`}}, want: Allowed, source: FromKeyPolicy, reason: KeyPolicyAllows},
 	{name: "another action", caller: bob, policies: policies{key: []string{allowTo("*"), `{"Effect":"Deny","NotPrincipal":{"AWS":"` + aliceARN + `"},"Action":"kms:Decrypt","Resource":"*"}`}}, want: Allowed, source: FromKeyPolicy, reason: KeyPolicyAllows},
 	{name: "under a condition that does not hold", caller: bob, policies: policies{key: []string{allowTo("*"), `{"Effect":"Deny","NotPrincipal":{"AWS":"` + aliceARN + `"},"Action":"kms:*","Resource":"*","Condition":{"Bool":{"aws:ViaAWSService":"true"}}}`}}, want: Allowed, source: FromKeyPolicy, reason: KeyPolicyAllows},
-	{name: "foreign user and account listed", caller: foreignAlice, policies: policies{key: []string{allowTo("*"), denyAllBut(q(otherAlice, otherRoot))}, identity: []string{allowKMS}}, want: Allowed, source: FromIdentity, reason: BothAccountsAllow},
-	{name: "it denies and does not allow", caller: alice, policies: policies{key: []string{denyAllBut(q(aliceARN, rootARN))}}, source: FromNothing, reason: KeyPolicySilent},
+	{name: "foreign user and account listed", caller: foreignAlice,
+		policies: policies{key: []string{allowTo("*"), denyAllBut(quoteList(otherAlice, otherRoot))},
+			identity: []string{allowKMS}}, want: Allowed, source: FromIdentity, reason: BothAccountsAllow},
+	{name: "it denies and does not allow", caller: alice,
+		policies: policies{key: []string{denyAllBut(quoteList(aliceARN, rootARN))}}, source: FromNothing,
+		reason: KeyPolicySilent},
 }}
 
 var serviceRows = decisionGroup{"reference_policies_elements_principal.html#principal-services", []decisionRow{

@@ -2,7 +2,7 @@ package policy
 
 import "testing"
 
-// policies are the statements of the documents of a row. A nil slice is no document.
+// policies holds the statements of each document in a test case. A nil slice means that there is no such document.
 type policies struct {
 	key      []string
 	identity []string
@@ -11,8 +11,8 @@ type policies struct {
 	grant    grant
 }
 
-// decisionRow is who asks with which policies, and what comes out. The action is kms:Encrypt on
-// keyARN, which belongs to account, unless the row says otherwise.
+// decisionRow is a test case: a caller, its policies, and the expected decision. Unless the row says otherwise, the
+// action is kms:Encrypt on keyARN, which belongs to account.
 type decisionRow struct {
 	name     string
 	caller   Caller
@@ -32,7 +32,7 @@ type decisionGroup struct {
 	rows []decisionRow
 }
 
-// Statements that rows share. In a key policy, "to" is a principal.
+// allowTo returns a key policy statement that allows the principal to. Many test cases share it and the helpers below.
 func allowTo(to string) string {
 	return `{"Effect":"Allow","Principal":{"AWS":"` + to + `"},"Action":"kms:*","Resource":"*"}`
 }

@@ -1,11 +1,9 @@
-// Package policy is the access policy language of AWS IAM and KMS: a compiler that finds every
-// mistake at its line and column, and a pure evaluator that decides on a request and says which
-// statement decided.
+// Package policy implements the access policy language of AWS IAM and KMS. Its compiler reports each mistake with a
+// line and column. Its evaluator is pure, decides on a request, and reports which statement decided.
 //
-// It promises that an explicit deny in any policy wins, that nothing is allowed without a statement
-// or a grant that allows it, and that a policy it cannot read denies. It does not know which
-// principals, actions or keys exist, and it keeps no state.
+// An explicit deny in any policy wins. Nothing is allowed unless a statement or a grant allows it, and an unreadable
+// policy denies. The package does not know which principals, actions or keys exist, and it keeps no state.
 //
-// The invariant that matters most: text that comes from a request or an identity is never read as a pattern. Wildcards and variables are
-// those that Parse found in the document.
+// Text from a request or an identity is never interpreted as a pattern. Only the wildcards and variables that Parse
+// found in the document have a special meaning.
 package policy

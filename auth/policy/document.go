@@ -5,14 +5,15 @@ import (
 	"slices"
 )
 
-// Kind says where a document is used, and so which elements it must and may have.
+// Kind says where a document is used, which determines its required and permitted elements.
 type Kind uint8
 
-// The kinds of documents.
+// These are the kinds of documents.
 const (
-	KeyPolicy      Kind = iota + 1 // of a KMS key: needs Principal or NotPrincipal, and Resource or NotResource
-	TrustPolicy                    // of a role: needs Principal; has no Resource
-	IdentityPolicy                 // of a user, group or role, managed, boundary or session policy: no Principal; needs Resource or NotResource
+	KeyPolicy   Kind = iota + 1 // a KMS key's policy; needs Principal or NotPrincipal, and Resource or NotResource
+	TrustPolicy                 // a role's trust policy; needs Principal and has no Resource
+	// an inline, managed, boundary or session policy; has no Principal and needs Resource or NotResource
+	IdentityPolicy
 )
 
 func (k Kind) String() string {
@@ -27,8 +28,8 @@ func (k Kind) String() string {
 	return "unknown policy"
 }
 
-// article returns the name of the kind as it stands after "of".
-func (k Kind) article() string {
+// withArticle returns the name of the kind with "a" or "an" in front, for error messages.
+func (k Kind) withArticle() string {
 	if k == IdentityPolicy {
 		return "an " + k.String()
 	}
@@ -46,14 +47,14 @@ func (e *SyntaxError) Error() string {
 	return fmt.Sprintf("line %d, column %d: %s", e.Line, e.Column, e.Message)
 }
 
-// Document is a compiled policy. It is immutable and safe for concurrent use. The zero Document is
-// not one that Parse returned: an evaluation it takes part in denies.
+// Document is a compiled policy. It is immutable and safe for concurrent use. The zero Document stands for an
+// unreadable policy: any evaluation that includes it denies.
 type Document struct {
 	kind       Kind
 	text       string
-	variables  bool // its version has policy variables
+	variables  bool // the document's Version supports policy variables
 	statements []statement
-	denies     bool // one of the statements has the effect Deny
+	denies     bool // at least one statement has the effect Deny
 }
 
 // Statement describes a statement for explanations.
@@ -78,8 +79,8 @@ func (d *Document) Statements() []Statement {
 	return out
 }
 
-// Principals returns what the Allow statements name under AWS: ARNs, account ids as written, and
-// "*"; sorted, each once.
+// Principals returns the AWS principals that the Allow statements name: ARNs, account ids as written, and "*". The
+// result is sorted and has no duplicates.
 func (d *Document) Principals() []string {
 	var out []string
 	for i := range d.statements {

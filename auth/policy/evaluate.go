@@ -1,17 +1,17 @@
 package policy
 
-// Request is what is decided on.
+// Request describes the access to be decided.
 type Request struct {
-	Action   string // "kms:Encrypt"; compared without case
-	Resource string // an ARN, or "*" for an action that names none; compared with case
+	Action   string // such as "kms:Encrypt"; case-insensitive
+	Resource string // an ARN, or "*" for an action without a resource; case-sensitive
 	Caller   Caller
-	Context  Context // nil: no keys
+	Context  Context // nil means no condition keys
 }
 
 // Grants finds a grant on the key that allows the request.
 type Grants interface {
-	// Granted returns the id of such a grant and how it names the caller. With several it returns
-	// the one with the greatest Via.
+	// Granted returns the id of a grant that allows r, and how the grant names the caller. If there are several, it
+	// returns the grant with the greatest Via.
 	Granted(r *Request) (id string, via Via, ok bool)
 }
 
@@ -19,81 +19,81 @@ type Grants interface {
 type Query struct {
 	Request
 
-	// ResourceAccount owns the resource. "" is the caller's account: a resource of "*".
+	// ResourceAccount is the account that owns the resource. "" means the caller's account, as for the resource "*".
 	ResourceAccount string
-	// KeyPolicy is the resource-based policy: of a key, or the trust policy of a role. nil says
-	// that this kind of resource has none, and the identity policies of its account decide. One
-	// that exists but cannot be read is &Document{}.
+	// KeyPolicy is the resource-based policy: a key's policy or a role's trust policy. nil means that this kind of
+	// resource has no such policy, so the identity policies of its account decide. Use &Document{} for a policy that
+	// exists but cannot be read.
 	KeyPolicy *Document
-	// Identity holds the identity policies of the caller: those of a user and its groups, or of a
-	// role. nil in it is a policy that cannot be read.
+	// Identity holds the identity policies of the caller: those of a user and its groups, or of a role. A nil element
+	// stands for a policy that cannot be read.
 	Identity []*Document
-	// Boundary is the permissions boundary of a caller that is Bounded. Bounded without a Boundary
-	// is one that cannot be read: nothing is allowed.
+	// Boundary is the caller's permissions boundary, and Bounded says that the caller has one. If Bounded is set and
+	// Boundary is nil, the boundary cannot be read and nothing is allowed.
 	Boundary *Document
 	Bounded  bool
-	// Session holds the session policies. HasSession says that one was given when the session
-	// began, so that they must allow too.
+	// Session holds the session policies. HasSession says that the session was created with a session policy, so a
+	// session policy must also allow the request.
 	Session    []*Document
 	HasSession bool
-	// Grants is asked when nothing denies and the policies do not allow. nil: there are none.
+	// Grants is consulted if no policy denies the request and the policies do not allow it. nil means that there are no
+	// grants.
 	Grants Grants
-	// Work is what the evaluation may cost, and is less by what it did. nil: MaxWork.
+	// Work is the budget for the evaluation, and is reduced by the work done. nil means MaxWork.
 	Work *Work
 
 	run evaluation
 }
 
-// Evaluate decides. It is pure, apart from what Context and Grants do, and does not allocate.
-// The order is that of reference_policies_evaluation-logic_policy-eval-denyallow.html in the IAM
-// User Guide; DESIGN.md shows it. A query that is incomplete, or one with a policy that cannot be
-// read, is denied, and so is one that takes more work than it may.
+// Evaluate decides on a query. It is pure, apart from the calls to Context and Grants, and does not allocate. It
+// follows the order in reference_policies_evaluation-logic_policy-eval-denyallow.html in the IAM User Guide, which
+// DESIGN.md shows. A query is denied if it is incomplete, includes an unreadable policy, or exceeds its work budget.
 func Evaluate(q *Query) Decision {
 	q.run.begin(q.Context, q.Work)
 	d := q.decide()
 	if q.Work != nil {
 		*q.Work = q.run.left
 	}
-	if q.run.over() { // what was found until then may lack a Deny
-		return implicit(FromNothing, TooMuchWork)
+	if q.run.exhausted() { // The evaluation was cut short and may have missed a Deny.
+		return implicitDeny(FromNothing, TooMuchWork)
 	}
 	return d
 }
 
 func (q *Query) decide() Decision {
 	if q.Action == "" || q.Resource == "" || !q.Caller.complete() {
-		return implicit(FromNothing, MalformedQuery)
+		return implicitDeny(FromNothing, MalformedQuery)
 	}
-	if d, found := q.denied(); found {
+	if d, found := q.findExplicitDeny(); found {
 		return d
 	}
-	if d, found := q.unreadable(); found {
+	if d, found := q.denyUnreadable(); found {
 		return d
 	}
 	if q.KeyPolicy == nil {
-		return q.withoutKeyPolicy()
+		return q.decideWithoutKeyPolicy()
 	}
-	statement, via := q.KeyPolicy.admits(q)
-	d := q.settle(via, FromKeyPolicy)
+	statement, via := q.KeyPolicy.bestAllow(q)
+	d := q.decideVia(via, FromKeyPolicy)
 	if via != ViaNone {
-		d = d.through(q.KeyPolicy, statement)
+		d = d.withKeyStatement(q.KeyPolicy, statement)
 	}
 	if d.Effect == Allowed || q.Grants == nil {
 		return d
 	}
-	id, via, ok := q.granted()
+	id, via, ok := q.findGrant()
 	if !ok || via == ViaNone {
 		return d
 	}
-	if g := q.settle(via, FromGrant); g.Effect == Allowed || d.Via == ViaNone {
+	if g := q.decideVia(via, FromGrant); g.Effect == Allowed || d.Via == ViaNone {
 		g.Grant = id
 		return g
 	}
 	return d
 }
 
-// granted asks the grants. What looking through them costs may be taken from Work.
-func (q *Query) granted() (id string, via Via, ok bool) {
+// findGrant consults q.Grants, which may charge the cost of its search to q.Work.
+func (q *Query) findGrant() (id string, via Via, ok bool) {
 	if q.Work == nil {
 		return q.Grants.Granted(&q.Request)
 	}
@@ -103,8 +103,9 @@ func (q *Query) granted() (id string, via Via, ok bool) {
 	return id, via, ok
 }
 
-// through notes the statement that let the caller in: it decides, or another policy did after it.
-func (d Decision) through(doc *Document, statement int) Decision {
+// withKeyStatement records the key policy statement that allowed the caller. It becomes the deciding statement, or the
+// Delegation if another policy decided.
+func (d Decision) withKeyStatement(doc *Document, statement int) Decision {
 	if d.Document == nil && d.Source == FromKeyPolicy {
 		d.Document, d.Statement = doc, statement
 	} else {
@@ -113,47 +114,47 @@ func (d Decision) through(doc *Document, statement int) Decision {
 	return d
 }
 
-// foreign reports whether the resource belongs to another account than the caller.
-func (q *Query) foreign() bool {
+// isCrossAccount reports whether the resource belongs to a different account than the caller.
+func (q *Query) isCrossAccount() bool {
 	return q.ResourceAccount != "" && q.ResourceAccount != q.Caller.Account
 }
 
-// denied looks for an explicit deny in every policy.
-func (q *Query) denied() (Decision, bool) {
+// findExplicitDeny looks for an explicit deny in every policy.
+func (q *Query) findExplicitDeny() (Decision, bool) {
 	if i := q.KeyPolicy.find(q, true); i >= 0 {
-		return explicit(FromKeyPolicy, q.KeyPolicy, i), true
+		return explicitDeny(FromKeyPolicy, q.KeyPolicy, i), true
 	}
 	if doc, i := findIn(q.Identity, q, true); i >= 0 {
-		return explicit(FromIdentity, doc, i), true
+		return explicitDeny(FromIdentity, doc, i), true
 	}
 	if i := q.Boundary.find(q, true); i >= 0 {
-		return explicit(FromBoundary, q.Boundary, i), true
+		return explicitDeny(FromBoundary, q.Boundary, i), true
 	}
 	if doc, i := findIn(q.Session, q, true); i >= 0 {
-		return explicit(FromSession, doc, i), true
+		return explicitDeny(FromSession, doc, i), true
 	}
 	return Decision{}, false
 }
 
-// unreadable denies when a policy that takes part did not come from Parse, or is of another kind
-// than its place asks for: it might have held a Deny.
-func (q *Query) unreadable() (Decision, bool) {
+// denyUnreadable returns a denial if any policy of the query did not come from Parse or has the wrong kind for its
+// field, because such a policy might have held a Deny.
+func (q *Query) denyUnreadable() (Decision, bool) {
 	if q.KeyPolicy != nil && q.KeyPolicy.kind != KeyPolicy && q.KeyPolicy.kind != TrustPolicy {
-		return implicit(FromKeyPolicy, UnreadablePolicy), true
+		return implicitDeny(FromKeyPolicy, UnreadablePolicy), true
 	}
-	if !readable(q.Identity) {
-		return implicit(FromIdentity, UnreadablePolicy), true
+	if !allReadable(q.Identity) {
+		return implicitDeny(FromIdentity, UnreadablePolicy), true
 	}
 	if q.Bounded && q.Boundary == nil || q.Boundary != nil && q.Boundary.kind != IdentityPolicy {
-		return implicit(FromBoundary, UnreadableBoundary), true
+		return implicitDeny(FromBoundary, UnreadableBoundary), true
 	}
-	if !readable(q.Session) {
-		return implicit(FromSession, UnreadablePolicy), true
+	if !allReadable(q.Session) {
+		return implicitDeny(FromSession, UnreadablePolicy), true
 	}
 	return Decision{}, false
 }
 
-func readable(docs []*Document) bool {
+func allReadable(docs []*Document) bool {
 	for _, d := range docs {
 		if d == nil || d.kind != IdentityPolicy {
 			return false
@@ -162,81 +163,83 @@ func readable(docs []*Document) bool {
 	return true
 }
 
-// withoutKeyPolicy decides on a resource that identity policies alone protect.
-func (q *Query) withoutKeyPolicy() Decision {
+// decideWithoutKeyPolicy decides on a resource that only identity policies protect.
+func (q *Query) decideWithoutKeyPolicy() Decision {
 	switch {
-	case q.foreign():
-		return implicit(FromNothing, ForeignWithoutPolicy)
+	case q.isCrossAccount():
+		return implicitDeny(FromNothing, ForeignWithoutPolicy)
 	case q.Caller.Kind == Root:
-		return q.unlessLimited(allowed(FromRoot, RootOfOwner, nil, -1))
+		return q.applyLimits(allowed(FromRoot, RootOfOwner, nil, -1))
 	}
-	return q.byIdentity(IdentityAllows, IdentitySilent)
+	return q.decideByIdentity(IdentityAllows, IdentitySilent)
 }
 
-// settle decides what a caller may who is named by the key policy or a grant in this way, after
-// the table of resource-based policies and implicit denies in the IAM User Guide.
-func (q *Query) settle(via Via, source Source) Decision {
-	d := q.settled(via, source)
+// decideVia decides on a caller whom the key policy or a grant names in the way given by via. It follows the table of
+// resource-based policies and implicit denies in the IAM User Guide.
+func (q *Query) decideVia(via Via, source Source) Decision {
+	d := q.decisionForVia(via, source)
 	d.Via = via
 	return d
 }
 
-func (q *Query) settled(via Via, source Source) Decision {
+func (q *Query) decisionForVia(via Via, source Source) Decision {
 	own, delegated, silent := KeyPolicyAllows, DelegatedToIdentity, DelegatedButIdentitySilent
 	if source == FromGrant {
 		own, delegated, silent = GrantAllows, GrantDelegates, GrantButIdentitySilent
 	}
 	switch {
 	case via == ViaNone:
-		return implicit(FromNothing, KeyPolicySilent)
-	case q.foreign() && q.Caller.Kind != Service && q.Caller.Kind != Federated:
+		return implicitDeny(FromNothing, KeyPolicySilent)
+	case q.isCrossAccount() && q.Caller.Kind != Service && q.Caller.Kind != Federated:
 		if source == FromKeyPolicy {
 			delegated, silent = BothAccountsAllow, ForeignIdentitySilent
 		}
 		if q.Caller.Kind == Root {
-			return q.unlessLimited(allowed(source, delegated, nil, -1))
+			return q.applyLimits(allowed(source, delegated, nil, -1))
 		}
-		return q.byIdentity(delegated, silent)
+		return q.decideByIdentity(delegated, silent)
 	case via == ViaAccount:
-		return q.byIdentity(delegated, silent)
+		return q.decideByIdentity(delegated, silent)
 	case via == ViaRole:
-		return q.unlessLimited(allowed(source, own, nil, -1))
+		return q.applyLimits(allowed(source, own, nil, -1))
 	}
 	return allowed(source, own, nil, -1)
 }
 
-// byIdentity needs the identity policies, the boundary and the session policies to allow.
-func (q *Query) byIdentity(reason, silent Reason) Decision {
-	given := &q.run.given
+// decideByIdentity allows the request only if the identity policies, the boundary and the session policies all allow
+// it.
+func (q *Query) decideByIdentity(reason, silent Reason) Decision {
+	given := &q.run.identityResult
 	if !given.asked {
 		given.asked = true
 		given.document, given.statement = findIn(q.Identity, q, false)
 	}
 	if given.document == nil {
-		return implicit(FromIdentity, silent)
+		return implicitDeny(FromIdentity, silent)
 	}
-	return q.unlessLimited(allowed(FromIdentity, reason, given.document, given.statement))
+	return q.applyLimits(allowed(FromIdentity, reason, given.document, given.statement))
 }
 
-// unlessLimited returns d, unless the boundary or the session policies do not allow the request.
-func (q *Query) unlessLimited(d Decision) Decision {
-	limit := &q.run.limit
+// applyLimits returns d if the boundary and the session policies allow the request, and an implicit deny otherwise.
+func (q *Query) applyLimits(d Decision) Decision {
+	limit := &q.run.limitResult
 	if !limit.asked {
 		limit.asked = true
-		limit.source, limit.reason = q.limited()
+		limit.source, limit.reason = q.findLimit()
 	}
 	if limit.source != FromNothing {
-		return implicit(limit.source, limit.reason)
+		return implicitDeny(limit.source, limit.reason)
 	}
 	return d
 }
 
-// limited returns the limit that does not allow the request, or FromNothing.
-func (q *Query) limited() (Source, Reason) {
+// findLimit returns the boundary or session policy source that does not allow the request, or FromNothing if both allow
+// it.
+func (q *Query) findLimit() (Source, Reason) {
 	if q.Boundary != nil && q.Boundary.find(q, false) < 0 {
 		return FromBoundary, LimitedByBoundary
 	}
-	if q.session() {
+	if q.hasSessionPolicies() {
 		if _, i := findIn(q.Session, q, false); i < 0 {
 			return FromSession, LimitedBySession
 		}
@@ -244,18 +247,18 @@ func (q *Query) limited() (Source, Reason) {
 	return FromNothing, NothingAllows
 }
 
-// session reports whether session policies limit the caller.
-func (q *Query) session() bool { return q.HasSession || len(q.Session) > 0 }
+// hasSessionPolicies reports whether session policies limit the caller.
+func (q *Query) hasSessionPolicies() bool { return q.HasSession || len(q.Session) > 0 }
 
-// admits returns the Allow statement that names the caller most closely.
-func (d *Document) admits(q *Query) (index int, best Via) {
+// bestAllow returns the applicable Allow statement that names the caller most directly.
+func (d *Document) bestAllow(q *Query) (index int, best Via) {
 	index = -1
 	for i := range d.statements {
 		s := &d.statements[i]
 		if s.deny || !s.covers(q) {
 			continue
 		}
-		via := s.names(q)
+		via := s.matchCaller(q)
 		if via > best && s.holds(&q.run) {
 			index, best = i, via
 			if best == ViaDirect {
@@ -266,15 +269,17 @@ func (d *Document) admits(q *Query) (index int, best Via) {
 	return index, best
 }
 
-// find returns the first statement with the effect that applies to the request, or -1. Statements
-// without principals speak of whoever they are attached to.
+// find returns the index of the first Deny statement (or Allow statement, if deny is false) that applies to the
+// request, or -1. The statements of an identity policy have no principal, and apply to the identity that the policy is
+// attached to.
 func (d *Document) find(q *Query, deny bool) int {
 	if d == nil || deny && !d.denies {
 		return -1
 	}
 	for i := range d.statements {
 		s := &d.statements[i]
-		if s.deny == deny && s.covers(q) && (d.kind == IdentityPolicy || s.names(q) != ViaNone) && s.holds(&q.run) {
+		if s.deny == deny && s.covers(q) && (d.kind == IdentityPolicy || s.matchCaller(q) != ViaNone) &&
+			s.holds(&q.run) {
 			return i
 		}
 	}
@@ -283,7 +288,7 @@ func (d *Document) find(q *Query, deny bool) int {
 
 func findIn(docs []*Document, q *Query, deny bool) (*Document, int) {
 	for _, d := range docs {
-		if q.run.over() {
+		if q.run.exhausted() {
 			break
 		}
 		if i := d.find(q, deny); i >= 0 {

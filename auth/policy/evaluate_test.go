@@ -2,7 +2,7 @@ package policy
 
 import "testing"
 
-// TestUnreadable: what takes part and cannot be read denies, even where the rest allows.
+// TestUnreadable checks that an unreadable policy denies the request, even if the other policies allow it.
 func TestUnreadable(t *testing.T) {
 	good := func() *Query {
 		return &Query{
@@ -53,8 +53,8 @@ func TestUnreadable(t *testing.T) {
 	}
 }
 
-// TestLimitsWithoutTheirMark: a boundary or session policies limit whether or not the query says
-// that there are any, and so does the word that there was a session policy.
+// TestLimitsWithoutTheirMark checks that a boundary or session policies limit the caller even if Bounded or HasSession
+// is not set. HasSession alone also limits the caller.
 func TestLimitsWithoutTheirMark(t *testing.T) {
 	base := func() *Query {
 		return &Query{Request: Request{Action: "kms:Encrypt", Resource: keyARN, Caller: session}, Identity: []*Document{identity(t, allowKMS)}}
@@ -92,7 +92,7 @@ func TestResourceOfNobodyIsOfTheCallersAccount(t *testing.T) {
 	}
 }
 
-// TestExplanation: a decision points at the statement that decided and the one that let the caller in.
+// TestExplanation checks that a decision points at the deciding statement and at the statement that delegated to it.
 func TestExplanation(t *testing.T) {
 	named := `{"Sid":"Let %","Effect":"Allow","Principal":{"AWS":"` + aliceARN + `"},"Action":"kms:*","Resource":"*"}`
 	key := keyPolicy(t, allowTo(roleARN), allowTo(rootARN))
@@ -192,7 +192,7 @@ func TestTrust(t *testing.T) {
 	}
 }
 
-// TestTrustOfProviderAsResourcePolicy: a provider has no account and needs no identity policy.
+// TestTrustOfProviderAsResourcePolicy checks that a federated caller has no account and needs no identity policy.
 func TestTrustOfProviderAsResourcePolicy(t *testing.T) {
 	q := &Query{
 		Request:         Request{Action: "sts:AssumeRoleWithWebIdentity", Resource: roleARN, Caller: Caller{Kind: Federated, Federated: "accounts.google.com"}},
@@ -204,7 +204,7 @@ func TestTrustOfProviderAsResourcePolicy(t *testing.T) {
 	}
 }
 
-// TestTrustAsResourcePolicy: Evaluate takes a trust policy as the policy of the role.
+// TestTrustAsResourcePolicy checks that Evaluate treats a trust policy as the role's resource-based policy.
 func TestTrustAsResourcePolicy(t *testing.T) {
 	q := &Query{
 		Request:         Request{Action: "sts:AssumeRole", Resource: roleARN, Caller: foreignAlice},
@@ -223,13 +223,13 @@ func TestTrustAsResourcePolicy(t *testing.T) {
 func TestPrincipals(t *testing.T) {
 	d := keyPolicy(t, allowTo(rootARN), allowTo(aliceARN), allowTo(aliceARN), denyTo("arn:aws:iam::111122223333:user/bob"),
 		`{"Effect":"Allow","Principal":{"AWS":["*","444455556666"],"Service":"s3.amazonaws.com"},"Action":"kms:*","Resource":"*"}`)
-	got := q(d.Principals()...)
-	if want := q("*", "444455556666", rootARN, aliceARN); got != want {
+	got := quoteList(d.Principals()...)
+	if want := quoteList("*", "444455556666", rootARN, aliceARN); got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
 
-// TestNames: every value of an enumeration has a name of its own.
+// TestNames checks that every value of an enumeration has a distinct name.
 func TestNames(t *testing.T) {
 	seen := map[string]bool{}
 	check := func(name string) {
@@ -258,7 +258,8 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// A trust policy speaks of what one of its statements could allow to the caller, under whatever conditions.
+// TestTrustNames checks that a trust policy mentions an action if any statement could allow it to the caller, ignoring
+// conditions.
 func TestTrustNames(t *testing.T) {
 	const provider = "arn:aws:iam::111122223333:oidc-provider/ci.example"
 	ci := Caller{Kind: Federated, Federated: provider}

@@ -9,8 +9,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// FuzzParse: Parse never panics and says where it stopped; what it accepts can be evaluated,
-// linted and parsed again, and denies alone allow nothing.
+// FuzzParse checks that Parse never panics and reports the position of an error. An accepted document can be evaluated,
+// linted and parsed again, and a document with only Deny statements allows nothing.
 func FuzzParse(f *testing.F) {
 	for _, row := range syntaxRows() {
 		if len(row.text) < 4096 {
@@ -67,5 +67,5 @@ func FuzzEvaluate(f *testing.F) {
 		random.Read(choices)
 		f.Add(choices)
 	}
-	f.Fuzz(rapid.MakeFuzz(func(t *draw) { agree(t, 2) }))
+	f.Fuzz(rapid.MakeFuzz(func(t *draw) { checkEvaluatorsAgree(t, 2) }))
 }

@@ -24,7 +24,7 @@ func rootOf(account string) Caller {
 	return Caller{Kind: Root, Account: account, ARN: "arn:aws:iam::" + account + ":root"}
 }
 
-// sessionOf is a session of the role team/app.
+// sessionOf returns a session of the role team/app.
 func sessionOf(account, name string) Caller {
 	return Caller{
 		Kind:    AssumedRole,
@@ -34,8 +34,8 @@ func sessionOf(account, name string) Caller {
 	}
 }
 
-// keys is a Context of lower-case keys in one piece, "aws:principaltag/team". One value is a
-// single value, another number of them a set.
+// keys is a Context keyed by whole lower-case names, such as "aws:principaltag/team". An entry with exactly one value
+// is single-valued, and any other entry is a set.
 type keys map[string][]string
 
 func (k keys) Lookup(name, sub string) (Values, bool) {
@@ -62,7 +62,7 @@ func parse(t testing.TB, kind Kind, text string) *Document {
 	return d
 }
 
-// identity, keyPolicy and trust make documents of version 2012-10-17 from statements.
+// identity, keyPolicy and trust build documents of version 2012-10-17 from statements.
 func identity(t testing.TB, statements ...string) *Document {
 	t.Helper()
 	return parse(t, IdentityPolicy, document(statements...))

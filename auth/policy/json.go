@@ -9,34 +9,34 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// The bounds of a document.
+// These are the limits on a document.
 const (
 	maxText   = 64 << 10
 	maxDepth  = 8
 	maxValues = 1000
 
-	// maxWildcards bounds the work of comparing: its worst case is their number times the length of
-	// what they are compared with.
+	// maxWildcards limits the cost of matching. The worst case is the number of wildcards times the length of the
+	// matched text.
 	maxWildcards = 1000
 )
 
-// node is a JSON value and where it begins.
+// node is a JSON value with its offset in the document.
 type node struct {
-	kind    byte // as jsontext.Kind: { [ " 0 t f n
-	offset  int
-	text    string // of a string, its value; of a number or boolean, as written
-	members []member
-	items   []node
+	kind   byte // as jsontext.Kind: { [ " 0 t f n
+	offset int
+	text   string // a string's value, or a number or boolean as written
+	fields []jsonField
+	items  []node
 }
 
-// member is a name of an object and its value.
-type member struct {
+// jsonField is one name and value of a JSON object.
+type jsonField struct {
 	name   string
-	offset int // of the name
+	offset int // offset of the name
 	value  node
 }
 
-// list returns the items of an array, or n itself.
+// list returns the items of an array, or a list of just n if n is not an array.
 func (n *node) list() []node {
 	if n.kind == '[' {
 		return n.items
@@ -44,21 +44,20 @@ func (n *node) list() []node {
 	return []node{*n}
 }
 
-// position turns an offset into a line and a column, both from 1.
+// position converts an offset to a line and a column, both counted from 1.
 func position(text string, offset int) (line, column int) {
 	offset = min(offset, len(text))
 	before := text[:offset]
 	return strings.Count(before, "\n") + 1, utf8.RuneCountInString(before[strings.LastIndexByte(before, '\n')+1:]) + 1
 }
 
-// fault is a complaint about the document at an offset. It becomes a SyntaxError.
-type fault struct {
+// parseError is an error at an offset in the document. Parse converts it to a SyntaxError.
+type parseError struct {
 	offset  int
 	message string
 }
 
-// decoder reads a document into nodes within the bounds. It panics with a fault, which Parse
-// recovers.
+// decoder parses a document into nodes and enforces the limits. It panics with a parseError, which Parse recovers.
 type decoder struct {
 	text   string
 	json   *jsontext.Decoder
@@ -67,24 +66,24 @@ type decoder struct {
 
 func decode(text string) node {
 	if len(text) > maxText {
-		panic(fault{maxText, "A policy document can have at most 65536 bytes."})
+		panic(parseError{maxText, "A policy document can have at most 65536 bytes."})
 	}
 	for i, r := range text {
 		if r == utf8.RuneError {
 			if _, size := utf8.DecodeRuneInString(text[i:]); size == 1 {
-				panic(fault{i, "The document is not valid UTF-8."})
+				panic(parseError{i, "The document is not valid UTF-8."})
 			}
 		}
 	}
 	d := decoder{text: text, json: jsontext.NewDecoder(strings.NewReader(text), jsontext.AllowDuplicateNames(true))}
 	root := d.value(1)
 	if rest := strings.TrimLeft(text[d.json.InputOffset():], " \t\r\n"); rest != "" {
-		panic(fault{len(text) - len(rest), "The document ends before this: remove what follows."})
+		panic(parseError{len(text) - len(rest), "The document ends before this: remove what follows."})
 	}
 	return root
 }
 
-// start returns where the next token begins.
+// start returns the offset of the next token.
 func (d *decoder) start() int {
 	at := int(d.json.InputOffset())
 	for at < len(d.text) && strings.IndexByte(" \t\r\n,:", d.text[at]) >= 0 {
@@ -93,7 +92,7 @@ func (d *decoder) start() int {
 	return at
 }
 
-// next reads a token and returns where it begins.
+// next reads a token and returns it with its offset.
 func (d *decoder) next() (jsontext.Token, int) {
 	start := d.start()
 	token, err := d.json.ReadToken()
@@ -103,26 +102,26 @@ func (d *decoder) next() (jsontext.Token, int) {
 	var syntax *jsontext.SyntacticError
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		panic(fault{len(d.text), "The document ends too early: a value, a quote or a closing bracket is missing."})
+		panic(parseError{len(d.text), "The document ends too early: a value, a quote or a closing bracket is missing."})
 	case errors.As(err, &syntax):
-		panic(fault{int(syntax.ByteOffset), "The document is not valid JSON: " + syntax.Err.Error() + "."})
+		panic(parseError{int(syntax.ByteOffset), "The document is not valid JSON: " + syntax.Err.Error() + "."})
 	}
-	panic(fault{start, "The document is not valid JSON."})
+	panic(parseError{start, "The document is not valid JSON."})
 }
 
 func (d *decoder) value(depth int) node {
 	token, start := d.next()
 	if d.values++; d.values > maxValues {
-		panic(fault{start, "A policy document can have at most 1000 values."})
+		panic(parseError{start, "A policy document can have at most 1000 values."})
 	}
 	n := node{kind: byte(token.Kind()), offset: start}
 	switch n.kind {
 	case '{', '[':
 		if depth > maxDepth {
-			panic(fault{start, "A policy document can be nested at most 8 levels deep."})
+			panic(parseError{start, "A policy document can be nested at most 8 levels deep."})
 		}
 		if n.kind == '{' {
-			n.members = d.members(depth)
+			n.fields = d.fields(depth)
 		} else {
 			n.items = d.items(depth)
 		}
@@ -141,17 +140,17 @@ func (d *decoder) items(depth int) []node {
 	return items
 }
 
-func (d *decoder) members(depth int) []member {
-	members := []member{}
+func (d *decoder) fields(depth int) []jsonField {
+	members := []jsonField{}
 	for d.json.PeekKind() != '}' {
 		token, start := d.next()
 		name := token.String()
 		for i := range members {
 			if members[i].name == name {
-				panic(fault{start, "The name " + quote(name) + " is in this object twice: join the two."})
+				panic(parseError{start, "The name " + quote(name) + " is in this object twice: join the two."})
 			}
 		}
-		members = append(members, member{name: name, offset: start, value: d.value(depth + 1)})
+		members = append(members, jsonField{name: name, offset: start, value: d.value(depth + 1)})
 	}
 	d.next()
 	return members

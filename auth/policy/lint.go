@@ -8,24 +8,24 @@ import (
 // Warning is advice about a document that Parse accepts.
 type Warning struct {
 	Line, Column int // as in SyntaxError
-	Statement    int // index, or -1 for the document
+	Statement    int // index of the statement, or -1 for the whole document
 	Message      string
 }
 
-// Lint returns what is probably not meant in a document, in the order of its text. Actions of services that words does not
-// have are not looked at.
+// Lint returns warnings about likely mistakes in a document, in the order of its text. It does not check the actions of
+// services that are not in words.
 func Lint(d *Document, words *Vocabulary) []Warning {
 	if d == nil || d.kind == 0 {
 		return nil
 	}
-	l := linter{doc: d, words: words, known: make([]string, len(words.Actions))}
+	l := linter{doc: d, vocabulary: words, knownActions: make([]string, len(words.Actions))}
 	for i, action := range words.Actions {
-		l.known[i] = strings.ToLower(action.Name)
+		l.knownActions[i] = strings.ToLower(action.Name)
 	}
 	root := decode(d.text)
-	list := root.member("Statement").value.list()
+	list := root.field("Statement").value.list()
 	for i := range list {
-		l.statement(&list[i], i)
+		l.checkStatement(&list[i], i)
 	}
 	slices.SortStableFunc(l.warnings, func(a, b Warning) int {
 		if a.Line != b.Line {
@@ -37,53 +37,53 @@ func Lint(d *Document, words *Vocabulary) []Warning {
 }
 
 type linter struct {
-	doc      *Document
-	words    *Vocabulary
-	known    []string // its actions in lower case
-	at       int      // the statement
-	deny     bool
-	warnings []Warning
+	doc            *Document
+	vocabulary     *Vocabulary
+	knownActions   []string // the actions of the vocabulary, in lower case
+	statementIndex int      // index of the current statement
+	deny           bool
+	warnings       []Warning
 }
 
 func (l *linter) warn(offset int, message string) {
 	line, column := position(l.doc.text, offset)
-	l.warnings = append(l.warnings, Warning{Line: line, Column: column, Statement: l.at, Message: message})
+	l.warnings = append(l.warnings, Warning{Line: line, Column: column, Statement: l.statementIndex, Message: message})
 }
 
-func (l *linter) statement(n *node, index int) {
-	l.at, l.deny = index, l.doc.statements[index].deny
+func (l *linter) checkStatement(n *node, index int) {
+	l.statementIndex, l.deny = index, l.doc.statements[index].deny
 	conditional := false
-	if m := n.member("Condition"); m != nil {
-		conditional = len(m.value.members) > 0
+	if m := n.field("Condition"); m != nil {
+		conditional = len(m.value.fields) > 0
 	}
-	for i := range n.members {
-		m := &n.members[i]
+	for i := range n.fields {
+		m := &n.fields[i]
 		switch m.name {
 		case "Principal":
-			l.principal(m, conditional)
+			l.checkPrincipal(m, conditional)
 		case "NotPrincipal":
 			l.warn(m.offset, "NotPrincipal denies every caller with a permissions boundary, and spares a user or a session only when its account and its role are listed too: use a condition on aws:PrincipalArn.")
-			l.everything(m)
+			l.checkNegatedWildcard(m)
 		case "Action":
-			l.actions(m)
+			l.checkActions(m)
 		case "NotAction", "NotResource":
 			if !l.deny {
 				l.warn(m.offset, m.name+" with Allow also allows what does not exist yet: list what is meant.")
 			}
-			l.everything(m)
+			l.checkNegatedWildcard(m)
 		case "Resource":
-			l.resources(m)
+			l.checkResources(m)
 		case "Condition":
-			l.conditions(m)
+			l.checkConditions(m)
 		}
 	}
-	if actions, resources := n.member("Action"), n.member("Resource"); actions != nil && resources != nil {
-		l.pairs(actions, resources)
+	if actions, resources := n.field("Action"), n.field("Resource"); actions != nil && resources != nil {
+		l.checkActionResources(actions, resources)
 	}
 }
 
-// everything warns of a negated element that excludes all there is.
-func (l *linter) everything(m *member) {
+// checkNegatedWildcard warns about a negated element with the value "*", which excludes everything.
+func (l *linter) checkNegatedWildcard(m *jsonField) {
 	for _, v := range l.values(m) {
 		if v.text == "*" {
 			l.warn(v.offset, m.name+" of \"*\" leaves nothing: the statement can never apply.")
@@ -91,20 +91,21 @@ func (l *linter) everything(m *member) {
 	}
 }
 
-// values returns the strings of an element, those under the types of principals included.
-func (l *linter) values(m *member) []node {
+// values returns the strings of an element, including those nested under principal types.
+func (l *linter) values(m *jsonField) []node {
 	if m.value.kind != '{' {
 		return m.value.list()
 	}
 	var out []node
-	for i := range m.value.members {
-		out = append(out, m.value.members[i].value.list()...)
+	for i := range m.value.fields {
+		out = append(out, m.value.fields[i].value.list()...)
 	}
 	return out
 }
 
-func (l *linter) principal(m *member, conditional bool) {
-	if callers := l.values(m); len(m.value.members) == 1 && m.value.members[0].name == "Service" && !slices.ContainsFunc(callers, l.calls) {
+func (l *linter) checkPrincipal(m *jsonField, conditional bool) {
+	if callers := l.values(m); len(m.value.fields) == 1 && m.value.fields[0].name == "Service" &&
+		!slices.ContainsFunc(callers, l.canCall) {
 		l.warn(callers[0].offset, "No service of AWS calls here: the statement can never apply. Name users, roles or accounts.")
 	}
 	for _, v := range l.values(m) {
@@ -114,12 +115,13 @@ func (l *linter) principal(m *member, conditional bool) {
 	}
 }
 
-// calls reports whether a service can be a caller: the one that stands for client certificates is, to roles.
-func (l *linter) calls(service node) bool {
+// canCall reports whether a service principal can ever be a caller. Only the service that represents client
+// certificates can, and only in a trust policy.
+func (l *linter) canCall(service node) bool {
 	return l.doc.kind == TrustPolicy && service.text == "rolesanywhere.amazonaws.com"
 }
 
-func (l *linter) actions(m *member) {
+func (l *linter) checkActions(m *jsonField) {
 	for _, v := range m.value.list() {
 		service, _, ok := strings.Cut(strings.ToLower(v.text), ":")
 		if !ok {
@@ -134,46 +136,46 @@ func (l *linter) actions(m *member) {
 		var e evaluation
 		e.begin(nil, nil)
 		matches := func(action string) bool { return pattern.match(action, &e) == yes }
-		if slices.ContainsFunc(l.known, ofService) && !slices.ContainsFunc(l.known, matches) {
+		if slices.ContainsFunc(l.knownActions, ofService) && !slices.ContainsFunc(l.knownActions, matches) {
 			l.warn(v.offset, quote(v.text)+" matches no known action.")
 		}
 	}
 }
 
-func (l *linter) resources(m *member) {
+func (l *linter) checkResources(m *jsonField) {
 	for _, v := range m.value.list() {
-		l.variables(&v)
+		l.checkVariables(&v)
 		if parts := strings.SplitN(v.text, ":", 4); l.doc.kind == KeyPolicy && len(parts) == 4 && parts[2] != "kms" && !strings.ContainsAny(parts[2], "*?") {
 			l.warn(v.offset, "The resource of a key policy is the key: "+quote(v.text)+" can never apply.")
 		}
 	}
 }
 
-// variables warns of policy variables in a version of the language that has none.
-func (l *linter) variables(v *node) {
+// checkVariables warns about policy variables in a document whose Version does not support them.
+func (l *linter) checkVariables(v *node) {
 	if strings.Contains(v.text, "${") && !l.doc.variables {
 		l.warn(v.offset, "Policy variables need \"Version\": \"2012-10-17\": this is compared as it stands.")
 	}
 }
 
-func (l *linter) conditions(m *member) {
-	for i := range m.value.members {
-		operator := &m.value.members[i]
+func (l *linter) checkConditions(m *jsonField) {
+	for i := range m.value.fields {
+		operator := &m.value.fields[i]
 		op, quantified, ifExists, _ := findOperator(operator.name)
-		open := false // to requests without a key
-		for j := range operator.value.members {
-			key := &operator.value.members[j]
-			switch standingOf(key.name) {
+		open := false // whether ForAllValues also holds for requests without the key
+		for j := range operator.value.fields {
+			key := &operator.value.fields[j]
+			switch keySupportOf(key.name) {
 			case unknownKey:
 				l.warn(key.offset, quote(key.name)+" is not a known condition key: it is absent from every request.")
 			case absentKey:
-				l.absent(op, quantified, ifExists, key)
+				l.warnAbsentKey(op, quantified, ifExists, key)
 			default:
-				l.impossible(op, key)
-				open = open || quantified == forAll && !demanded(&m.value, key.name)
+				l.checkImpossibleValues(op, key)
+				open = open || quantified == forAll && !requiresKey(&m.value, key.name)
 			}
 			for _, v := range key.value.list() {
-				l.variables(&v)
+				l.checkVariables(&v)
 			}
 		}
 		switch {
@@ -185,13 +187,13 @@ func (l *linter) conditions(m *member) {
 	}
 }
 
-// demanded reports whether conditions have a key be there.
-func demanded(conditions *node, name string) bool {
-	for i := range conditions.members {
-		if !strings.EqualFold(conditions.members[i].name, "Null") {
+// requiresKey reports whether a Null condition requires the named key to be present.
+func requiresKey(conditions *node, name string) bool {
+	for i := range conditions.fields {
+		if !strings.EqualFold(conditions.fields[i].name, "Null") {
 			continue
 		}
-		for _, key := range conditions.members[i].value.members {
+		for _, key := range conditions.fields[i].value.fields {
 			if strings.EqualFold(key.name, name) && key.value.list()[0].text == "false" {
 				return true
 			}
@@ -200,17 +202,18 @@ func demanded(conditions *node, name string) bool {
 	return false
 }
 
-// standing is what requests have of a condition key.
-type standing uint8
+// keySupport says whether requests can carry a condition key.
+type keySupport uint8
 
 const (
-	presentKey standing = iota // some have it
-	absentKey                  // AWS has it, requests here do not
+	presentKey keySupport = iota // some requests have the key
+	absentKey                    // AWS defines the key, but no request here has it
 	unknownKey
 )
 
-// standingOf judges keys of aws: and kms:, and not those of other services and of identity providers.
-func standingOf(key string) standing {
+// keySupportOf classifies a condition key of aws: or kms:. Keys of other services and of identity providers count as
+// present.
+func keySupportOf(key string) keySupport {
 	name, sub := splitKey(key)
 	service, rest, _ := strings.Cut(name, ":")
 	switch all := conditionKeys[service]; {
@@ -224,8 +227,9 @@ func standingOf(key string) standing {
 	return unknownKey
 }
 
-// conditionKeys are those of reference_policies_condition-keys.html in the IAM User Guide and of list_kms.html in the Service
-// Authorization Reference, by service and standing; in lower case, without families.
+// conditionKeys lists the keys of reference_policies_condition-keys.html in the IAM User Guide and of list_kms.html in
+// the Service Authorization Reference, by service and keySupport. The names are in lower case, and key families are
+// left out.
 var conditionKeys = map[string][]string{
 	"aws": {
 		" currenttime epochtime federatedprovider multifactorauthpresent principalaccount principalarn principalisawsservice principaltype" +

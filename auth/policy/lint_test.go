@@ -20,7 +20,7 @@ func TestLint(t *testing.T) {
 	}
 	for _, row := range []struct {
 		kind    Kind
-		text    string // with a § before what is warned of, in the order of the warnings
+		text    string // has a § before each token that gets a warning, in the order of the warnings
 		message []string
 	}{
 		{KeyPolicy, document(allowTo(aliceARN)), nil},

@@ -2,7 +2,7 @@ package policy
 
 import "testing"
 
-// matchRow is the elements of a statement, and whether it covers an action on a resource.
+// matchRow is a test case: the elements of a statement, and whether the statement covers an action on a resource.
 type matchRow struct {
 	elements string
 	action   string
@@ -132,8 +132,8 @@ var notResourceRows = matchGroup{"reference_policies_elements_notresource.html",
 	{elements: `"Action":"*","NotResource":"arn:aws:iam::111122223333:user/${aws:username}"`, action: "iam:GetUser", resource: aliceARN, doubt: true},
 }}
 
-// TestVersions: reference_policies_elements_version.html. Variables are text in the older language,
-// which is also that of a document without a version.
+// TestVersions checks that variables are plain text in the older policy language, which is also the default for a
+// document without a version. See reference_policies_elements_version.html.
 func TestVersions(t *testing.T) {
 	for _, row := range []struct {
 		version  string

@@ -5,41 +5,45 @@ import (
 	"strings"
 )
 
-// What Lint says of statements that can never apply, or always do, though they look as if they chose.
+// This file has the Lint checks for statements that look selective, but never apply or always apply.
 
-// Vocabulary is what Lint knows of the services that documents speak of.
+// Vocabulary describes the actions and condition values that Lint knows.
 type Vocabulary struct {
 	Actions []Action
-	Words   map[string][]string // all values that a condition key can have, by its name in lower case
+	Words   map[string][]string // all possible values of a condition key, by the key's name in lower case
 }
 
 // Action is an action of a service.
 type Action struct {
-	Name string   // "kms:Encrypt"
-	On   []string // how the last part of the ARNs that it is decided on begins, "key/"; "*" for no resource of its own; nil: not judged
+	Name string // "kms:Encrypt"
+	// prefixes of the ARN resource parts that the action applies to, such as "key/"; "*" for no resource; nil skips the
+	// check
+	On []string
 }
 
-// The resources of package kms.
+// These are the values of Action.On for the resources of package kms.
 const (
 	OnKeys    = "key/"
 	OnAliases = "alias/"
 	OnNothing = "*"
 )
 
-// pairs warns of resources that no action of a statement is decided on, and of actions that have no resource there.
-func (l *linter) pairs(actions, resources *member) {
-	var all []string // what the actions are decided on
+// checkActionResources warns about resources that none of the statement's actions apply to, and about actions that
+// apply to none of its resources.
+func (l *linter) checkActionResources(actions, resources *jsonField) {
+	var all []string // the resource types of all the actions
 	judged, impossible := true, false
 	for _, v := range actions.value.list() {
-		on := l.decidedOn(v.text)
+		on := l.resourceTypesOf(v.text)
 		judged = judged && on != nil
 		all = append(all, on...)
 	}
 	for _, v := range resources.value.list() {
-		switch wrong := shapeless(v.text); {
+		switch wrong := invalidARNReason(v.text); {
 		case wrong != "":
 			l.warn(v.offset, quote(v.text)+wrong)
-		case judged && !reachesAny(v.text, all) && reaches(v.text, OnAliases) && !reaches(v.text, OnKeys):
+		case judged && !canMatchAnyType(v.text, all) && canMatchType(v.text, OnAliases) &&
+			!canMatchType(v.text, OnKeys):
 			l.warn(v.offset, "No action here is decided on an alias: name the key by its ARN, or take \"*\" and a condition on kms:RequestAlias or kms:ResourceAliases.")
 		default:
 			continue
@@ -47,11 +51,11 @@ func (l *linter) pairs(actions, resources *member) {
 		impossible = true
 	}
 	if impossible {
-		return // what it leaves without a resource is plain then
+		return // A further warning about the affected actions would be redundant.
 	}
 	for _, v := range actions.value.list() {
-		on := l.decidedOn(v.text)
-		reached := func(resource node) bool { return reachesAny(resource.text, on) }
+		on := l.resourceTypesOf(v.text)
+		reached := func(resource node) bool { return canMatchAnyType(resource.text, on) }
 		switch {
 		case on != nil && len(on) == 0:
 			l.warn(v.offset, quote(v.text)+" is not decided on single keys, so a key policy has no say: allow it in an identity policy.")
@@ -64,33 +68,33 @@ func (l *linter) pairs(actions, resources *member) {
 	}
 }
 
-// decidedOn returns what the actions that a pattern matches are decided on, nil when that is not judged.
-func (l *linter) decidedOn(text string) (on []string) {
+// resourceTypesOf returns the resource types of the actions that match the pattern text, or nil if they are not known.
+func (l *linter) resourceTypesOf(text string) (on []string) {
 	pattern, _ := compilePattern(strings.ToLower(text), syntax{wildcards: true, fold: true})
 	var e evaluation
 	e.begin(nil, nil)
-	for i, action := range l.known {
+	for i, action := range l.knownActions {
 		if pattern.match(action, &e) != yes {
 			continue
 		}
-		if l.words.Actions[i].On == nil {
+		if l.vocabulary.Actions[i].On == nil {
 			return nil
 		}
 		if l.doc.kind != KeyPolicy {
-			on = append(on, l.words.Actions[i].On...)
-		} else if on = append([]string{}, on...); slices.Contains(l.words.Actions[i].On, OnKeys) {
+			on = append(on, l.vocabulary.Actions[i].On...)
+		} else if on = append([]string{}, on...); slices.Contains(l.vocabulary.Actions[i].On, OnKeys) {
 			on = append(on, OnKeys)
 		}
 	}
 	return on
 }
 
-func reachesAny(resource string, on []string) bool {
-	return slices.ContainsFunc(on, func(one string) bool { return reaches(resource, one) })
+func canMatchAnyType(resource string, on []string) bool {
+	return slices.ContainsFunc(on, func(one string) bool { return canMatchType(resource, one) })
 }
 
-// reaches reports whether a resource of a policy can be one that an action of kms is decided on.
-func reaches(resource, on string) bool {
+// canMatchType reports whether a policy's resource pattern can match a KMS resource of the type on.
+func canMatchType(resource, on string) bool {
 	if resource == "*" || on == OnNothing {
 		return resource == "*"
 	}
@@ -101,7 +105,7 @@ func reaches(resource, on string) bool {
 	return len(parts) < 6 || mayBegin(parts[5], on)
 }
 
-// mayBegin reports whether a pattern can match a text that begins with prefix.
+// mayBegin reports whether a pattern can match a string that begins with prefix.
 func mayBegin(pattern, prefix string) bool {
 	at := strings.IndexAny(pattern, "*?$")
 	if at < 0 {
@@ -110,22 +114,22 @@ func mayBegin(pattern, prefix string) bool {
 	return strings.HasPrefix(pattern[:at], prefix) || strings.HasPrefix(prefix, pattern[:at])
 }
 
-// shapeless says why no key or alias has an ARN, "" when one can have it.
-func shapeless(arn string) string {
+// invalidARNReason returns the reason why no key or alias can have the ARN, or "" if the ARN is possible.
+func invalidARNReason(arn string) string {
 	parts := strings.SplitN(arn, ":", 6)
 	switch {
 	case len(parts) < 6 || parts[2] != "kms":
 		return ""
 	case parts[3] == "" || parts[4] == "":
-		return " is no key's: ARNs of keys and aliases have region and account, or \"*\" in their place."
+		return " is not the ARN of a key: ARNs of keys and aliases have region and account, or \"*\" in their place."
 	case !mayBegin(parts[5], OnKeys) && !mayBegin(parts[5], OnAliases):
-		return " is no key's: the ARN of a key ends in \":key/\" and its id."
+		return " names no key: the ARN of a key ends in \":key/\" and its id."
 	}
 	return ""
 }
 
-// absent warns of a condition on a key that no request has.
-func (l *linter) absent(op operator, quantified quantifier, ifExists bool, key *member) {
+// warnAbsentKey warns about a condition on a key that no request has.
+func (l *linter) warnAbsentKey(op operator, quantified quantifier, ifExists bool, key *jsonField) {
 	always := ifExists || quantified == forAll || quantified == single && op.negated
 	if op.null {
 		always = key.value.list()[0].text == "true"
@@ -137,15 +141,17 @@ func (l *linter) absent(op operator, quantified quantifier, ifExists bool, key *
 	switch {
 	case !always:
 		l.warn(key.offset, quote(key.name)+" is absent from every request here"+reason+": the statement can never apply. Leave the condition out, and name the callers.")
-	case l.deny || !op.null && !ifExists: // an Allow that provides for the key's absence means it
+	case l.deny || !op.null && !ifExists:
+		// An Allow statement that explicitly handles the key's absence is intentional.
 		l.warn(key.offset, quote(key.name)+" is absent from every request here"+reason+": the condition always holds. Leave it out, or the statement.")
 	}
 }
 
-// impossible warns of values that a condition key never has.
-func (l *linter) impossible(op operator, key *member) {
+// checkImpossibleValues warns about values that a condition key can never have.
+func (l *linter) checkImpossibleValues(op operator, key *jsonField) {
 	name := strings.ToLower(key.name)
-	words, aliases, callers := l.words.Words[name], name == "kms:requestalias" || name == "kms:resourcealiases", name == "aws:principalarn"
+	words, aliases, callers := l.vocabulary.Words[name], name == "kms:requestalias" || name == "kms:resourcealiases",
+		name == "aws:principalarn"
 	if !strings.HasPrefix(op.name, "String") && !callers {
 		return
 	}

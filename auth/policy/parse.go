@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// Parse compiles a document. The language is that of reference_policies_grammar.html in the IAM
-// User Guide, and for a KeyPolicy that of key-policy-overview.html in the KMS Developer Guide. The
-// error is a *SyntaxError. What Parse accepts is within the bounds of DESIGN.md.
+// Parse compiles a document. The grammar is that of reference_policies_grammar.html in the IAM User Guide, and for a
+// KeyPolicy that of key-policy-overview.html in the KMS Developer Guide. The error is a *SyntaxError. Parse rejects
+// documents that exceed the limits in DESIGN.md.
 func Parse(kind Kind, text string) (doc *Document, err error) {
 	defer func() {
 		switch r := recover().(type) {
 		case nil:
-		case fault:
+		case parseError:
 			line, column := position(text, r.offset)
 			doc, err = nil, &SyntaxError{Line: line, Column: column, Message: r.message}
 		default:
@@ -25,7 +25,7 @@ func Parse(kind Kind, text string) (doc *Document, err error) {
 		c.fail(0, "The kind of this policy is not known.")
 	}
 	if kind == KeyPolicy {
-		c.characters(text)
+		c.checkCharacters(text)
 	}
 	root := decode(text)
 	doc = &Document{kind: kind, text: text, statements: c.document(&root)}
@@ -34,17 +34,17 @@ func Parse(kind Kind, text string) (doc *Document, err error) {
 	return doc, nil
 }
 
-// compiler turns nodes into statements. It panics with a fault, which Parse recovers.
+// compiler turns nodes into statements. It panics with a parseError, which Parse recovers.
 type compiler struct {
 	kind      Kind
-	variables bool            // the document's version has policy variables
-	sids      map[string]bool // those seen so far
-	wildcards int             // those seen so far
+	variables bool            // the document's Version supports policy variables
+	sids      map[string]bool // statement ids seen so far
+	wildcards int             // number of wildcards seen so far
 }
 
-func (c *compiler) fail(offset int, message string) { panic(fault{offset, message}) }
+func (c *compiler) fail(offset int, message string) { panic(parseError{offset, message}) }
 
-// quote writes a piece of the document for a message, cut to a bounded length.
+// quote quotes a piece of the document for a message, truncating it if it is long.
 func quote(text string) string {
 	const most = 64
 	if len(text) > most {
@@ -53,10 +53,10 @@ func quote(text string) string {
 	return strconv.Quote(text)
 }
 
-// characters refuses what KMS does not take in a key policy (PutKeyPolicy, parameter Policy).
-func (c *compiler) characters(text string) {
+// checkCharacters rejects the characters that AWS KMS does not accept in a key policy (PutKeyPolicy, parameter Policy).
+func (c *compiler) checkCharacters(text string) {
 	if len(text) > maxText {
-		return // decode complains
+		return // decode reports the error.
 	}
 	for i, r := range text {
 		if r > 0xFF || r < ' ' && r != '\t' && r != '\n' && r != '\r' {
@@ -69,10 +69,10 @@ func (c *compiler) document(root *node) []statement {
 	if root.kind != '{' {
 		c.fail(root.offset, "A policy document is a JSON object with the elements Version and Statement.")
 	}
-	for i := range root.members {
-		switch m := &root.members[i]; m.name {
+	for i := range root.fields {
+		switch m := &root.fields[i]; m.name {
 		case "Version":
-			switch v := c.text(m); v {
+			switch v := c.stringValue(m); v {
 			case "2012-10-17":
 				c.variables = true
 			case "2008-10-17":
@@ -80,7 +80,7 @@ func (c *compiler) document(root *node) []statement {
 				c.fail(m.value.offset, quote(v)+" is not a version of the policy language: use \"2012-10-17\".")
 			}
 		case "Id":
-			if c.text(m); c.kind == IdentityPolicy {
+			if c.stringValue(m); c.kind == IdentityPolicy {
 				c.fail(m.offset, "An identity policy has no Id: only resource-based policies do.")
 			}
 		case "Statement":
@@ -88,7 +88,7 @@ func (c *compiler) document(root *node) []statement {
 			c.fail(m.offset, quote(m.name)+" is not an element of a policy document: the elements are Version, Id and Statement.")
 		}
 	}
-	m := root.member("Statement")
+	m := root.field("Statement")
 	if m == nil {
 		c.fail(root.offset, "The document has no Statement.")
 	}
@@ -104,27 +104,27 @@ func (c *compiler) document(root *node) []statement {
 	return statements
 }
 
-// member returns the member called name, or nil.
-func (n *node) member(name string) *member {
-	for i := range n.members {
-		if n.members[i].name == name {
-			return &n.members[i]
+// field returns the object's field with the given name, or nil.
+func (n *node) field(name string) *jsonField {
+	for i := range n.fields {
+		if n.fields[i].name == name {
+			return &n.fields[i]
 		}
 	}
 	return nil
 }
 
-// text returns the string that is m's value.
-func (c *compiler) text(m *member) string {
+// stringValue returns m's value, which must be a string.
+func (c *compiler) stringValue(m *jsonField) string {
 	if m.value.kind != '"' {
 		c.fail(m.value.offset, m.name+" is a string.")
 	}
 	return m.value.text
 }
 
-// texts returns the strings that are m's value, at least one: an empty list would make a statement
-// of no action, or of every one.
-func (c *compiler) texts(m *member) []node {
+// stringValues returns m's value as a list of at least one string. An empty list is an error, because the statement
+// would match no action, or every action if negated.
+func (c *compiler) stringValues(m *jsonField) []node {
 	list := m.value.list()
 	if len(list) == 0 {
 		c.fail(m.value.offset, m.name+" is an empty list: name at least one value or leave the element out.")
@@ -137,45 +137,46 @@ func (c *compiler) texts(m *member) []node {
 	return list
 }
 
-// elements are those of a statement.
-const elements = "Sid, Effect, Principal, NotPrincipal, Action, NotAction, Resource, NotResource and Condition"
+// statementElements lists the elements of a statement, for error messages.
+const statementElements = "Sid, Effect, Principal, NotPrincipal, Action, NotAction, Resource, NotResource and Condition"
 
 func (c *compiler) statement(n *node) statement {
 	if n.kind != '{' {
 		c.fail(n.offset, "A statement is an object.")
 	}
 	var s statement
-	for i := range n.members {
-		switch m := &n.members[i]; m.name {
+	for i := range n.fields {
+		switch m := &n.fields[i]; m.name {
 		case "Sid":
 			s.sid = c.sid(m)
 		case "Effect":
 			s.deny = c.effect(m)
 		case "Principal", "NotPrincipal", "Action", "NotAction", "Resource", "NotResource", "Condition":
 		default:
-			c.fail(m.offset, quote(m.name)+" is not an element of a statement: the elements are "+elements+".")
+			c.fail(m.offset, quote(m.name)+" is not an element of a statement: the elements are "+statementElements+".")
 		}
 	}
-	if n.member("Effect") == nil {
+	if n.field("Effect") == nil {
 		c.fail(n.offset, "The statement has no Effect: it is \"Allow\" or \"Deny\".")
 	}
 	c.principalElement(&s, n)
 	if m, not := c.either(n, "Action", "NotAction"); m != nil {
 		s.notAction = not
-		for _, v := range c.texts(m) {
+		for _, v := range c.stringValues(m) {
 			s.actions = append(s.actions, c.action(&v))
 		}
 	}
 	c.resourceElement(&s, n)
-	if m := n.member("Condition"); m != nil {
+	if m := n.field("Condition"); m != nil {
 		s.conditions = c.conditionElement(m)
 	}
 	return s
 }
 
-// either returns the one of two elements that a statement has, and whether it is the second.
-func (c *compiler) either(n *node, is, isNot string) (*member, bool) {
-	m, not := n.member(is), n.member(isNot)
+// either returns whichever of the two elements the statement has, and reports whether it is the negated element isNot.
+// The statement must have exactly one of them.
+func (c *compiler) either(n *node, is, isNot string) (*jsonField, bool) {
+	m, not := n.field(is), n.field(isNot)
 	switch {
 	case m != nil && not != nil:
 		c.fail(max(m.offset, not.offset), "A statement has "+is+" or "+isNot+" but not both.")
@@ -187,12 +188,12 @@ func (c *compiler) either(n *node, is, isNot string) (*member, bool) {
 	return m, false
 }
 
-// sid checks a statement id. Those of key policies may have any characters, those of IAM only
-// letters and digits (reference_policies_elements_sid.html).
-func (c *compiler) sid(m *member) string {
-	sid := c.text(m)
+// sid validates a statement id. A Sid in a key policy may have any characters, but a Sid in an IAM policy only letters
+// and digits (reference_policies_elements_sid.html).
+func (c *compiler) sid(m *jsonField) string {
+	sid := c.stringValue(m)
 	if c.kind != KeyPolicy && strings.ContainsFunc(sid, func(r rune) bool { return !isAlphanumeric(r) }) {
-		c.fail(m.value.offset, "A Sid of "+c.kind.article()+" has letters and digits only.")
+		c.fail(m.value.offset, "A Sid of "+c.kind.withArticle()+" has letters and digits only.")
 	}
 	if sid != "" && c.sids[sid] {
 		c.fail(m.value.offset, "The Sid "+quote(sid)+" is taken by an earlier statement: each has its own.")
@@ -205,8 +206,8 @@ func isAlphanumeric(r rune) bool {
 	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
 }
 
-func (c *compiler) effect(m *member) bool {
-	switch c.text(m) {
+func (c *compiler) effect(m *jsonField) bool {
+	switch c.stringValue(m) {
 	case "Allow":
 		return false
 	case "Deny":
@@ -216,7 +217,7 @@ func (c *compiler) effect(m *member) bool {
 	return false
 }
 
-// action compiles "*" or "service:Name" in lower case, with wildcards in the name.
+// action compiles "*" or "service:Name" to a lower-case pattern. The name may contain wildcards.
 func (c *compiler) action(v *node) pattern {
 	service, name, ok := strings.Cut(v.text, ":")
 	switch {
@@ -233,7 +234,7 @@ func (c *compiler) action(v *node) pattern {
 	return c.pattern(&node{text: strings.ToLower(v.text), offset: v.offset}, syntax{wildcards: true, fold: true})
 }
 
-// pattern compiles one value.
+// pattern compiles one value to a pattern, and enforces maxWildcards.
 func (c *compiler) pattern(v *node, s syntax) pattern {
 	p, complaint := compilePattern(v.text, s)
 	if complaint != "" {
@@ -248,7 +249,7 @@ func (c *compiler) pattern(v *node, s syntax) pattern {
 func (c *compiler) resourceElement(s *statement, n *node) {
 	if c.kind == TrustPolicy {
 		for _, name := range []string{"Resource", "NotResource"} {
-			if m := n.member(name); m != nil {
+			if m := n.field(name); m != nil {
 				c.fail(m.offset, "A trust policy has no "+name+": its resource is the role.")
 			}
 		}
@@ -256,34 +257,34 @@ func (c *compiler) resourceElement(s *statement, n *node) {
 	}
 	m, not := c.either(n, "Resource", "NotResource")
 	s.notResource = not
-	for _, v := range c.texts(m) {
+	for _, v := range c.stringValues(m) {
 		if v.text != "*" {
-			c.resource(&v)
+			c.checkResource(&v)
 		}
 		s.resources = append(s.resources, c.pattern(&v, syntax{wildcards: true, arn: true, variables: c.variables, lateVariables: true}))
 	}
 }
 
-// resource checks that a value has the form of an ARN. One with fewer than six parts must end in a
-// star, which takes the place of the rest.
-func (c *compiler) resource(v *node) {
+// checkResource checks that a value has the form of an ARN. An ARN with fewer than six parts must end in "*", which
+// stands for the missing parts.
+func (c *compiler) checkResource(v *node) {
 	if !strings.HasPrefix(v.text, "arn:") || strings.Count(v.text, ":") < 5 && !strings.HasSuffix(v.text, "*") {
 		c.fail(v.offset, quote(v.text)+" is not a resource: write an ARN or \"*\".")
 	}
 }
 
-func (c *compiler) conditionElement(m *member) []condition {
+func (c *compiler) conditionElement(m *jsonField) []condition {
 	if m.value.kind != '{' {
 		c.fail(m.value.offset, "Condition is an object that maps operators to condition keys.")
 	}
 	var out []condition
-	for i := range m.value.members {
-		out = append(out, c.operator(&m.value.members[i])...)
+	for i := range m.value.fields {
+		out = append(out, c.operator(&m.value.fields[i])...)
 	}
 	return out
 }
 
-func (c *compiler) operator(m *member) []condition {
+func (c *compiler) operator(m *jsonField) []condition {
 	op, quantified, ifExists, ok := findOperator(m.name)
 	if !ok {
 		c.fail(m.offset, quote(m.name)+" is not a condition operator.")
@@ -291,9 +292,9 @@ func (c *compiler) operator(m *member) []condition {
 	if m.value.kind != '{' {
 		c.fail(m.value.offset, "A condition operator has an object that maps condition keys to values.")
 	}
-	out := make([]condition, 0, len(m.value.members))
-	for i := range m.value.members {
-		key := &m.value.members[i]
+	out := make([]condition, 0, len(m.value.fields))
+	for i := range m.value.fields {
+		key := &m.value.fields[i]
 		service, rest, _ := strings.Cut(key.name, ":")
 		if service == "" || rest == "" || strings.ContainsAny(service, " \t\r\n") {
 			c.fail(key.offset, quote(key.name)+" is not a condition key: it begins with a service and a colon, as in \"aws:SourceIp\".")
@@ -301,21 +302,21 @@ func (c *compiler) operator(m *member) []condition {
 		cond := condition{quantifier: quantified, negated: op.negated, ifExists: ifExists, null: op.null}
 		cond.name, cond.sub = splitKey(key.name)
 		values := c.conditionValues(key)
-		cond.size = len(values)
+		cond.numValues = len(values)
 		if op.null {
 			if len(values) != 1 {
 				c.fail(key.value.offset, "Null has one value, \"true\" or \"false\".")
 			}
 			cond.absent = c.boolean(&values[0])
 		} else {
-			cond.test = op.compile(c, values)
+			cond.matcher = op.compile(c, values)
 		}
 		out = append(out, cond)
 	}
 	return out
 }
 
-func (c *compiler) conditionValues(key *member) []node {
+func (c *compiler) conditionValues(key *jsonField) []node {
 	values := key.value.list()
 	if len(values) == 0 {
 		c.fail(key.value.offset, "The condition key "+quote(key.name)+" has no value to be compared with.")

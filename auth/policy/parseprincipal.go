@@ -3,10 +3,10 @@ package policy
 import "strings"
 
 func (c *compiler) principalElement(s *statement, n *node) {
-	is, not := n.member("Principal"), n.member("NotPrincipal")
+	is, not := n.field("Principal"), n.field("NotPrincipal")
 	switch {
 	case c.kind == IdentityPolicy:
-		for _, m := range []*member{is, not} {
+		for _, m := range []*jsonField{is, not} {
 			if m != nil {
 				c.fail(m.offset, "An identity policy has no "+m.name+": its principal is who it is attached to.")
 			}
@@ -22,16 +22,16 @@ func (c *compiler) principalElement(s *statement, n *node) {
 	s.principals = c.principals(m)
 }
 
-func (c *compiler) principals(m *member) []principal {
+func (c *compiler) principals(m *jsonField) []principal {
 	if m.value.kind == '"' && m.value.text == "*" {
 		return []principal{{kind: principalEveryone, text: "*"}}
 	}
-	if m.value.kind != '{' || len(m.value.members) == 0 {
+	if m.value.kind != '{' || len(m.value.fields) == 0 {
 		c.fail(m.value.offset, m.name+" is \"*\" or an object such as {\"AWS\": \"arn:aws:iam::111122223333:root\"}.")
 	}
 	var out []principal
-	for i := range m.value.members {
-		t := &m.value.members[i]
+	for i := range m.value.fields {
+		t := &m.value.fields[i]
 		var compile func(*node) principal
 		switch t.name {
 		case "AWS":
@@ -48,21 +48,21 @@ func (c *compiler) principals(m *member) []principal {
 		default:
 			c.fail(t.offset, quote(t.name)+" is not a type of principal: the types are AWS, Service and Federated.")
 		}
-		for _, v := range c.texts(t) {
+		for _, v := range c.stringValues(t) {
 			out = append(out, compile(&v))
 		}
 	}
 	return out
 }
 
-func (c *compiler) named(v *node) {
+func (c *compiler) checkNoWildcard(v *node) {
 	if v.text == "" || strings.ContainsAny(v.text, "*?") {
 		c.fail(v.offset, "A principal is named in full: a wildcard can only be \"*\" alone, for everyone, under AWS.")
 	}
 }
 
 func (c *compiler) servicePrincipal(v *node) principal {
-	c.named(v)
+	c.checkNoWildcard(v)
 	if !strings.Contains(v.text, ".") {
 		c.fail(v.offset, quote(v.text)+" is not a service principal such as \"backup.amazonaws.com\".")
 	}
@@ -70,7 +70,7 @@ func (c *compiler) servicePrincipal(v *node) principal {
 }
 
 func (c *compiler) federatedPrincipal(v *node) principal {
-	c.named(v)
+	c.checkNoWildcard(v)
 	return principal{kind: principalFederated, text: v.text}
 }
 
@@ -80,7 +80,7 @@ func (c *compiler) awsPrincipal(v *node) principal {
 	if v.text == "*" {
 		return principal{kind: principalEveryone, text: "*"}
 	}
-	c.named(v)
+	c.checkNoWildcard(v)
 	if isAccount(v.text) {
 		return principal{kind: principalAccount, text: v.text, account: v.text}
 	}

@@ -5,49 +5,53 @@ import (
 	"unicode/utf8"
 )
 
-// answer is what a comparison with a policy's value yields.
-type answer uint8
+// matchResult is the result of comparing a request value with a policy value.
+type matchResult uint8
 
 const (
-	no answer = iota
+	no matchResult = iota
 	yes
-	unresolved // a policy variable of the value has no single value in this request
+	unresolved // a policy variable in the value has no single value in this request
 )
 
 type elementKind uint8
 
 const (
-	literal  elementKind = iota // text
+	literal  elementKind = iota // literal text
 	variable                    // the value of a condition key, compared as literal text
-	star                        // any characters
-	question                    // one character
+	star                        // any sequence of characters
+	question                    // any single character
 	starSegment
-	questionSegment // star and question that do not match a colon: those before the last part of an ARN
+	// starSegment and questionSegment are like star and question, but do not match a colon. They are used before the
+	// last part of an ARN.
+	questionSegment
 )
 
 type element struct {
-	kind      elementKind
-	text      string // of literal; of variable, its default
-	name, sub string // of variable
-	fallback  bool   // of variable: text is the default
-	slot      int    // of variable: its number in the pattern
-	end       int    // of a star: where the part after it ends, at the next star or the end of the pattern
-	moving    bool   // of a star: the part after it has wildcards of one character
+	kind        elementKind
+	text        string // a literal's text, or a variable's default value
+	name, sub   string // a variable's condition key, as split by splitKey
+	hasDefault  bool   // whether the variable has a default value in text
+	slot        int    // the variable's index among the pattern's variables
+	end         int    // for a star, the index of the next star or of the pattern's end
+	hasQuestion bool   // for a star, whether the part that follows contains ? wildcards
 }
 
-// maxVariables bounds the policy variables of one value, so that their values fit on the stack.
+// maxVariables limits the number of policy variables in one value, so that their values fit on the stack.
 const maxVariables = 16
 
-// pattern is a compiled value of a policy: literal text, wildcards and policy variables.
-// Two literals are never neighbours.
+// pattern is a compiled policy value, made of literal text, wildcards and policy variables. Two literals are never
+// adjacent.
 type pattern struct {
 	elements  []element
 	variables int
-	head      int  // where the part before the first star ends
-	fold      bool // compare without case; such a pattern has no wildcards, or is an action, in lower case
+	head      int // index of the first star, or len(elements) if there is none
+	// fold makes the comparison case-insensitive. Such a pattern either has no wildcards or is an action name in lower
+	// case.
+	fold bool
 }
 
-// wildcards returns how many p has.
+// wildcards returns the number of wildcards in p.
 func (p *pattern) wildcards() int {
 	n := 0
 	for i := range p.elements {
@@ -58,19 +62,19 @@ func (p *pattern) wildcards() int {
 	return n
 }
 
-// match compares text with p. Only wildcards the policy wrote are wildcards: the value of a
-// variable is literal, whatever it holds.
-func (p *pattern) match(text string, e *evaluation) answer {
+// match compares text with p. Only wildcards written in the policy act as wildcards. The value of a variable is always
+// literal, whatever it contains.
+func (p *pattern) match(text string, e *evaluation) matchResult {
 	if p.variables == 0 {
 		if len(p.elements) == 1 {
 			switch one := &p.elements[0]; one.kind {
 			case star:
 				return yes
 			case literal:
-				return is(one.text == text || p.fold && strings.EqualFold(one.text, text))
+				return matchResultOf(one.text == text || p.fold && strings.EqualFold(one.text, text))
 			}
 		}
-		return is(p.glob(text, nil, e))
+		return matchResultOf(p.glob(text, nil, e))
 	}
 	var values [maxVariables]string
 	for i := range p.elements {
@@ -84,33 +88,34 @@ func (p *pattern) match(text string, e *evaluation) answer {
 		}
 		values[v.slot] = value
 	}
-	if e.over() {
+	if e.exhausted() {
 		return unresolved
 	}
-	return is(p.glob(text, &values, e))
+	return matchResultOf(p.glob(text, &values, e))
 }
 
-func is(ok bool) answer {
+func matchResultOf(ok bool) matchResult {
 	if ok {
 		return yes
 	}
 	return no
 }
 
-// resolve finds the value of a variable. A key with several values has none that could be put in.
+// resolve returns the value of a variable. It fails for a condition key with several values, because there is no single
+// value to substitute.
 func (v *element) resolve(e *evaluation) (string, bool) {
 	if found, ok := e.lookUp(v.name, v.sub); ok {
 		return found.At(0), found.Len() == 1
 	}
-	return v.text, v.fallback
+	return v.text, v.hasDefault
 }
 
-// glob matches text part by part: what stands before the first star at the beginning, what stands after the last one at the end, and
-// each part between two stars where it comes first, since the later star takes up whatever the earlier one leaves. That
-// holds for stars that stop at a colon too: they come before those that do not, and every match of what is between two
-// of them crosses the same number of colons.
+// glob matches text part by part. The part before the first star must match at the start, and the part after the last
+// star at the end. Each part between two stars is matched at its first occurrence, since the later star can absorb
+// whatever the earlier star leaves. This also works for stars that stop at a colon: they precede the unrestricted
+// stars, and every match of the part between two of them crosses the same number of colons.
 func (p *pattern) glob(text string, values *[maxVariables]string, e *evaluation) bool {
-	n := p.begins(p.elements[:p.head], text, values, e)
+	n := p.matchPrefix(p.elements[:p.head], text, values, e)
 	if n < 0 || p.head == len(p.elements) {
 		return n == len(text)
 	}
@@ -121,10 +126,10 @@ func (p *pattern) glob(text string, values *[maxVariables]string, e *evaluation)
 		from, size := len(text), 0
 		switch {
 		case last && len(part) > 0:
-			size = p.ends(part, text, values, e)
+			size = p.matchSuffix(part, text, values, e)
 			from -= size
 		case !last:
-			from, size = p.search(part, s.moving, text, values, e)
+			from, size = p.search(part, s.hasQuestion, text, values, e)
 		}
 		if size < 0 || s.kind == starSegment && strings.IndexByte(text[:from], ':') >= 0 {
 			return false
@@ -136,7 +141,7 @@ func (p *pattern) glob(text string, values *[maxVariables]string, e *evaluation)
 	}
 }
 
-// fixed returns the text that an element without wildcards stands for.
+// fixed returns the text of an element that is a literal or a variable.
 func (v *element) fixed(values *[maxVariables]string) string {
 	if v.kind == variable {
 		return values[v.slot]
@@ -144,8 +149,8 @@ func (v *element) fixed(values *[maxVariables]string) string {
 	return v.text
 }
 
-// begins returns how many bytes at the beginning of text a part without stars takes, or -1.
-func (p *pattern) begins(part []element, text string, values *[maxVariables]string, e *evaluation) int {
+// matchPrefix matches a part that has no stars at the start of text. It returns the number of bytes matched, or -1.
+func (p *pattern) matchPrefix(part []element, text string, values *[maxVariables]string, e *evaluation) int {
 	pos := 0
 	for i := range part {
 		v, rest := &part[i], text[pos:]
@@ -176,8 +181,8 @@ func (p *pattern) begins(part []element, text string, values *[maxVariables]stri
 	return pos
 }
 
-// ends returns how many bytes at the end of text a part without stars takes, or -1.
-func (p *pattern) ends(part []element, text string, values *[maxVariables]string, e *evaluation) int {
+// matchSuffix matches a part that has no stars at the end of text. It returns the number of bytes matched, or -1.
+func (p *pattern) matchSuffix(part []element, text string, values *[maxVariables]string, e *evaluation) int {
 	end := len(text)
 	for i := len(part) - 1; i >= 0; i-- {
 		v, rest := &part[i], text[:end]
@@ -208,7 +213,7 @@ func (p *pattern) ends(part []element, text string, values *[maxVariables]string
 	return len(text) - end
 }
 
-// joined returns the text that a part without wildcards stands for.
+// joined returns the text of a part that has no wildcards, with its variables substituted.
 func joined(part []element, size int, values *[maxVariables]string) string {
 	if len(part) == 1 {
 		return part[0].fixed(values)
@@ -221,13 +226,15 @@ func joined(part []element, size int, values *[maxVariables]string) string {
 	return b.String()
 }
 
-// search returns where a part without stars comes first in text and how many bytes it takes, or a size of -1. Text alone is found in
-// one pass over text. With wildcards of one character, or without case, each place is tried.
-func (p *pattern) search(part []element, moving bool, text string, values *[maxVariables]string, e *evaluation) (from, size int) {
-	if e.over() {
+// search finds the first match in text of a part that has no stars. It returns the match's offset and size, or a size
+// of -1. Plain text is found in a single pass. If the part has ? wildcards or the pattern ignores case, every position
+// is tried.
+func (p *pattern) search(part []element, hasQuestion bool, text string, values *[maxVariables]string, e *evaluation) (
+	from, size int) {
+	if e.exhausted() {
 		return 0, -1
 	}
-	if !moving && !p.fold {
+	if !hasQuestion && !p.fold {
 		for i := range part {
 			size += len(part[i].fixed(values))
 		}
@@ -241,9 +248,9 @@ func (p *pattern) search(part []element, moving bool, text string, values *[maxV
 		e.spend(1 + (from+size)/searchWork)
 		return from, size
 	}
-	for !e.over() {
+	for !e.exhausted() {
 		e.spend(len(part))
-		if size := p.begins(part, text[from:], values, e); size >= 0 {
+		if size := p.matchPrefix(part, text[from:], values, e); size >= 0 {
 			return from, size
 		}
 		if from == len(text) {
@@ -255,8 +262,8 @@ func (p *pattern) search(part []element, moving bool, text string, values *[maxV
 	return 0, -1
 }
 
-// foldPrefix returns the length of the prefix of text that equals want without case, or -1. The two
-// may differ in length, since some characters have cases that do.
+// foldPrefix returns the length of the prefix of text that equals want ignoring case, or -1. The length may differ from
+// len(want), because the cases of some characters differ in length.
 func foldPrefix(text, want string) int {
 	if len(text) >= len(want) && strings.EqualFold(text[:len(want)], want) {
 		return len(want)
@@ -277,7 +284,7 @@ func foldPrefix(text, want string) int {
 	return pos
 }
 
-// foldSuffix is foldPrefix at the end of text.
+// foldSuffix is like foldPrefix, but matches at the end of text.
 func foldSuffix(text, want string) int {
 	if n := len(text) - len(want); n >= 0 && strings.EqualFold(text[n:], want) {
 		return len(want)
@@ -298,8 +305,9 @@ func foldSuffix(text, want string) int {
 	return len(text) - end
 }
 
-// matchAny compares text with each of patterns: yes if one matches, else unresolved if one is.
-func matchAny(patterns []pattern, text string, e *evaluation) answer {
+// matchAny compares text with each pattern. It returns yes if any pattern matches, otherwise unresolved if any pattern
+// is unresolved, and otherwise no.
+func matchAny(patterns []pattern, text string, e *evaluation) matchResult {
 	result := no
 	for i := range patterns {
 		switch patterns[i].match(text, e) {
@@ -312,17 +320,17 @@ func matchAny(patterns []pattern, text string, e *evaluation) answer {
 	return result
 }
 
-// syntax says what is special in a value.
+// syntax selects the special characters that a policy value may use.
 type syntax struct {
 	wildcards bool // * and ?
-	variables bool // ${...}; documents of version 2012-10-17 only
-	arn       bool // wildcards stop at the colons of the first five parts
+	variables bool // ${...}; only in documents of version 2012-10-17
+	arn       bool // wildcards in the first five parts of an ARN do not match a colon
 	fold      bool
 
-	lateVariables bool // variables only after the fifth colon, as in a resource
+	lateVariables bool // variables are allowed only after the fifth colon, as in a resource
 }
 
-// compilePattern compiles a value. A complaint is about one of its policy variables.
+// compilePattern compiles a policy value. If one of its policy variables is invalid, complaint describes the problem.
 func compilePattern(value string, s syntax) (p pattern, complaint string) {
 	p.fold = s.fold
 	colons := 0
@@ -370,12 +378,12 @@ func compilePattern(value string, s syntax) (p pattern, complaint string) {
 		i++
 	}
 	flush()
-	p.divide()
+	p.indexStars()
 	return p, ""
 }
 
-// divide notes where the parts between the stars end.
-func (p *pattern) divide() {
+// indexStars records where each part between the stars ends.
+func (p *pattern) indexStars() {
 	p.head = len(p.elements)
 	end, moving := p.head, false
 	for i := len(p.elements) - 1; i >= 0; i-- {
@@ -383,7 +391,7 @@ func (p *pattern) divide() {
 		case question, questionSegment:
 			moving = true
 		case star, starSegment:
-			e.end, e.moving = end, moving
+			e.end, e.hasQuestion = end, moving
 			p.head, end, moving = i, i, false
 		}
 	}
@@ -401,8 +409,8 @@ func wildcard(c byte, segment bool) elementKind {
 	return question
 }
 
-// parseVariable reads ${key}, ${key, 'default'}, ${*}, ${?} or ${$} at the beginning of text and
-// returns how long it is.
+// parseVariable parses ${key}, ${key, 'default'}, ${*}, ${?} or ${$} at the start of text. It returns the element and
+// its length in bytes, or an error message.
 func parseVariable(text string) (element, int, string) {
 	end := strings.IndexByte(text, '}')
 	if end < 0 {
@@ -414,10 +422,10 @@ func parseVariable(text string) (element, int, string) {
 		return element{kind: literal, text: inner}, end + 1, ""
 	}
 	name, fallback, has := strings.Cut(inner, ",")
-	e := element{kind: variable, fallback: has}
+	e := element{kind: variable, hasDefault: has}
 	if has {
 		quoted := strings.TrimSpace(fallback)
-		// The default may hold a brace, so its end is the quote and not the first brace.
+		// The default may contain a brace, so it ends at the closing quote rather than at the first brace.
 		open := strings.IndexByte(text, '\'')
 		if !strings.HasPrefix(quoted, "'") || open < 0 {
 			return e, 0, "The default of a policy variable is written in single quotes, as in ${aws:username, 'nobody'}."
@@ -438,10 +446,11 @@ func parseVariable(text string) (element, int, string) {
 	return e, end + 1, ""
 }
 
-// families are the condition keys whose last part is a name of the author's choice.
+// families lists the prefixes of condition keys that end in a name chosen by the policy's author, such as a tag name.
 var families = [...]string{"aws:principaltag/", "aws:resourcetag/", "aws:requesttag/", "kms:encryptioncontext:"}
 
-// splitKey returns the name a Context is asked for and the part after the '/' or ':' of a family.
+// splitKey splits a condition key into the name to look up in a Context and, for a key in families, the part after the
+// '/' or ':'.
 func splitKey(key string) (name, sub string) {
 	for _, family := range families {
 		if n := len(family); len(key) > n && strings.EqualFold(key[:n], family) {

@@ -10,20 +10,21 @@ const (
 	Root        PrincipalKind = iota + 1 // the root user of an account
 	User                                 // an IAM user
 	AssumedRole                          // a session of a role
-	Federated                            // a web identity or certificate that has no session yet: trust policies only
-	Service                              // a service principal; ARN holds its name, such as "backup.amazonaws.com"
+	// a web identity or certificate that has no session yet; only in trust policies
+	Federated
+	Service // a service principal; ARN holds its name, such as "backup.amazonaws.com"
 )
 
-// Caller is the principal as policies name it.
+// Caller identifies a principal in the terms that policies use.
 type Caller struct {
 	Kind      PrincipalKind
 	Account   string // 12 digits; "" for Federated and Service
 	ARN       string // arn:aws:iam::A:user/x, arn:aws:iam::A:root, arn:aws:sts::A:assumed-role/R/S
-	RoleARN   string // of AssumedRole: arn:aws:iam::A:role/path/R
-	Federated string // of Federated: the ARN of the provider
+	RoleARN   string // for AssumedRole: arn:aws:iam::A:role/path/R
+	Federated string // for Federated: the ARN of the provider
 }
 
-// complete reports whether c has what its kind is named by.
+// complete reports whether c has all the fields that identify a caller of its kind.
 func (c *Caller) complete() bool {
 	switch c.Kind {
 	case Root, User:
@@ -53,14 +54,14 @@ const (
 // principal is one compiled value of Principal or NotPrincipal.
 type principal struct {
 	kind    principalKind
-	text    string // as written
-	account string // of principalAccount
-	prefix  string // of principalAccount written as an ARN: what the caller's ARN begins with, "arn:aws:"
+	text    string // as written in the policy
+	account string // the account id, for principalAccount
+	prefix  string // for an account written as an ARN, the prefix that the caller's ARN must have, such as "arn:aws:"
 }
 
-// names says how p names the caller. Everyone does not include services and providers in what is
-// allowed, only in what is denied: those are let in by name.
-func (p *principal) names(c *Caller, deny bool) Via {
+// matchCaller returns the way in which p matches the caller. The principal "*" matches services and federated callers
+// only in a Deny. To be allowed, they must be named explicitly.
+func (p *principal) matchCaller(c *Caller, deny bool) Via {
 	switch p.kind {
 	case principalEveryone:
 		if deny || c.Kind == Root || c.Kind == User || c.Kind == AssumedRole {
@@ -75,22 +76,22 @@ func (p *principal) names(c *Caller, deny bool) Via {
 		}
 		return ViaAccount
 	case principalUser:
-		return direct(c.Kind == User && c.ARN == p.text)
+		return viaDirectIf(c.Kind == User && c.ARN == p.text)
 	case principalSession:
-		return direct(c.Kind == AssumedRole && c.ARN == p.text)
+		return viaDirectIf(c.Kind == AssumedRole && c.ARN == p.text)
 	case principalRole:
 		if c.Kind == AssumedRole && c.RoleARN == p.text {
 			return ViaRole
 		}
 	case principalService:
-		return direct(c.Kind == Service && c.ARN == p.text)
+		return viaDirectIf(c.Kind == Service && c.ARN == p.text)
 	case principalFederated:
-		return direct(c.Kind == Federated && c.Federated == p.text)
+		return viaDirectIf(c.Kind == Federated && c.Federated == p.text)
 	}
 	return ViaNone
 }
 
-func direct(ok bool) Via {
+func viaDirectIf(ok bool) Via {
 	if ok {
 		return ViaDirect
 	}

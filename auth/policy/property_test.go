@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// The vocabulary is small so that random policies and requests often meet.
+// The vocabulary is small, so that random policies often match random requests.
 var (
 	someActions    = []string{"*", "kms:*", "kms:Encrypt", "kms:encrypt", "kms:Decrypt", "kms:?ncrypt", "kms:*crypt", "kms:*c*t", "iam:*"}
 	someResources  = []string{"*", "arn:aws:kms:*", "arn:aws:kms:eu:111122223333:key/a", "arn:aws:kms:*:111122223333:key/*", "arn:*:kms:e?:*:key/${aws:username}", "arn:aws:kms:eu:111122223333:key/*b*${*}", "arn:aws:kms:*:444455556666:key/a"}
@@ -23,8 +23,8 @@ type draw = rapid.T
 
 func pick(t *draw, from []string) string { return rapid.SampledFrom(from).Draw(t, "pick") }
 
-// some draws one value or a list of up to three.
-func some(t *draw, from []string) any {
+// drawOneOrList draws a single value or a list of up to three values.
+func drawOneOrList(t *draw, from []string) any {
 	list := rapid.SliceOfN(rapid.SampledFrom(from), 1, 3).Draw(t, "list")
 	if len(list) == 1 && rapid.Bool().Draw(t, "alone") {
 		return list[0]
@@ -36,7 +36,7 @@ func some(t *draw, from []string) any {
 	return out
 }
 
-// families of operators: what they are called, and values of policies and requests.
+// operatorFamilies groups the operators by name, with sample values for policies and for requests.
 var operatorFamilies = []struct {
 	names, wanted, values []string
 }{
@@ -49,7 +49,7 @@ var operatorFamilies = []struct {
 	{[]string{"IpAddress", "NotIpAddress"}, []string{"10.0.0.0/8", "10.1.2.3", "::/0", "2001:db8::/32"}, []string{"10.1.2.3", "192.0.2.1", "2001:db8::1", "x"}},
 }
 
-func condition1(t *draw) map[string]any {
+func drawCondition(t *draw) map[string]any {
 	out := map[string]any{}
 	for range rapid.IntRange(0, 3).Draw(t, "conditions") {
 		if rapid.IntRange(0, 9).Draw(t, "null") == 0 {
@@ -58,33 +58,33 @@ func condition1(t *draw) map[string]any {
 		}
 		family := rapid.SampledFrom(operatorFamilies).Draw(t, "family")
 		op := pick(t, []string{"", "", "ForAllValues:", "ForAnyValue:"}) + pick(t, family.names) + pick(t, []string{"", "", "IfExists"})
-		out[op] = map[string]any{pick(t, someKeys): some(t, family.wanted)}
+		out[op] = map[string]any{pick(t, someKeys): drawOneOrList(t, family.wanted)}
 	}
 	return out
 }
 
-func statement1(t *draw, kind Kind) map[string]any {
+func drawStatement(t *draw, kind Kind) map[string]any {
 	s := map[string]any{"Effect": pick(t, []string{"Allow", "Allow", "Deny"})}
-	s[pick(t, []string{"Action", "Action", "NotAction"})] = some(t, someActions)
-	s[pick(t, []string{"Resource", "Resource", "NotResource"})] = some(t, someResources)
+	s[pick(t, []string{"Action", "Action", "NotAction"})] = drawOneOrList(t, someActions)
+	s[pick(t, []string{"Resource", "Resource", "NotResource"})] = drawOneOrList(t, someResources)
 	if rapid.Bool().Draw(t, "conditional") {
-		s["Condition"] = condition1(t)
+		s["Condition"] = drawCondition(t)
 	}
 	if kind == KeyPolicy {
 		element := "Principal"
 		if s["Effect"] == "Deny" {
 			element = pick(t, []string{"Principal", "NotPrincipal"})
 		}
-		s[element] = map[string]any{"AWS": some(t, somePrincipals)}
+		s[element] = map[string]any{"AWS": drawOneOrList(t, somePrincipals)}
 	}
 	return s
 }
 
-// policy1 draws a document and returns it compiled and decoded.
-func policy1(t *draw, kind Kind) (*Document, map[string]any) {
+// drawPolicy draws a document and returns it both compiled and as decoded JSON.
+func drawPolicy(t *draw, kind Kind) (*Document, map[string]any) {
 	list := []any{}
 	for range rapid.IntRange(1, 3).Draw(t, "statements") {
-		list = append(list, statement1(t, kind))
+		list = append(list, drawStatement(t, kind))
 	}
 	text, err := json.Marshal(map[string]any{"Version": pick(t, []string{"2012-10-17", "2012-10-17", "2008-10-17"}), "Statement": list})
 	if err != nil {
@@ -97,7 +97,7 @@ func policy1(t *draw, kind Kind) (*Document, map[string]any) {
 	return d, decodeJSON(string(text))
 }
 
-func context1(t *draw) keys {
+func drawContext(t *draw) keys {
 	out := keys{}
 	for _, key := range []string{"aws:a", "aws:b", "aws:username", "aws:principaltag/t", "kms:encryptioncontext:k"} {
 		family := operatorFamilies[0]
@@ -112,30 +112,30 @@ func context1(t *draw) keys {
 	return out
 }
 
-// TestAgainstReference: the compiled evaluator and the plain one agree on every decision.
+// TestAgainstReference checks that the compiled evaluator and the reference evaluator agree on every decision.
 func TestAgainstReference(t *testing.T) {
-	rapid.Check(t, func(t *draw) { agree(t, 50) })
+	rapid.Check(t, func(t *draw) { checkEvaluatorsAgree(t, 50) })
 }
 
-// agree draws policies and compares the evaluators on a number of requests.
-func agree(t *draw, requests int) {
+// checkEvaluatorsAgree draws policies and compares the two evaluators on the given number of requests.
+func checkEvaluatorsAgree(t *draw, requests int) {
 	callers := []Caller{alice, bob, root, session, sessionOf(account, "run-8"), foreignAlice, foreignRoot, foreignSession}
 	var q Query
 	var ref refQuery
 	if rapid.IntRange(0, 5).Draw(t, "key policy") > 0 {
-		q.KeyPolicy, ref.key = policy1(t, KeyPolicy)
+		q.KeyPolicy, ref.key = drawPolicy(t, KeyPolicy)
 	}
 	for range rapid.IntRange(0, 2).Draw(t, "identity") {
-		d, m := policy1(t, IdentityPolicy)
+		d, m := drawPolicy(t, IdentityPolicy)
 		q.Identity, ref.identity = append(q.Identity, d), append(ref.identity, m)
 	}
 	if rapid.IntRange(0, 3).Draw(t, "boundary") == 0 {
 		q.Bounded = true
-		q.Boundary, ref.boundary = policy1(t, IdentityPolicy)
+		q.Boundary, ref.boundary = drawPolicy(t, IdentityPolicy)
 	}
 	if rapid.IntRange(0, 3).Draw(t, "session") == 0 {
 		q.HasSession, ref.hasSession = true, true
-		d, m := policy1(t, IdentityPolicy)
+		d, m := drawPolicy(t, IdentityPolicy)
 		q.Session, ref.session = []*Document{d}, []map[string]any{m}
 	}
 	if rapid.IntRange(0, 3).Draw(t, "grant") == 0 {
@@ -145,7 +145,8 @@ func agree(t *draw, requests int) {
 	for range requests {
 		ref.caller = rapid.SampledFrom(callers).Draw(t, "caller")
 		ref.action = pick(t, []string{"kms:Encrypt", "kms:Decrypt", "KMS:encrypt", "iam:GetUser"})
-		ref.resource, ref.owner, ref.keys = pick(t, realResources), pick(t, []string{account, account, other}), context1(t)
+		ref.resource, ref.owner, ref.keys = pick(t, realResources), pick(t, []string{account, account, other}),
+			drawContext(t)
 		q.Request = Request{Action: ref.action, Resource: ref.resource, Caller: ref.caller, Context: ref.keys}
 		q.ResourceAccount = ref.owner
 		if got, want := Evaluate(&q).Effect, ref.decide(); got != want {
@@ -154,7 +155,8 @@ func agree(t *draw, requests int) {
 	}
 }
 
-// TestGlobAgainstReference: backtracking to the last star is as good as trying everything.
+// TestGlobAgainstReference checks that backtracking only to the last star gives the same result as an exhaustive
+// search.
 func TestGlobAgainstReference(t *testing.T) {
 	rapid.Check(t, func(t *draw) {
 		s := syntax{wildcards: true, variables: true, arn: rapid.Bool().Draw(t, "arn")}

@@ -9,17 +9,17 @@ import (
 	"time"
 )
 
-// The reference evaluator decides as Evaluate does, slowly and plainly: on decoded JSON, with
-// recursion for wildcards and nothing prepared. It shares no code with the package.
+// refQuery is the reference evaluator, a slow and simple version of Evaluate. It works on decoded JSON, matches
+// wildcards recursively and precomputes nothing. It shares no code with the package.
 
 type refQuery struct {
 	action, resource string
 	caller           Caller
 	owner            string
 	keys             keys
-	key              map[string]any // nil: none
+	key              map[string]any // nil if there is no key policy
 	identity         []map[string]any
-	boundary         map[string]any // nil: none
+	boundary         map[string]any // nil if there is no boundary
 	session          []map[string]any
 	hasSession       bool
 	grant            grant
@@ -105,11 +105,11 @@ func refList(v any) []any {
 	return []any{v}
 }
 
-// via says how the principals of a statement name the caller. A statement without any is one of an
-// identity policy.
+// via returns how the principals of a statement name the caller. A statement without principals belongs to an identity
+// policy.
 func (q *refQuery) via(s map[string]any) Via {
 	if not, ok := s["NotPrincipal"]; ok {
-		return direct(!q.spared(refPrincipals(not)))
+		return viaDirectIf(!q.spared(refPrincipals(not)))
 	}
 	is, ok := s["Principal"]
 	if !ok {
@@ -174,7 +174,7 @@ func refPrincipals(v any) []string {
 	return out
 }
 
-// truth is yes, no, or a doubt that counts for a Deny and against an Allow.
+// truth is true, false or undecided. An undecided result counts as true for a Deny and as false for an Allow.
 type truth int
 
 const (
@@ -193,7 +193,7 @@ func (t truth) not() truth {
 	return isDoubt
 }
 
-// applies reports whether the statement is about the request, apart from its principals.
+// applies reports whether the statement matches the request, ignoring its principals.
 func (q *refQuery) applies(d, s map[string]any) bool {
 	variables := d["Version"] == "2012-10-17"
 	is := func(v any, text, how string) truth {
@@ -319,7 +319,7 @@ func refCompare(op, wanted, value string, variables bool, k keys) truth {
 		_, block, err := net.ParseCIDR(wanted)
 		return truthOf(err == nil && ip != nil && block.Contains(ip))
 	}
-	return truthOf(wanted == value) // Bool and BinaryEquals, of values in their one spelling
+	return truthOf(wanted == value) // Bool and BinaryEquals; the test values have a canonical spelling.
 }
 
 func refTime(text string) (time.Time, bool) {
@@ -344,11 +344,11 @@ func refOrder(op string, order int) bool {
 	return order >= 0
 }
 
-// refToken is a character of a pattern, or a wildcard in it.
+// refToken is a character or a wildcard in a pattern.
 type refToken struct {
 	r       rune
 	wild    bool
-	segment bool // does not match a colon
+	segment bool // the wildcard does not match a colon
 }
 
 func refMatch(pattern, text, how string, variables bool, k keys) truth {

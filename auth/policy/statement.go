@@ -1,6 +1,6 @@
 package policy
 
-// covers reports whether the statement is about the action and the resource.
+// covers reports whether the statement applies to the query's action and resource.
 func (s *statement) covers(q *Query) bool {
 	q.run.spend(len(s.actions) + len(s.resources))
 	if (matchAny(s.actions, q.Action, &q.run) == yes) == s.notAction {
@@ -13,22 +13,23 @@ func (s *statement) covers(q *Query) bool {
 	case yes:
 		return !s.notResource
 	case unresolved:
-		return s.notResource && s.deny // doubt never widens what is allowed
+		return s.notResource && s.deny // An unresolved variable must never widen what is allowed.
 	}
 	return s.notResource
 }
 
-// names says how the statement names the caller.
-func (s *statement) names(q *Query) Via {
+// matchCaller returns the most direct way in which the statement's principals match the caller.
+func (s *statement) matchCaller(q *Query) Via {
 	if s.notPrincipal {
-		return direct(!s.exempts(q))
+		return viaDirectIf(!s.exempts(q))
 	}
 	best := ViaNone
 	for i := range s.principals {
-		best = max(best, s.principals[i].names(&q.Caller, s.deny))
+		best = max(best, s.principals[i].matchCaller(&q.Caller, s.deny))
 	}
-	if best == ViaDirect && q.session() && (q.Caller.Kind == User || q.Caller.Kind == Root) && !s.everyone() {
-		return ViaRole // a session made from a user is limited as one of a role is
+	if best == ViaDirect && q.hasSessionPolicies() && (q.Caller.Kind == User || q.Caller.Kind == Root) &&
+		!s.everyone() {
+		return ViaRole // A user's own session is limited in the same way as a role session.
 	}
 	return best
 }
@@ -42,10 +43,10 @@ func (s *statement) everyone() bool {
 	return false
 }
 
-// exempts reports whether a NotPrincipal of a Deny statement spares the caller. A caller is several
-// principals at once, and every one must be in the list: an account and its user, or an account, a
-// role and a session. One that has a permissions boundary is never spared
-// (reference_policies_elements_notprincipal.html and access_policies_boundaries.html).
+// exempts reports whether the NotPrincipal of a Deny statement exempts the caller. A caller is several principals at
+// once, and all of them must be listed: an account and its user, or an account, a role and a session. A caller that has
+// a permissions boundary is never exempt (see reference_policies_elements_notprincipal.html and
+// access_policies_boundaries.html).
 func (s *statement) exempts(q *Query) bool {
 	var account, role, self bool
 	for i := range s.principals {
@@ -53,7 +54,7 @@ func (s *statement) exempts(q *Query) bool {
 		if p.kind == principalEveryone {
 			return true
 		}
-		switch p.names(&q.Caller, true) {
+		switch p.matchCaller(&q.Caller, true) {
 		case ViaAccount:
 			account = true
 		case ViaRole:
@@ -71,7 +72,7 @@ func (s *statement) exempts(q *Query) bool {
 	return self
 }
 
-// holds reports whether every condition does.
+// holds reports whether all of the statement's conditions hold.
 func (s *statement) holds(e *evaluation) bool {
 	for i := range s.conditions {
 		if !s.conditions[i].holds(e, s.deny) {

@@ -6,15 +6,16 @@ import (
 	"testing"
 )
 
-// syntaxRow is a malformed document with a § before the offending token, and a part of the message.
+// syntaxRow is a test case: a malformed document with a § before the offending token, and a part of the expected
+// message.
 type syntaxRow struct {
 	kind    Kind
 	text    string
 	message string
 }
 
-// in puts statement elements into an Allow statement that is right otherwise.
-func in(elements string) string {
+// inStatement returns a document with the given elements in an otherwise valid Allow statement.
+func inStatement(elements string) string {
 	return "{\n \"Version\": \"2012-10-17\",\n \"Statement\": [{\"Effect\": \"Allow\", " + elements + "}]\n}"
 }
 
@@ -24,8 +25,8 @@ const (
 	on   = `"Resource": "*"`
 )
 
-// condition is a document with one condition.
-func withCondition(c string) string { return in(what + on + `, "Condition": {` + c + `}`) }
+// withCondition returns a document with one condition.
+func withCondition(c string) string { return inStatement(what + on + `, "Condition": {` + c + `}`) }
 
 func syntaxRows() []syntaxRow {
 	return []syntaxRow{
@@ -41,17 +42,18 @@ func syntaxRows() []syntaxRow {
 		{IdentityPolicy, "{\"Id\": \"a§\nb\"}", "not valid JSON"},
 		{IdentityPolicy, `{"Id": "§\x"}`, "not valid JSON"},
 		{IdentityPolicy, "{\"Id\": \"§\xff\"}", "not valid UTF-8"},
-		{IdentityPolicy, in(what+on) + "\n§{}", "ends before this"},
-		{IdentityPolicy, in(what+on) + " §x", "ends before this"},
-		{IdentityPolicy, in(what+on) + "§,", "ends before this"},
+		{IdentityPolicy, inStatement(what+on) + "\n§{}", "ends before this"},
+		{IdentityPolicy, inStatement(what+on) + " §x", "ends before this"},
+		{IdentityPolicy, inStatement(what+on) + "§,", "ends before this"},
 		{IdentityPolicy, "{\n  \"Version\": \"2012-10-17\",\n  §\"Version\": \"2012-10-17\"}", "is in this object twice"},
-		{IdentityPolicy, in(what + `§"Action": "kms:Encrypt", ` + on), "is in this object twice"},
+		{IdentityPolicy, inStatement(what + `§"Action": "kms:Encrypt", ` + on), "is in this object twice"},
 		{IdentityPolicy, withCondition(`"Bool": {"aws:x": "true"}, §"Bool": {}`), "is in this object twice"},
 		{IdentityPolicy, `{"Statement": [[[[[[[§[[]]]]]]]]}`, "8 levels"},
 		{IdentityPolicy, `{"Statement": [` + strings.Repeat(`1,`, 998) + `§1]}`, "1000 values"},
 		{IdentityPolicy, strings.Repeat(" ", maxText) + "§{}", "65536 bytes"},
-		{IdentityPolicy, in(`"Action": ["kms:*", §"kms:` + strings.Repeat("a?", maxWildcards) + `"], ` + on), "at most 1000 wildcards"},
-		{KeyPolicy, in(who + what + on + `, "Sid": "§Ā"`), "U+0020 to U+00FF"},
+		{IdentityPolicy, inStatement(`"Action": ["kms:*", §"kms:` + strings.Repeat("a?", maxWildcards) + `"], ` + on),
+			"at most 1000 wildcards"},
+		{KeyPolicy, inStatement(who + what + on + `, "Sid": "§Ā"`), "U+0020 to U+00FF"},
 		{KeyPolicy, "{§\v}", "U+0020 to U+00FF"},
 		{KeyPolicy, "{\"Id\": \"é§\u2028\"}", "U+0020 to U+00FF"},
 		// the document
@@ -69,80 +71,95 @@ func syntaxRows() []syntaxRow {
 		{IdentityPolicy, `{"Statement": [§"x"]}`, "A statement is an object"},
 		{IdentityPolicy, `{"Statement": {}, §"Extra": 1}`, "not an element of a policy document"},
 		// statements
-		{IdentityPolicy, in(what + on + `, §"Resources": "*"`), "not an element of a statement"},
-		{IdentityPolicy, in(what + on + `, §"effect": "Allow"`), "not an element of a statement"},
+		{IdentityPolicy, inStatement(what + on + `, §"Resources": "*"`), "not an element of a statement"},
+		{IdentityPolicy, inStatement(what + on + `, §"effect": "Allow"`), "not an element of a statement"},
 		{IdentityPolicy, `{"Statement": §{"Action": "*", "Resource": "*"}}`, "has no Effect"},
 		{IdentityPolicy, `{"Statement": {"Effect": §"allow", "Action": "*", "Resource": "*"}}`, "Effect is \"Allow\" or \"Deny\""},
 		{IdentityPolicy, `{"Statement": {"Effect": §true, "Action": "*", "Resource": "*"}}`, "Effect is a string"},
-		{IdentityPolicy, in(what + on + `, "Sid": §7`), "Sid is a string"},
-		{IdentityPolicy, in(what + on + `, "Sid": §"a b"`), "letters and digits only"},
-		{TrustPolicy, in(`"Principal": "*", "Action": "sts:AssumeRole", "Sid": §"a-b"`), "letters and digits only"},
+		{IdentityPolicy, inStatement(what + on + `, "Sid": §7`), "Sid is a string"},
+		{IdentityPolicy, inStatement(what + on + `, "Sid": §"a b"`), "letters and digits only"},
+		{TrustPolicy, inStatement(`"Principal": "*", "Action": "sts:AssumeRole", "Sid": §"a-b"`),
+			"letters and digits only"},
 		{IdentityPolicy, "{\"Statement\": [{\"Sid\": \"A\", \"Effect\": \"Allow\", \"Action\": \"*\", \"Resource\": \"*\"},\n{\"Sid\": §\"A\", \"Effect\": \"Deny\", \"Action\": \"*\", \"Resource\": \"*\"}]}", "is taken by an earlier statement"},
 		// actions
 		{IdentityPolicy, "{\"Statement\":\n  §{\"Effect\": \"Allow\", \"Resource\": \"*\"}}", "neither Action nor NotAction"},
-		{IdentityPolicy, in(what + on + `, §"NotAction": "iam:*"`), "Action or NotAction but not both"},
-		{IdentityPolicy, in(`"Action": §[], ` + on), "Action is an empty list"},
-		{IdentityPolicy, in(`"NotAction": §[], ` + on), "NotAction is an empty list"},
-		{IdentityPolicy, in(`"Action": §7, ` + on), "Action is a string or a list of strings"},
-		{IdentityPolicy, in(`"Action": ["kms:*", §null], ` + on), "Action is a string or a list of strings"},
-		{IdentityPolicy, in(`"Action": §{}, ` + on), "Action is a string or a list of strings"},
-		{IdentityPolicy, in(`"Action": §"Encrypt", ` + on), "is not an action"},
-		{IdentityPolicy, in(`"Action": §"", ` + on), "is not an action"},
-		{IdentityPolicy, in(`"Action": ["kms:Encrypt", §"k*:Decrypt"], ` + on), "no wildcard"},
-		{IdentityPolicy, in(`"Action": §":Decrypt", ` + on), "is not an action"},
-		{IdentityPolicy, in(`"Action": §"kms:", ` + on), "is not an action"},
-		{IdentityPolicy, in(`"Action": §"kms:De crypt", ` + on), "is not an action"},
-		{IdentityPolicy, in(`"Action": §"kms:${aws:username}", ` + on), "is not an action"},
-		{TrustPolicy, in(who + `"Action": §"*"`), "is not an action"},
-		{TrustPolicy, in(who + `"Action": §"kms:Encrypt"`), "actions of sts only"},
+		{IdentityPolicy, inStatement(what + on + `, §"NotAction": "iam:*"`), "Action or NotAction but not both"},
+		{IdentityPolicy, inStatement(`"Action": §[], ` + on), "Action is an empty list"},
+		{IdentityPolicy, inStatement(`"NotAction": §[], ` + on), "NotAction is an empty list"},
+		{IdentityPolicy, inStatement(`"Action": §7, ` + on), "Action is a string or a list of strings"},
+		{IdentityPolicy, inStatement(`"Action": ["kms:*", §null], ` + on), "Action is a string or a list of strings"},
+		{IdentityPolicy, inStatement(`"Action": §{}, ` + on), "Action is a string or a list of strings"},
+		{IdentityPolicy, inStatement(`"Action": §"Encrypt", ` + on), "is not an action"},
+		{IdentityPolicy, inStatement(`"Action": §"", ` + on), "is not an action"},
+		{IdentityPolicy, inStatement(`"Action": ["kms:Encrypt", §"k*:Decrypt"], ` + on), "no wildcard"},
+		{IdentityPolicy, inStatement(`"Action": §":Decrypt", ` + on), "is not an action"},
+		{IdentityPolicy, inStatement(`"Action": §"kms:", ` + on), "is not an action"},
+		{IdentityPolicy, inStatement(`"Action": §"kms:De crypt", ` + on), "is not an action"},
+		{IdentityPolicy, inStatement(`"Action": §"kms:${aws:username}", ` + on), "is not an action"},
+		{TrustPolicy, inStatement(who + `"Action": §"*"`), "is not an action"},
+		{TrustPolicy, inStatement(who + `"Action": §"kms:Encrypt"`), "actions of sts only"},
 		// resources
 		{IdentityPolicy, `{"Statement": §{"Effect": "Allow", "Action": "*"}}`, "neither Resource nor NotResource"},
 		{KeyPolicy, `{"Statement": §{"Effect": "Allow", "Principal": "*", "Action": "*"}}`, "neither Resource nor NotResource"},
-		{IdentityPolicy, in(what + on + `, §"NotResource": "*"`), "Resource or NotResource but not both"},
-		{IdentityPolicy, in(what + `"Resource": §[]`), "Resource is an empty list"},
-		{IdentityPolicy, in(what + `"Resource": [§7]`), "Resource is a string or a list of strings"},
-		{IdentityPolicy, in(what + `"Resource": §"key/1"`), "is not a resource"},
-		{IdentityPolicy, in(what + `"Resource": ["*", §"arn:aws:kms"]`), "is not a resource"},
-		{IdentityPolicy, in(what + `"Resource": §"**"`), "is not a resource"},
-		{IdentityPolicy, in(what + `"Resource": §"arn:aws:kms:${aws:RequestedRegion}:111122223333:key/x"`), "after the fifth colon"},
-		{IdentityPolicy, in(what + `"Resource": §"arn:aws:iam::111122223333:user/${aws:username"`), "closing"},
-		{IdentityPolicy, in(what + `"Resource": §"arn:aws:iam::111122223333:user/${}"`), "names a condition key"},
-		{IdentityPolicy, in(what + `"Resource": §"arn:aws:iam::111122223333:user/${aws:username, nobody}"`), "single quotes"},
-		{IdentityPolicy, in(what + `"Resource": §"arn:aws:iam::111122223333:user/${aws:username, 'nobody}"`), "single quote"},
-		{IdentityPolicy, in(what + `"Resource": §"arn:aws:iam::111122223333:user/` + strings.Repeat("${aws:username}", 17) + `"`), "at most 16"},
-		{TrustPolicy, in(who + `"Action": "sts:AssumeRole", §"Resource": "*"`), "has no Resource"},
-		{TrustPolicy, in(who + `"Action": "sts:AssumeRole", §"NotResource": "*"`), "has no NotResource"},
+		{IdentityPolicy, inStatement(what + on + `, §"NotResource": "*"`), "Resource or NotResource but not both"},
+		{IdentityPolicy, inStatement(what + `"Resource": §[]`), "Resource is an empty list"},
+		{IdentityPolicy, inStatement(what + `"Resource": [§7]`), "Resource is a string or a list of strings"},
+		{IdentityPolicy, inStatement(what + `"Resource": §"key/1"`), "is not a resource"},
+		{IdentityPolicy, inStatement(what + `"Resource": ["*", §"arn:aws:kms"]`), "is not a resource"},
+		{IdentityPolicy, inStatement(what + `"Resource": §"**"`), "is not a resource"},
+		{IdentityPolicy, inStatement(what + `"Resource": §"arn:aws:kms:${aws:RequestedRegion}:111122223333:key/x"`),
+			"after the fifth colon"},
+		{IdentityPolicy, inStatement(what + `"Resource": §"arn:aws:iam::111122223333:user/${aws:username"`), "closing"},
+		{IdentityPolicy, inStatement(what + `"Resource": §"arn:aws:iam::111122223333:user/${}"`),
+			"names a condition key"},
+		{IdentityPolicy, inStatement(what + `"Resource": §"arn:aws:iam::111122223333:user/${aws:username, nobody}"`),
+			"single quotes"},
+		{IdentityPolicy, inStatement(what + `"Resource": §"arn:aws:iam::111122223333:user/${aws:username, 'nobody}"`),
+			"single quote"},
+		{IdentityPolicy, inStatement(what + `"Resource": §"arn:aws:iam::111122223333:user/` +
+			strings.Repeat("${aws:username}", 17) + `"`), "at most 16"},
+		{TrustPolicy, inStatement(who + `"Action": "sts:AssumeRole", §"Resource": "*"`), "has no Resource"},
+		{TrustPolicy, inStatement(who + `"Action": "sts:AssumeRole", §"NotResource": "*"`), "has no NotResource"},
 		// principals
 		{KeyPolicy, `{"Statement": §{"Effect": "Allow", "Action": "*", "Resource": "*"}}`, "neither Principal nor NotPrincipal"},
-		{IdentityPolicy, in(`§"Principal": "*", ` + what + on), "has no Principal"},
-		{IdentityPolicy, in(`§"NotPrincipal": "*", ` + what + on), "has no NotPrincipal"},
-		{KeyPolicy, in(`§"NotPrincipal": "*", ` + what + on), "NotPrincipal with Allow"},
+		{IdentityPolicy, inStatement(`§"Principal": "*", ` + what + on), "has no Principal"},
+		{IdentityPolicy, inStatement(`§"NotPrincipal": "*", ` + what + on), "has no NotPrincipal"},
+		{KeyPolicy, inStatement(`§"NotPrincipal": "*", ` + what + on), "NotPrincipal with Allow"},
 		{KeyPolicy, `{"Statement": {"Effect": "Deny", "Principal": "*", §"NotPrincipal": "*", "Action": "*", "Resource": "*"}}`, "but not both"},
 		{TrustPolicy, `{"Statement": {"Effect": "Deny", §"NotPrincipal": "*", "Action": "sts:*"}}`, "has no NotPrincipal"},
-		{KeyPolicy, in(`"Principal": §"` + aliceARN + `", ` + what + on), "Principal is \"*\" or an object"},
-		{KeyPolicy, in(`"Principal": §["*"], ` + what + on), "Principal is \"*\" or an object"},
-		{KeyPolicy, in(`"Principal": §{}, ` + what + on), "Principal is \"*\" or an object"},
-		{KeyPolicy, in(`"Principal": {§"User": "x"}, ` + what + on), "not a type of principal"},
-		{KeyPolicy, in(`"Principal": {§"aws": "*"}, ` + what + on), "not a type of principal"},
-		{KeyPolicy, in(`"Principal": {§"CanonicalUser": "x"}, ` + what + on), "CanonicalUser"},
-		{KeyPolicy, in(`"Principal": {§"Federated": "x"}, ` + what + on), "no Federated principal"},
-		{KeyPolicy, in(`"Principal": {"AWS": §[]}, ` + what + on), "AWS is an empty list"},
-		{KeyPolicy, in(`"Principal": {"AWS": §111122223333}, ` + what + on), "AWS is a string or a list of strings"},
-		{KeyPolicy, in(`"Principal": {"AWS": §"11112222333"}, ` + what + on), "is not a principal"},
-		{KeyPolicy, in(`"Principal": {"AWS": §""}, ` + what + on), "is named in full"},
-		{KeyPolicy, in(`"Principal": {"AWS": §"arn:aws:iam::111122223333:user/*"}, ` + what + on), "is named in full"},
-		{KeyPolicy, in(`"Principal": {"AWS": ["*", §"arn:aws:sts::111122223333:assumed-role/app/*"]}, ` + what + on), "is named in full"},
-		{KeyPolicy, in(`"Principal": {"AWS": §"arn:aws:iam::111122223333:group/x"}, ` + what + on), "is not a principal"},
-		{KeyPolicy, in(`"Principal": {"AWS": §"arn:aws:iam::111122223333:user/"}, ` + what + on), "is not a principal"},
-		{KeyPolicy, in(`"Principal": {"AWS": §"arn:aws:iam:us-east-1:111122223333:user/x"}, ` + what + on), "is not a principal"},
-		{KeyPolicy, in(`"Principal": {"AWS": §"arn:aws:iam::1111:user/x"}, ` + what + on), "is not a principal"},
-		{KeyPolicy, in(`"Principal": {"AWS": §"arn:aws:sts::111122223333:assumed-role/app"}, ` + what + on), "is not a principal"},
-		{KeyPolicy, in(`"Principal": {"AWS": §"AIDACKCEVSQ6C2EXAMPLE"}, ` + what + on), "is not a principal"},
-		{KeyPolicy, in(`"Principal": {"Service": §"*"}, ` + what + on), "is named in full"},
-		{KeyPolicy, in(`"Principal": {"Service": §"backup"}, ` + what + on), "is not a service principal"},
-		{TrustPolicy, in(`"Principal": {"Federated": §"*"}, "Action": "sts:AssumeRoleWithWebIdentity"`), "is named in full"},
+		{KeyPolicy, inStatement(`"Principal": §"` + aliceARN + `", ` + what + on), "Principal is \"*\" or an object"},
+		{KeyPolicy, inStatement(`"Principal": §["*"], ` + what + on), "Principal is \"*\" or an object"},
+		{KeyPolicy, inStatement(`"Principal": §{}, ` + what + on), "Principal is \"*\" or an object"},
+		{KeyPolicy, inStatement(`"Principal": {§"User": "x"}, ` + what + on), "not a type of principal"},
+		{KeyPolicy, inStatement(`"Principal": {§"aws": "*"}, ` + what + on), "not a type of principal"},
+		{KeyPolicy, inStatement(`"Principal": {§"CanonicalUser": "x"}, ` + what + on), "CanonicalUser"},
+		{KeyPolicy, inStatement(`"Principal": {§"Federated": "x"}, ` + what + on), "no Federated principal"},
+		{KeyPolicy, inStatement(`"Principal": {"AWS": §[]}, ` + what + on), "AWS is an empty list"},
+		{KeyPolicy, inStatement(`"Principal": {"AWS": §111122223333}, ` + what + on),
+			"AWS is a string or a list of strings"},
+		{KeyPolicy, inStatement(`"Principal": {"AWS": §"11112222333"}, ` + what + on), "is not a principal"},
+		{KeyPolicy, inStatement(`"Principal": {"AWS": §""}, ` + what + on), "is named in full"},
+		{KeyPolicy, inStatement(`"Principal": {"AWS": §"arn:aws:iam::111122223333:user/*"}, ` + what + on),
+			"is named in full"},
+		{KeyPolicy, inStatement(`"Principal": {"AWS": ["*", §"arn:aws:sts::111122223333:assumed-role/app/*"]}, ` +
+			what + on), "is named in full"},
+		{KeyPolicy, inStatement(`"Principal": {"AWS": §"arn:aws:iam::111122223333:group/x"}, ` + what + on),
+			"is not a principal"},
+		{KeyPolicy, inStatement(`"Principal": {"AWS": §"arn:aws:iam::111122223333:user/"}, ` + what + on),
+			"is not a principal"},
+		{KeyPolicy, inStatement(`"Principal": {"AWS": §"arn:aws:iam:us-east-1:111122223333:user/x"}, ` + what + on),
+			"is not a principal"},
+		{KeyPolicy, inStatement(`"Principal": {"AWS": §"arn:aws:iam::1111:user/x"}, ` + what + on),
+			"is not a principal"},
+		{KeyPolicy, inStatement(`"Principal": {"AWS": §"arn:aws:sts::111122223333:assumed-role/app"}, ` + what + on),
+			"is not a principal"},
+		{KeyPolicy, inStatement(`"Principal": {"AWS": §"AIDACKCEVSQ6C2EXAMPLE"}, ` + what + on), "is not a principal"},
+		{KeyPolicy, inStatement(`"Principal": {"Service": §"*"}, ` + what + on), "is named in full"},
+		{KeyPolicy, inStatement(`"Principal": {"Service": §"backup"}, ` + what + on), "is not a service principal"},
+		{TrustPolicy, inStatement(`"Principal": {"Federated": §"*"}, "Action": "sts:AssumeRoleWithWebIdentity"`),
+			"is named in full"},
 		// conditions
-		{IdentityPolicy, in(what + on + `, "Condition": §[]`), "Condition is an object"},
+		{IdentityPolicy, inStatement(what + on + `, "Condition": §[]`), "Condition is an object"},
 		{IdentityPolicy, withCondition(`§"StringIs": {"aws:x": "a"}`), "is not a condition operator"},
 		{IdentityPolicy, withCondition(`§"ForSomeValues:StringEquals": {"aws:x": "a"}`), "is not a condition operator"},
 		{IdentityPolicy, withCondition(`§"NullIfExists": {"aws:x": "true"}`), "is not a condition operator"},
@@ -205,7 +222,7 @@ func TestSyntaxErrorText(t *testing.T) {
 	}
 }
 
-// TestParseAccepts: what the grammar leaves open.
+// TestParseAccepts checks that Parse accepts the variations that the grammar allows.
 func TestParseAccepts(t *testing.T) {
 	for _, row := range []struct {
 		kind Kind

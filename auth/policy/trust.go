@@ -1,6 +1,6 @@
 package policy
 
-// Names reports whether a statement of a trust policy could allow the action to the caller, whatever its conditions.
+// Names reports whether some statement of a trust policy would allow the caller the action if conditions were ignored.
 func Names(d *Document, r *Request) bool {
 	if d == nil || d.kind != TrustPolicy || !r.Caller.complete() {
 		return false
@@ -8,39 +8,40 @@ func Names(d *Document, r *Request) bool {
 	q := Query{Request: *r}
 	q.run.begin(r.Context, nil)
 	for i := range d.statements {
-		if s := &d.statements[i]; !s.deny && s.covers(&q) && s.names(&q) != ViaNone {
+		if s := &d.statements[i]; !s.deny && s.covers(&q) && s.matchCaller(&q) != ViaNone {
 			return true
 		}
 	}
 	return false
 }
 
-// EvaluateTrust decides on the trust policy of a role alone. An allowed decision says in Via how
-// the policy names the caller. With ViaDirect or ViaRole in one account nothing else is needed.
-// With ViaAccount, or for a caller of another account who is no root user, an identity policy of
-// the caller must allow the action on the role too: Evaluate decides both when the trust policy is
-// the query's KeyPolicy.
+// EvaluateTrust evaluates a role's trust policy by itself. If the decision allows the request, its Via says how the
+// policy matches the caller.
+//
+// Within one account, ViaDirect or ViaRole is sufficient. With ViaAccount, or for a caller from another account that is
+// not a root user, an identity policy of the caller must also allow the action on the role. Evaluate checks both when
+// the trust policy is passed as the query's KeyPolicy.
 func EvaluateTrust(d *Document, r *Request) Decision {
 	if r.Action == "" || !r.Caller.complete() {
-		return implicit(FromNothing, MalformedQuery)
+		return implicitDeny(FromNothing, MalformedQuery)
 	}
 	if d == nil || d.kind != TrustPolicy {
-		return implicit(FromTrustPolicy, UnreadablePolicy)
+		return implicitDeny(FromTrustPolicy, UnreadablePolicy)
 	}
 	q := Query{Request: *r}
 	q.run.begin(r.Context, nil)
 	deny := d.find(&q, true)
 	i, via := -1, ViaNone
 	if deny < 0 {
-		i, via = d.admits(&q)
+		i, via = d.bestAllow(&q)
 	}
 	switch {
-	case q.run.over():
-		return implicit(FromNothing, TooMuchWork)
+	case q.run.exhausted():
+		return implicitDeny(FromNothing, TooMuchWork)
 	case deny >= 0:
-		return explicit(FromTrustPolicy, d, deny)
+		return explicitDeny(FromTrustPolicy, d, deny)
 	case via == ViaNone:
-		return implicit(FromTrustPolicy, TrustSilent)
+		return implicitDeny(FromTrustPolicy, TrustSilent)
 	}
 	reason := TrustAllows
 	if via == ViaAccount {

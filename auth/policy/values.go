@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// comparison says whether an order of request and policy value (-1, 0, 1) is wanted.
+// comparison reports whether an operator accepts the result (-1, 0 or 1) of comparing a request value with a policy
+// value.
 type comparison func(order int) bool
 
 func equal(order int) bool          { return order == 0 }
@@ -19,10 +20,10 @@ func greaterOrEqual(order int) bool { return order >= 0 }
 
 type textTest []pattern
 
-func (t textTest) match(value string, e *evaluation) answer { return matchAny(t, value, e) }
+func (t textTest) match(value string, e *evaluation) matchResult { return matchAny(t, value, e) }
 
-func texts(s syntax) func(*compiler, []node) test {
-	return func(c *compiler, values []node) test {
+func compileTexts(s syntax) func(*compiler, []node) valueMatcher {
+	return func(c *compiler, values []node) valueMatcher {
 		s := s
 		s.variables = c.variables
 		t := make(textTest, len(values))
@@ -33,7 +34,7 @@ func texts(s syntax) func(*compiler, []node) test {
 	}
 }
 
-// number is a decimal. Whole numbers are compared exactly, others as floats.
+// number is a decimal number. Integers are compared exactly, and other numbers as floats.
 type number struct {
 	whole int64
 	float float64
@@ -44,7 +45,7 @@ func parseNumber(text string) (number, bool) {
 	if i, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return number{whole: i, float: float64(i), exact: true}, true
 	}
-	// ParseFloat also takes hexadecimal, underscores, infinities and NaN, which are no decimals.
+	// ParseFloat also accepts hexadecimal, underscores, infinities and NaN, which are not decimal numbers.
 	if text == "" || strings.Trim(text, "0123456789+-.eE") != "" {
 		return number{}, false
 	}
@@ -71,7 +72,7 @@ func (n number) compare(m number) int {
 	return 0
 }
 
-// orderedTest compares a value with those of a condition that have an order: numbers or times.
+// orderedTest compares a request value with a condition's values of an ordered type, such as numbers or times.
 type orderedTest[T any] struct {
 	parse   func(string) (T, bool)
 	compare func(a, b T) int
@@ -79,7 +80,7 @@ type orderedTest[T any] struct {
 	values  []T
 }
 
-func (t *orderedTest[T]) match(value string, _ *evaluation) answer {
+func (t *orderedTest[T]) match(value string, _ *evaluation) matchResult {
 	given, ok := t.parse(value)
 	if !ok {
 		return no
@@ -92,9 +93,10 @@ func (t *orderedTest[T]) match(value string, _ *evaluation) answer {
 	return no
 }
 
-// ordered compiles an orderedTest. problem says what is wrong with a value that does not parse.
-func ordered[T any](parse func(string) (T, bool), compare func(a, b T) int, wanted comparison, problem string) func(*compiler, []node) test {
-	return func(c *compiler, values []node) test {
+// ordered returns a function that compiles an orderedTest. problem is the error text for a value that does not parse.
+func ordered[T any](parse func(string) (T, bool), compare func(a, b T) int, wanted comparison,
+	problem string) func(*compiler, []node) valueMatcher {
+	return func(c *compiler, values []node) valueMatcher {
 		t := &orderedTest[T]{parse: parse, compare: compare, wanted: wanted}
 		for i := range values {
 			v, ok := parse(values[i].text)
@@ -107,12 +109,12 @@ func ordered[T any](parse func(string) (T, bool), compare func(a, b T) int, want
 	}
 }
 
-func numbers(wanted comparison) func(*compiler, []node) test {
+func compileNumbers(wanted comparison) func(*compiler, []node) valueMatcher {
 	return ordered(parseNumber, number.compare, wanted, " is not a number, which this operator compares.")
 }
 
-// parseDate reads epoch seconds or the W3C profile of ISO 8601: a year, a month, a day, or a day
-// and a time with seconds or without and a zone. Four digits are a year.
+// parseDate parses epoch seconds or the W3C profile of ISO 8601: a year, a month, a day, or a day with a time and a
+// zone, where seconds are optional. A four-digit number is a year.
 func parseDate(text string) (time.Time, bool) {
 	if len(text) != 4 && text != "" && strings.Trim(text, "0123456789") == "" {
 		seconds, err := strconv.ParseInt(text, 10, 64)
@@ -130,7 +132,7 @@ func parseDate(text string) (time.Time, bool) {
 	return t, err == nil && !strings.Contains(text, ",")
 }
 
-func dates(wanted comparison) func(*compiler, []node) test {
+func compileDates(wanted comparison) func(*compiler, []node) valueMatcher {
 	return ordered(parseDate, time.Time.Compare, wanted,
 		" is not a time: write it as 2026-01-31T12:00:00Z or in seconds since 1970.")
 }
@@ -141,7 +143,7 @@ func parseBool(text string) (value, ok bool) {
 
 type boolTest []bool
 
-func (t boolTest) match(value string, _ *evaluation) answer {
+func (t boolTest) match(value string, _ *evaluation) matchResult {
 	b, ok := parseBool(value)
 	if !ok {
 		return no
@@ -154,7 +156,7 @@ func (t boolTest) match(value string, _ *evaluation) answer {
 	return no
 }
 
-func booleans(c *compiler, values []node) test {
+func compileBooleans(c *compiler, values []node) valueMatcher {
 	t := make(boolTest, len(values))
 	for i := range values {
 		t[i] = c.boolean(&values[i])
@@ -162,10 +164,10 @@ func booleans(c *compiler, values []node) test {
 	return t
 }
 
-// binaryTest holds standard base64 in its one spelling.
+// binaryTest holds a condition's values in canonical standard base64.
 type binaryTest []string
 
-func (t binaryTest) match(value string, _ *evaluation) answer {
+func (t binaryTest) match(value string, _ *evaluation) matchResult {
 	for _, v := range t {
 		if v == value {
 			return yes
@@ -174,7 +176,7 @@ func (t binaryTest) match(value string, _ *evaluation) answer {
 	return no
 }
 
-func binaries(c *compiler, values []node) test {
+func compileBinaries(c *compiler, values []node) valueMatcher {
 	t := make(binaryTest, len(values))
 	for i := range values {
 		raw, err := base64.StdEncoding.DecodeString(values[i].text)
@@ -188,7 +190,7 @@ func binaries(c *compiler, values []node) test {
 
 type addressTest []netip.Prefix
 
-func (t addressTest) match(value string, _ *evaluation) answer {
+func (t addressTest) match(value string, _ *evaluation) matchResult {
 	address, err := netip.ParseAddr(value)
 	if err != nil {
 		return no
@@ -202,7 +204,7 @@ func (t addressTest) match(value string, _ *evaluation) answer {
 	return no
 }
 
-func addresses(c *compiler, values []node) test {
+func compileAddresses(c *compiler, values []node) valueMatcher {
 	t := make(addressTest, len(values))
 	for i := range values {
 		prefix, err := netip.ParsePrefix(values[i].text)

@@ -1,41 +1,41 @@
 package policy
 
-// MaxWork is what the evaluations for one request may cost, which is a few milliseconds. Policies of ordinary statements, as many and
-// as long as a caller can have, take a fifth of it; see BenchmarkEvaluateFull.
+// MaxWork is the budget for all policy evaluations of one request, and corresponds to a few milliseconds. The largest
+// set of ordinary policies that a caller can have uses a fifth of it; see BenchmarkEvaluateFull.
 const MaxWork Work = 400_000
 
-// Work is what evaluations may still cost, in units of about ten nanoseconds: one for each value that is compared, more for what
-// is looked up or searched. Below 0 it is used up.
+// Work is a remaining budget for policy evaluation, in units of about ten nanoseconds. Comparing a value costs one
+// unit, and lookups and searches cost more. A negative budget is exhausted.
 type Work int
 
-// The prices of what costs more than a comparison.
+// Costs of the operations that are more expensive than a comparison.
 const (
-	lookupWork = 8  // of a condition key, and one for each byte of its author's part
-	nameWork   = 8  // bytes of a condition key's name for one unit
-	searchWork = 2  // bytes that are searched, or compared without case, for one unit
-	equalWork  = 64 // bytes that are compared at one place for one unit
+	lookupWork = 8  // cost of a condition key lookup, plus one per byte of the author-chosen part
+	nameWork   = 8  // bytes of a condition key's name per unit
+	searchWork = 2  // bytes searched, or compared ignoring case, per unit
+	equalWork  = 64 // bytes compared at a fixed position per unit
 )
 
-// evaluation is what the evaluation of a query works in.
+// evaluation holds the working state for evaluating one query.
 type evaluation struct {
 	context Context
 	left    Work
 
-	// What the policies of the caller said when they were first asked: the key policy and a grant may both need their word, and
-	// each document is evaluated once.
-	given struct { // by the identity policies
+	// The following fields cache the results of the caller's own policies. Both the key policy and a grant may depend
+	// on those results, and each document is evaluated only once.
+	identityResult struct { // result of the identity policies
 		asked     bool
-		document  *Document // nil: none allows
+		document  *Document // the document that allows the request; nil if none does
 		statement int
 	}
-	limit struct { // of the boundary and the session policies
+	limitResult struct { // result of the permissions boundary and the session policies
 		asked  bool
-		source Source // FromNothing: they allow
+		source Source // FromNothing if they allow the request
 		reason Reason
 	}
 }
 
-// begin takes the context of a query and what it may cost.
+// begin resets e for a query with the given context and budget. A nil budget means MaxWork.
 func (e *evaluation) begin(ctx Context, work *Work) {
 	*e = evaluation{context: ctx, left: MaxWork}
 	if work != nil {
@@ -43,7 +43,7 @@ func (e *evaluation) begin(ctx Context, work *Work) {
 	}
 }
 
-// lookUp returns the values of a condition key that has some.
+// lookUp returns the values of a condition key, and reports whether it has any.
 func (e *evaluation) lookUp(name, sub string) (Values, bool) {
 	e.spend(lookupWork + len(sub) + len(name)/nameWork)
 	if e.context == nil {
@@ -55,5 +55,5 @@ func (e *evaluation) lookUp(name, sub string) (Values, bool) {
 
 func (e *evaluation) spend(n int) { e.left -= Work(n) }
 
-// over reports whether the work is used up. Whatever was found until then does not count.
-func (e *evaluation) over() bool { return e.left < 0 }
+// exhausted reports whether the budget is used up. If it is, all results so far must be discarded.
+func (e *evaluation) exhausted() bool { return e.left < 0 }

@@ -6,10 +6,11 @@ import (
 	"testing"
 )
 
-// mostPolicies and policySize are the most policies that one caller can have, and their length: ten groups with nine each.
+// maxPolicies is the number of policies that one caller can have (ten groups with nine each), and policySize is their
+// maximum length.
 const (
-	mostPolicies = 90
-	policySize   = 6144
+	maxPolicies = 90
+	policySize  = 6144
 )
 
 // pairs is the encryption context of a request.
@@ -26,8 +27,9 @@ func (p pairs) Lookup(name, sub string) (Values, bool) {
 	return Values{}, false
 }
 
-// filled returns a policy of the greatest length: as many of the parts as fit between head and tail. The part's %d is its number.
-func filled(tb testing.TB, head, part, tail string) *Document {
+// maxLengthPolicy returns a policy of maximum length, with as many copies of part as fit between head and tail. The %d
+// in part is replaced by the copy's number.
+func maxLengthPolicy(tb testing.TB, head, part, tail string) *Document {
 	tb.Helper()
 	var b strings.Builder
 	b.WriteString(head)
@@ -48,22 +50,24 @@ func filled(tb testing.TB, head, part, tail string) *Document {
 	return parse(tb, IdentityPolicy, b.String())
 }
 
-// hostile returns a query whose policies compare a long value with as many of the same values as fit.
-func hostile(tb testing.TB, value string) *Query {
+// hostileQuery returns a query whose policies compare a long context value with as many copies of value as fit.
+func hostileQuery(tb testing.TB, value string) *Query {
 	tb.Helper()
 	q := benchQuery(tb)
 	q.KeyPolicy = keyPolicy(tb, allowTo(rootARN))
 	q.Identity = nil
-	d := filled(tb, `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*","Condition":{"StringLike":{"kms:EncryptionContext:x":[`,
+	d := maxLengthPolicy(tb,
+		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*","Condition":{`+
+			`"StringLike":{"kms:EncryptionContext:x":[`,
 		`"`+value+`"`, `]}}}]}`)
-	for range mostPolicies {
+	for range maxPolicies {
 		q.Identity = append(q.Identity, d)
 	}
-	q.Context = pairs{"x": strings.Repeat("a", 5400), "d": strings.Repeat("a", 2700)} // together 8 KB
+	q.Context = pairs{"x": strings.Repeat("a", 5400), "d": strings.Repeat("a", 2700)} // 8 KB in total
 	return q
 }
 
-// hostileValues do not match, and tell so late.
+// hostileValues are patterns that fail to match only after a lot of work.
 var hostileValues = map[string]string{
 	"end":       "*${kms:EncryptionContext:d}b",
 	"middle":    "*${kms:EncryptionContext:d}b*",
@@ -74,11 +78,15 @@ var hostileValues = map[string]string{
 	"whole":     "${kms:EncryptionContext:d}${kms:EncryptionContext:d}b",
 }
 
-// ordinary returns a query with as many policies as the hostile one has, full of ordinary statements of which none allows.
-func ordinary(tb testing.TB) *Query {
+// ordinaryQuery returns a query with as many policies as hostileQuery, filled with ordinary statements that do not
+// allow the request.
+func ordinaryQuery(tb testing.TB) *Query {
 	tb.Helper()
-	q := hostile(tb, "none of them")
-	d := filled(tb, `{"Version":"2012-10-17","Statement":[`, `{"Sid":"S%d","Effect":"Allow","Action":["kms:Encrypt","kms:GenerateDataKey*"],"Resource":"arn:aws:kms:*:111122223333:key/*","Condition":{"StringEquals":{"kms:EncryptionContext:App":"${aws:PrincipalTag/app}"}}}`, `]}`)
+	q := hostileQuery(tb, "none of them")
+	d := maxLengthPolicy(tb, `{"Version":"2012-10-17","Statement":[`,
+		`{"Sid":"S%d","Effect":"Allow","Action":["kms:Encrypt","kms:GenerateDataKey*"],`+
+			`"Resource":"arn:aws:kms:*:111122223333:key/*","Condition":{"StringEquals":{`+
+			`"kms:EncryptionContext:App":"${aws:PrincipalTag/app}"}}}`, `]}`)
 	for i := range q.Identity {
 		q.Identity[i] = d
 	}
@@ -86,11 +94,12 @@ func ordinary(tb testing.TB) *Query {
 	return q
 }
 
-// A decision ends soon after its work is used up, whatever the policies are, and denies.
+// TestWorkIsBounded checks that an evaluation denies and stops soon after its work budget is used up, whatever the
+// policies are.
 func TestWorkIsBounded(t *testing.T) {
 	over := 0
 	for name, value := range hostileValues {
-		q := hostile(t, value)
+		q := hostileQuery(t, value)
 		left := MaxWork
 		q.Work = &left
 		d := Evaluate(q)
@@ -106,7 +115,8 @@ func TestWorkIsBounded(t *testing.T) {
 	}
 }
 
-// What was not looked at might deny: an Allow that was found before the work was used up does not count.
+// TestTooMuchWorkDenies checks that an Allow found before the budget ran out does not count, because an unexamined
+// statement might deny.
 func TestTooMuchWorkDenies(t *testing.T) {
 	for _, left := range []Work{0, 5, 40} {
 		q := benchQuery(t)
@@ -122,9 +132,9 @@ func TestTooMuchWorkDenies(t *testing.T) {
 	}
 }
 
-// Ordinary policies have room, as many and as long as they can be.
+// TestOrdinaryPoliciesHaveRoom checks that the maximum number and size of ordinary policies fit in the work budget.
 func TestOrdinaryPoliciesHaveRoom(t *testing.T) {
-	q := ordinary(t)
+	q := ordinaryQuery(t)
 	left := MaxWork
 	q.Work = &left
 	if d := Evaluate(q); d.Reason != DelegatedButIdentitySilent || left < MaxWork*3/4 {
@@ -132,7 +142,7 @@ func TestOrdinaryPoliciesHaveRoom(t *testing.T) {
 	}
 }
 
-// Twice the text is twice the work: nothing is tried again for each place of it.
+// TestMatchingIsLinear checks that the work of matching grows linearly with the length of the text.
 func TestMatchingIsLinear(t *testing.T) {
 	for _, value := range []string{"*${kms:EncryptionContext:d}b", "*${kms:EncryptionContext:d}b*", "*a*a*a*a*b*", "*aaaaaaaaaaaaaaaaaaaaaaaab*"} {
 		work := func(n int) Work {
@@ -154,17 +164,18 @@ func TestMatchingIsLinear(t *testing.T) {
 	}
 }
 
-// counting counts how often a key is asked for.
-type counting struct{ asked int }
+// countingContext counts the lookups of one condition key.
+type countingContext struct{ asked int }
 
-func (c *counting) Lookup(name, _ string) (Values, bool) {
+func (c *countingContext) Lookup(name, _ string) (Values, bool) {
 	if name == "aws:counted" {
 		c.asked++
 	}
 	return Values{}, false
 }
 
-// A key policy and a grant that both leave it to the caller's account do not ask its policies twice.
+// TestEachDocumentIsEvaluatedOnce checks that the caller's policies are evaluated only once if both a key policy and a
+// grant delegate to the account.
 func TestEachDocumentIsEvaluatedOnce(t *testing.T) {
 	silent := identity(t, `{"Effect":"Allow","Action":"*","Resource":"*","Condition":{"StringEquals":{"aws:counted":"x"}}}`)
 	for name, q := range map[string]*Query{
@@ -172,7 +183,7 @@ func TestEachDocumentIsEvaluatedOnce(t *testing.T) {
 		"boundary": {Identity: []*Document{identity(t, allowKMS)}, Bounded: true, Boundary: silent},
 		"session":  {Identity: []*Document{identity(t, allowKMS)}, HasSession: true, Session: []*Document{silent}},
 	} {
-		c := &counting{}
+		c := &countingContext{}
 		q.Request = Request{Action: "kms:Encrypt", Resource: keyARN, Caller: alice, Context: c}
 		q.ResourceAccount, q.KeyPolicy, q.Grants = account, keyPolicy(t, allowTo(rootARN)), grant{"g", ViaAccount}
 		if d := Evaluate(q); d.Allow() || c.asked != 1 {
@@ -181,11 +192,12 @@ func TestEachDocumentIsEvaluatedOnce(t *testing.T) {
 	}
 }
 
-// BenchmarkEvaluateFull is the most policies that a caller can have, ordinary ones and such as are made to take long.
+// BenchmarkEvaluateFull measures the maximum number of policies that a caller can have, both ordinary and deliberately
+// slow ones.
 func BenchmarkEvaluateFull(b *testing.B) {
-	queries := map[string]*Query{"ordinary": ordinary(b)}
+	queries := map[string]*Query{"ordinary": ordinaryQuery(b)}
 	for name, value := range hostileValues {
-		queries["hostile/"+name] = hostile(b, value)
+		queries["hostile/"+name] = hostileQuery(b, value)
 	}
 	for name, q := range queries {
 		b.Run(name, func(b *testing.B) {

@@ -8,23 +8,24 @@ import (
 	"strings"
 )
 
-// authorization is an Authorization header taken apart.
+// authorization is a parsed Authorization header.
 type authorization struct {
 	credential    string
-	signedHeaders string // well-formed: see checkNames
+	signedHeaders string // validated by checkNames
 	signature     [32]byte
 }
 
-// parseAuthorization reads
+// parseAuthorization parses a header of the form
 //
 //	AWS4-HMAC-SHA256 Credential=ID/DATE/REGION/SERVICE/aws4_request, SignedHeaders=a;b, Signature=HEX
 //
-// The three parts may come in any order, each exactly once, and nothing else may come. h is asked
-// only whether the request has a date, which AWS reports among the missing parts.
+// Each of the three parts must appear exactly once, in any order, and no other part is allowed. h is used only to check
+// that the request has a date, because AWS reports a missing date together with the missing parts.
 func parseAuthorization(header string, h http.Header) (authorization, error) {
 	name, rest, _ := strings.Cut(header, " ")
 	if name != algorithm {
-		return authorization{}, incomplete("Unsupported AWS 'algorithm': '" + shown(name) + "' (only " + algorithm + " for now). ")
+		return authorization{}, errIncomplete("Unsupported AWS 'algorithm': '" + sanitize(name) + "' (only " +
+			algorithm + " for now). ")
 	}
 	var credential, signedHeaders, signature string
 	for more := rest != ""; more; {
@@ -33,8 +34,9 @@ func parseAuthorization(header string, h http.Header) (authorization, error) {
 		part = strings.Trim(part, " ")
 		key, value, ok := strings.Cut(part, "=")
 		if !ok {
-			return authorization{}, incomplete("Invalid key=value pair (missing equal-sign) in Authorization header " +
-				"(hashed with SHA-256 and encoded with Base64): '" + hashed(header) + "'.")
+			return authorization{}, errIncomplete(
+				"Invalid key=value pair (missing equal-sign) in Authorization header " +
+					"(hashed with SHA-256 and encoded with Base64): '" + hashHeader(header) + "'.")
 		}
 		var into *string
 		switch key {
@@ -45,10 +47,12 @@ func parseAuthorization(header string, h http.Header) (authorization, error) {
 		case "Signature":
 			into = &signature
 		default:
-			return authorization{}, incomplete("Authorization header has the unknown parameter '" + shown(key) + "'.")
+			return authorization{}, errIncomplete("Authorization header has the unknown parameter '" + sanitize(key) +
+				"'.")
 		}
 		if *into != "" || value == "" {
-			return authorization{}, incomplete("Authorization header has the parameter '" + key + "' empty or more than once.")
+			return authorization{}, errIncomplete("Authorization header has the parameter '" + key +
+				"' empty or more than once.")
 		}
 		*into = value
 	}
@@ -60,12 +64,13 @@ func parseAuthorization(header string, h http.Header) (authorization, error) {
 	}
 	a := authorization{credential: credential, signedHeaders: signedHeaders}
 	if !decodeHex(&a.signature, signature) {
-		return authorization{}, incomplete("The 'Signature' parameter of the Authorization header must have 64 lower-case hexadecimal digits.")
+		return authorization{}, errIncomplete("The 'Signature' parameter of the Authorization header must have 64 " +
+			"lower-case hexadecimal digits.")
 	}
 	return a, nil
 }
 
-// checkParts names all that is missing in one message, as AWS does.
+// checkParts reports all missing parts in a single error, as AWS does.
 func checkParts(header string, h http.Header, credential, signature, signedHeaders string) error {
 	var missing strings.Builder
 	for _, part := range [...]struct{ name, value string }{
@@ -81,21 +86,23 @@ func checkParts(header string, h http.Header, credential, signature, signedHeade
 	if missing.Len() == 0 {
 		return nil
 	}
-	return incomplete(missing.String() + "(Hashed with SHA-256 and encoded with Base64) Authorization=" + hashed(header))
+	return errIncomplete(missing.String() + "(Hashed with SHA-256 and encoded with Base64) Authorization=" +
+		hashHeader(header))
 }
 
-// checkNames asks for header names in lower case, ascending, each once: there is one way to write a
-// set of names, so nothing can be said twice or in two orders.
+// checkNames requires the signed header names to be lower-case, sorted and unique, so that each set of names has
+// exactly one spelling.
 func checkNames(names string) error {
 	previous, n := "", 0
 	for more := true; more; n++ {
 		var name string
 		name, names, more = strings.Cut(names, ";")
 		if n == maxSignedHeaders {
-			return incomplete("The 'SignedHeaders' parameter of the Authorization header has too many names.")
+			return errIncomplete("The 'SignedHeaders' parameter of the Authorization header has too many names.")
 		}
 		if !isLowerName(name) || name <= previous || name == "authorization" {
-			return incomplete("The 'SignedHeaders' parameter of the Authorization header must have lower-case header names, " +
+			return errIncomplete("The 'SignedHeaders' parameter of the Authorization header must have lower-case " +
+				"header names, " +
 				"sorted, each once, and not the Authorization header itself.")
 		}
 		previous = name
@@ -118,7 +125,8 @@ func isToken(s string) bool {
 	return true
 }
 
-// isAccessKeyID accepts what IAM accepts as an access key id, whatever its length.
+// isAccessKeyID reports whether s has the characters that IAM allows in an access key id. It does not enforce IAM's
+// minimum length.
 func isAccessKeyID(s string) bool {
 	return s != "" && len(s) <= maxAccessKeyID &&
 		!slices.ContainsFunc([]byte(s), func(c byte) bool { return !isAlphanumeric(c) && c != '_' })
@@ -128,7 +136,7 @@ func isAlphanumeric(c byte) bool {
 	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
 }
 
-// decodeHex reads 64 lower-case digits. encoding/hex would take upper-case ones too.
+// decodeHex decodes exactly 64 lower-case hexadecimal digits. encoding/hex would also accept upper case.
 func decodeHex(dst *[32]byte, s string) bool {
 	if len(s) != 2*len(dst) {
 		return false
@@ -154,8 +162,8 @@ func lowerDigit(c byte) (byte, bool) {
 	return 0, false
 }
 
-// hashed is how AWS repeats an Authorization header in a message.
-func hashed(header string) string {
+// hashHeader returns the base64 SHA-256 hash by which AWS refers to an Authorization header in error messages.
+func hashHeader(header string) string {
 	sum := sha256.Sum256([]byte(header))
 	return base64.StdEncoding.EncodeToString(sum[:])
 }

@@ -2,8 +2,8 @@ package sigv4
 
 import "testing"
 
-// BenchmarkVerify is the whole hot path for a request as the SDKs send it to AWS KMS: five signed
-// headers, no query, the hash of the body at hand.
+// BenchmarkVerify measures the whole hot path for a request as the SDKs send it to AWS KMS: five signed headers, no
+// query, and a precomputed body hash.
 func BenchmarkVerify(b *testing.B) {
 	for name, keys := range map[string]*Keys{"cached": NewKeys(16), "derived": nil} {
 		b.Run(name, func(b *testing.B) {

@@ -7,21 +7,22 @@ import (
 	"strings"
 )
 
-// checkLine checks the method, the host, the path and the query. A path is accepted only in normal
-// form, and a query only when it is well-formed and carries no signature. See the package comment.
-func checkLine(r *Request) error {
+// checkRequestLine validates the method, the host, the path and the query. The path must be in normal form, and the
+// query must be well-formed and carry no signature. See the package comment.
+func checkRequestLine(r *Request) error {
 	if r.Method == "" || len(r.Method) > maxMethod || !isToken(r.Method) {
-		return incomplete("The request has a malformed method.")
+		return errIncomplete("The request has a malformed method.")
 	}
 	if r.Host == "" || len(r.Host) > maxHost || hasControl(r.Host) || strings.ContainsAny(r.Host, " \t") {
-		return incomplete("The request has a malformed Host header.")
+		return errIncomplete("The request has a malformed Host header.")
 	}
 	if !isNormalPath(r.RawPath) {
-		return incomplete("The path of the request must be absolute, well-formed and without empty, '.' or '..' segments.")
+		return errIncomplete("The path of the request must be absolute, well-formed and without empty, '.' or '..' " +
+			"segments.")
 	}
 	pairs, ok := parseQuery(r.RawQuery)
 	if !ok {
-		return incomplete("The query of the request is malformed or too long.")
+		return errIncomplete("The query of the request is malformed or too long.")
 	}
 	for _, p := range pairs {
 		if len(p.name) >= 6 && strings.EqualFold(p.name[:6], "X-Amz-") {
@@ -31,9 +32,9 @@ func checkLine(r *Request) error {
 	return nil
 }
 
-// isNormalPath reports whether a path as sent reads the same for every client and router: absolute,
-// with complete escapes, and with nothing that the normalization of RFC 3986, section 5.2.4, or the
-// merging of slashes would take away, escaped or not.
+// isNormalPath reports whether every client and router would interpret a raw path in the same way. The path must be
+// absolute and have only complete escapes. It must contain nothing, escaped or not, that normalization (RFC 3986,
+// section 5.2.4) or the merging of slashes would remove.
 func isNormalPath(raw string) bool {
 	if raw == "" {
 		return true
@@ -52,9 +53,8 @@ func isNormalPath(raw string) bool {
 	return true
 }
 
-// appendCanonical appends the canonical request: the method, the path, the query, the signed
-// headers, their names and the hash of the body, each ended by a line feed but the last. The path is
-// as appendPath or, with pathAsSent, as it came.
+// appendCanonical appends the canonical request: the method, the path, the query, the signed headers, their names and
+// the hash of the body, separated by line feeds. The path is escaped by appendPath unless pathAsSent is true.
 func (s *Signature) appendCanonical(dst []byte, r *Request, body *[32]byte, pathAsSent bool) []byte {
 	dst = append(dst, r.Method...)
 	dst = append(dst, '\n')
@@ -89,8 +89,8 @@ func (s *Signature) appendCanonical(dst []byte, r *Request, body *[32]byte, path
 	return hex.AppendEncode(dst, body[:])
 }
 
-// appendTrimmed appends a header value without the blanks around it and with one space for each run
-// of spaces inside it.
+// appendTrimmed appends a header value with surrounding whitespace removed and each inner run of spaces collapsed to
+// one space.
 func appendTrimmed(dst []byte, value string) []byte {
 	value = strings.Trim(value, " \t")
 	for i := range len(value) {
@@ -117,10 +117,10 @@ func appendPath(dst []byte, raw string) []byte {
 	return dst
 }
 
-// hasSecondForm reports whether a path may also be signed as it came, which curl does. A path with an
-// escaped per cent sign may not. This is what makes the second form safe: were one string the first
-// form of p and the second form of q, then q = escape(p); as q has no "%25", p has no per cent sign,
-// so p and q unescape to the same path. Two requests for different paths never share a signature.
+// hasSecondForm reports whether a path may also be signed exactly as it was sent, as curl does. A path that contains an
+// escaped percent sign may not, and this rule makes the second form safe. Suppose that one string were both the first
+// form of p and the second form of q. Then q = escape(p). Since q has no "%25", p has no percent sign, so p and q
+// unescape to the same path. Requests for different paths therefore never share a signature.
 func hasSecondForm(raw string) bool {
 	if strings.Contains(raw, "%25") {
 		return false
@@ -133,10 +133,10 @@ func hasSecondForm(raw string) bool {
 	return false
 }
 
-// pair is one parameter of a query, not escaped.
+// pair is an unescaped query parameter.
 type pair struct{ name, value string }
 
-// parseQuery reads a query as net/url does, but refuses what is malformed instead of dropping it.
+// parseQuery parses a query as net/url does, but rejects malformed pairs instead of dropping them.
 func parseQuery(raw string) (pairs []pair, ok bool) {
 	if raw == "" {
 		return nil, true
@@ -178,7 +178,7 @@ func appendQuery(dst []byte, raw string) []byte {
 	return dst
 }
 
-// isUnreserved is the set of RFC 3986, section 2.3.
+// isUnreserved reports whether c is an unreserved character (RFC 3986, section 2.3).
 func isUnreserved(c byte) bool {
 	return isAlphanumeric(c) || c == '-' || c == '.' || c == '_' || c == '~'
 }
@@ -200,8 +200,8 @@ func escape(s string) string {
 	return string(dst)
 }
 
-// unescape reads percent escapes and, in a query, a plus sign as a space. It reports whether all
-// escapes were complete.
+// unescape decodes percent escapes and, if query is true, decodes a plus sign as a space. It reports whether all
+// escapes were valid.
 func unescape(s string, query bool) (string, bool) {
 	if !strings.ContainsAny(s, "%+") {
 		return s, true

@@ -29,12 +29,12 @@ func kmsHeader() http.Header {
 	return http.Header{"Content-Type": {"application/x-amz-json-1.1"}, "X-Amz-Target": {"TrentService.Encrypt"}}
 }
 
-// kmsRequest is a request of AWS KMS, signed by the signer of the AWS SDK for Go.
+// kmsRequest returns an AWS KMS request, signed by the AWS SDK for Go.
 func kmsRequest(t testing.TB) *Request {
 	return signed(t, "POST", "https://kms.example/", testBody, kmsHeader())
 }
 
-// signed signs a request with the signer of the AWS SDK for Go and returns it as it would arrive.
+// signed signs a request with the AWS SDK for Go, and returns it as a server would receive it.
 func signed(t testing.TB, method, url, body string, h http.Header) *Request {
 	t.Helper()
 	req, err := http.NewRequest(method, url, strings.NewReader(body))
@@ -61,8 +61,8 @@ func sign(t testing.TB, req *http.Request, body string, at time.Time, token stri
 	}
 }
 
-// arrived is the request as net/http delivers it.
-func arrived(r *http.Request) (*Request, error) {
+// toRequest converts a request that net/http has received to a Request.
+func toRequest(r *http.Request) (*Request, error) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func arrived(r *http.Request) (*Request, error) {
 	return &Request{Method: r.Method, Host: r.Host, RawPath: path, RawQuery: query, Header: r.Header, BodySHA256: bodyHash(string(body))}, nil
 }
 
-// verdict is what a verifying server found out about one request.
+// verdict is the result of a verifying server for one request.
 type verdict struct {
 	signature Signature
 	path      string
@@ -79,12 +79,12 @@ type verdict struct {
 	err       error
 }
 
-// verifying starts a server, also of HTTP/2, that verifies each request and answers 200.
-func verifying(t *testing.T, now func() time.Time, useTLS bool) (*httptest.Server, <-chan verdict) {
+// startVerifyingServer starts a server that verifies each request and responds with 200. It also supports HTTP/2.
+func startVerifyingServer(t *testing.T, now func() time.Time, useTLS bool) (*httptest.Server, <-chan verdict) {
 	verdicts := make(chan verdict, 16)
 	keys := NewKeys(16)
 	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		req, err := arrived(r)
+		req, err := toRequest(r)
 		v := verdict{err: err, target: r.Header.Get("X-Amz-Target"), path: r.RequestURI}
 		if err == nil {
 			rules := kmsRules()
@@ -127,7 +127,7 @@ func TestSDKSigner(t *testing.T) {
 			"X-Amz-Content-Sha256": {"2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881"}, "Amz-Sdk-Invocation-Id": {"1"}}},
 	}
 	for _, useTLS := range []bool{false, true} {
-		srv, verdicts := verifying(t, func() time.Time { return testNow }, useTLS)
+		srv, verdicts := startVerifyingServer(t, func() time.Time { return testNow }, useTLS)
 		for _, c := range requests {
 			t.Run(map[bool]string{false: "http/1.1 ", true: "h2 "}[useTLS]+c.name, func(t *testing.T) {
 				req, err := http.NewRequest(c.method, srv.URL+c.url, bytes.NewReader([]byte(c.body)))

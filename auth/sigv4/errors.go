@@ -5,7 +5,7 @@ import "strings"
 // Failure says what is wrong with a signature.
 type Failure uint8
 
-// The failures, with the error code with which AWS answers them.
+// The kinds of failure. The corresponding AWS error code is in parentheses.
 const (
 	_            Failure = iota
 	MissingToken         // no SigV4 signature at all (MissingAuthenticationToken)
@@ -13,9 +13,9 @@ const (
 	Incomplete           // the signature, or what it covers, is malformed (IncompleteSignature)
 	TooOld               // the time is more than Skew in the past (InvalidSignature)
 	TooNew               // the time is more than Skew in the future (InvalidSignature)
-	Scope                // the scope has another region, service, date or end (InvalidSignature)
+	Scope                // the scope has the wrong region, service, date or terminator (InvalidSignature)
 	Unsigned             // a header that must be signed is not (InvalidSignature)
-	Mismatch             // the signature is not that of the request (InvalidSignature)
+	Mismatch             // the signature does not match the request (InvalidSignature)
 )
 
 // String names the failure for logs and metrics.
@@ -27,8 +27,8 @@ func (f Failure) String() string {
 	return "unknown"
 }
 
-// Error is the error of Parse and Verify. Message is worded as AWS words it where AWS has words for
-// it. It may repeat parts of the request but never a secret or a calculated signature.
+// Error is the error type of Parse and Verify. Message uses AWS's wording where AWS has an equivalent error. It may
+// quote parts of the request, but never a secret or a calculated signature.
 type Error struct {
 	Failure Failure
 	Message string
@@ -37,27 +37,28 @@ type Error struct {
 // Error implements error.
 func (e *Error) Error() string { return e.Message }
 
-func incomplete(message string) *Error { return &Error{Incomplete, message} }
+func errIncomplete(message string) *Error { return &Error{Incomplete, message} }
 
-func duplicated(name string) *Error {
-	return incomplete("The request has more than one '" + shown(name) + "' header.")
+func errDuplicateHeader(name string) *Error {
+	return errIncomplete("The request has more than one '" + sanitize(name) + "' header.")
 }
 
-func unsigned(name string) *Error {
+func errUnsignedHeader(name string) *Error {
 	if name == "host" {
 		return &Error{Unsigned, "'Host' or ':authority' must be a 'SignedHeader' in the AWS Authorization."}
 	}
-	return &Error{Unsigned, "'" + shown(name) + "' must be a 'SignedHeader' in the AWS Authorization."}
+	return &Error{Unsigned, "'" + sanitize(name) + "' must be a 'SignedHeader' in the AWS Authorization."}
 }
 
-// MismatchMessage is that of a Mismatch.
+// MismatchMessage is the message of a Mismatch error.
 const MismatchMessage = "The request signature we calculated does not match the signature you provided. " +
 	"Check your AWS Secret Access Key and signing method. Consult the service documentation for details."
 
-func mismatch() *Error { return &Error{Mismatch, MismatchMessage} }
+func errMismatch() *Error { return &Error{Mismatch, MismatchMessage} }
 
-// shown makes text of the request fit for a message: short, and printable ASCII only.
-func shown(s string) string {
+// sanitize makes text from a request safe to quote in a message, by truncating it and replacing everything but
+// printable ASCII.
+func sanitize(s string) string {
 	const most = 128
 	end := ""
 	if len(s) > most {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// FuzzParse feeds bytes of strangers to everything that reads them. Whatever is accepted is bounded.
+// FuzzParse feeds untrusted bytes to all parsing code, and checks that accepted input stays within the limits.
 func FuzzParse(f *testing.F) {
 	for _, c := range suite(f) {
 		r := c.request()
@@ -31,7 +31,8 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// FuzzVerify changes a signed request in any way and wants it refused unless it means the same.
+// FuzzVerify changes a signed request arbitrarily, and checks that it is refused unless it is equivalent to the
+// original.
 func FuzzVerify(f *testing.F) {
 	base, body := richRequest(f)
 	authorization := base.Header.Get("Authorization")
@@ -48,7 +49,7 @@ func FuzzVerify(f *testing.F) {
 			failureOf(t, err)
 			return
 		}
-		// What is not signed, and how the Authorization header is written, may differ.
+		// Unsigned headers and the formatting of the Authorization header may differ.
 		s, err := Parse(r, kmsRules())
 		if err != nil || s.signedHeaders != base.signedHeaders(t) {
 			t.Fatalf("verified with other signed headers: %+v", s)
@@ -61,7 +62,7 @@ func FuzzVerify(f *testing.F) {
 		want := *base
 		want.Header = base.Header.Clone()
 		want.Header.Del("Authorization")
-		if !same(&want, r) {
+		if !equivalent(&want, r) {
 			t.Fatalf("verified %+v", r)
 		}
 	})

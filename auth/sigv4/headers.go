@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// checkHeaders asks that what must be signed is signed, and that each signed header has one meaning.
-// dateHeader is the header that the time was read from.
+// checkHeaders checks that all required headers are signed and that each signed header is unambiguous. dateHeader is
+// the header that the time was read from.
 func (s *Signature) checkHeaders(r *Request, rules *Rules, dateHeader string) error {
 	if !s.signs("host") {
-		return unsigned("host")
+		return errUnsignedHeader("host")
 	}
 	if !s.signs(dateHeader) {
-		return unsigned(dateHeader)
+		return errUnsignedHeader(dateHeader)
 	}
 	for name, values := range r.Header {
 		if rules.Untyped && name == "Content-Type" && !s.signs(name) {
@@ -26,11 +26,11 @@ func (s *Signature) checkHeaders(r *Request, rules *Rules, dateHeader string) er
 	}
 	for _, name := range rules.Required {
 		if !s.signs(name) && len(lookup(r.Header, name)) > 0 {
-			return unsigned(name)
+			return errUnsignedHeader(name)
 		}
 	}
 	if dateHeader == "date" && len(r.Header["Date"]) > 1 {
-		return duplicated("date")
+		return errDuplicateHeader("date")
 	}
 	if err := s.checkSigned(r.Header); err != nil {
 		return err
@@ -38,26 +38,27 @@ func (s *Signature) checkHeaders(r *Request, rules *Rules, dateHeader string) er
 	return checkContentHash(r.Header)
 }
 
-// checkHeader looks at one header of the request, signed or not. Names that are not as net/http
-// writes them are refused: two spellings of one name would be two headers here and one elsewhere.
+// checkHeader validates one header of the request, whether or not it is signed. A name that is not in net/http's
+// canonical form is refused, because two spellings of a name would count as two headers here but as one header
+// elsewhere.
 func (s *Signature) checkHeader(name string, values []string) error {
 	if !isCanonicalName(name) || name == "Host" {
-		return incomplete("The request has the malformed header '" + shown(name) + "'.")
+		return errIncomplete("The request has the malformed header '" + sanitize(name) + "'.")
 	}
 	if !strings.HasPrefix(name, "X-Amz-") && name != "Content-Type" {
 		return nil
 	}
 	if !s.signs(name) {
-		return unsigned(strings.ToLower(name))
+		return errUnsignedHeader(strings.ToLower(name))
 	}
 	if len(values) > 1 {
-		return duplicated(name)
+		return errDuplicateHeader(name)
 	}
 	return nil
 }
 
-// checkSigned asks that each signed header is there, and that the values can be put into the
-// canonical request without ending their line.
+// checkSigned checks that each signed header is present, and that its values cannot inject a line break into the
+// canonical request.
 func (s *Signature) checkSigned(h http.Header) error {
 	size := 0
 	for names, more := s.signedHeaders, true; more; {
@@ -68,34 +69,35 @@ func (s *Signature) checkSigned(h http.Header) error {
 		}
 		values := lookup(h, name)
 		if len(values) == 0 {
-			return mismatch()
+			return errMismatch()
 		}
 		for _, value := range values {
 			if size += len(value) + 1; size > maxSignedValues {
-				return incomplete("The signed headers are too long.")
+				return errIncomplete("The signed headers are too long.")
 			}
 			if hasControl(value) {
-				return incomplete("The header '" + shown(name) + "' has control characters.")
+				return errIncomplete("The header '" + sanitize(name) + "' has control characters.")
 			}
 		}
 	}
 	return nil
 }
 
-// checkContentHash refuses everything but the hash of the whole body, so UNSIGNED-PAYLOAD and the
-// STREAMING- forms. Verify compares the hash.
+// checkContentHash requires X-Amz-Content-Sha256, if present, to have the form of a hash. This refuses UNSIGNED-PAYLOAD
+// and the STREAMING- forms. Verify later compares the hash with the body.
 func checkContentHash(h http.Header) error {
 	values := h["X-Amz-Content-Sha256"]
 	var sum [32]byte
 	if len(values) > 0 && !decodeHex(&sum, values[0]) {
-		return incomplete("The 'x-amz-content-sha256' header must have the SHA-256 hash of the body in lower-case hexadecimal digits, got '" +
-			shown(values[0]) + "'.")
+		return errIncomplete("The 'x-amz-content-sha256' header must have the SHA-256 hash of the body in lower-case " +
+			"hexadecimal digits, got '" +
+			sanitize(values[0]) + "'.")
 	}
 	return nil
 }
 
-// signs reports whether name, in any case, is among the signed headers. Both are ASCII, so no two
-// different names are equal under case folding.
+// signs reports whether name is among the signed headers, ignoring case. All names are ASCII, so case folding cannot
+// make different names equal.
 func (s *Signature) signs(name string) bool {
 	for names, more := s.signedHeaders, true; more; {
 		var signed string
@@ -124,7 +126,7 @@ func lookup(h http.Header, lower string) []string {
 	return h[string(name)]
 }
 
-// isCanonicalName reports whether name is as net/http writes header names.
+// isCanonicalName reports whether name is a header name in net/http's canonical form.
 func isCanonicalName(name string) bool {
 	return name != "" && isToken(name) && textproto.CanonicalMIMEHeaderKey(name) == name
 }

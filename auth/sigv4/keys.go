@@ -9,33 +9,34 @@ import (
 	"sync"
 )
 
-// shards is the number of parts of the cache, each with its own lock.
+// shards is the number of shards in the cache. Each shard has its own lock.
 const shards = 16
 
-// keyID names a signing key.
+// keyID identifies a signing key.
 type keyID struct{ accessKeyID, date, region, service string }
 
-// Keys is a bounded cache of signing keys, which cost four HMACs to derive. It is safe for
-// concurrent use. Each key is bound to a keyed hash of the secret it was derived from and is used
-// only for that secret, so a secret that was changed or taken away never verifies with an old key.
-// Only keys that verified a request are put in, so requests that prove nothing cannot push out those
-// of others.
+// Keys is a bounded cache of signing keys, each of which takes four HMACs to derive. It is safe for concurrent use.
+//
+// Each key is bound to a keyed hash of the secret it was derived from, and is used only with that secret. A cached key
+// therefore stops working when its secret is changed or revoked. Only keys that have verified a request are added, so
+// unauthenticated requests cannot evict other callers' keys.
 type Keys struct {
-	hashKey [32]byte // of the keyed hash of secrets; immutable after NewKeys
+	hashKey [32]byte // key for hashing secrets; immutable after NewKeys
 	seed    maphash.Seed
 	shards  [shards]shard
 }
 
-// shard is a part of the cache. It evicts by the clock algorithm: the hand passes over entries found
-// again since it last came by and takes the first that was not.
+// shard is one part of the cache. It evicts with the clock algorithm: the hand skips entries that have been used since
+// its last pass, and evicts the first entry that has not.
 type shard struct {
-	size int // of entries, at most
+	size int // maximum number of entries
 
-	mu      sync.Mutex
-	index   map[keyID]int // place in entries; guarded by mu
-	entries []entry       // allocated once, so no growth leaves copies of keys; guarded by mu
-	hand    int           // guarded by mu
-	wipes   uint64        // how often the shard was wiped; guarded by mu
+	mu    sync.Mutex
+	index map[keyID]int // position in entries; guarded by mu
+	// entries is allocated once, because growing it would leave copies of keys in memory. It is guarded by mu.
+	entries []entry
+	hand    int    // guarded by mu
+	wipes   uint64 // how often the shard was wiped; guarded by mu
 }
 
 type entry struct {
@@ -45,17 +46,18 @@ type entry struct {
 	used   bool
 }
 
-// ticket is what get found out and put needs: the keyed hash of the secret and the age of the shard.
+// ticket carries data from get to put: the keyed hash of the secret, and the shard's wipe count at the time of the
+// lookup.
 type ticket struct {
 	secret [32]byte
 	wipes  uint64
 }
 
-// NewKeys returns a cache of about capacity keys, at least one in each of its 16 parts. A cache of
-// 4096 takes less than 1 MiB.
+// NewKeys returns a cache for about capacity keys, with at least one key in each of its 16 shards. A cache of 4096 keys
+// takes less than 1 MiB.
 func NewKeys(capacity int) *Keys {
 	k := &Keys{seed: maphash.MakeSeed()}
-	rand.Read(k.hashKey[:]) // never fails; see its documentation
+	rand.Read(k.hashKey[:]) // rand.Read is documented never to fail.
 	for i := range k.shards {
 		k.shards[i].index = map[keyID]int{}
 		k.shards[i].size = max(1, capacity/shards)
@@ -63,8 +65,8 @@ func NewKeys(capacity int) *Keys {
 	return k
 }
 
-// Wipe forgets and overwrites all keys, when the server is sealed. A Verify that is under way does
-// not put its key in afterwards.
+// Wipe overwrites and removes all keys. It is called when the server is sealed. A Verify that is in progress will not
+// add its key afterwards.
 func (k *Keys) Wipe() {
 	for i := range k.shards {
 		s := &k.shards[i]
@@ -78,12 +80,12 @@ func (k *Keys) Wipe() {
 	}
 }
 
-// get returns the key of id if it is cached and was derived from secret.
+// get returns the key for id if it is cached and was derived from secret.
 func (k *Keys) get(id keyID, secret []byte) (key [32]byte, t ticket, ok bool) {
 	if k == nil {
 		return key, t, false
 	}
-	t.secret = k.hashed(secret)
+	t.secret = k.hashSecret(secret)
 	s := k.shard(id)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -96,16 +98,16 @@ func (k *Keys) get(id keyID, secret []byte) (key [32]byte, t ticket, ok bool) {
 	return s.entries[i].key, t, true
 }
 
-// hashed is the keyed hash of a secret: SHA-256 of a random key and the secret. The key has a fixed
-// length and no hash leaves the memory of the process, so this needs none of what HMAC adds.
-func (k *Keys) hashed(secret []byte) [32]byte {
+// hashSecret returns the keyed hash of a secret, which is the SHA-256 of a random key followed by the secret. HMAC is
+// not needed, because the key has a fixed length and the hash never leaves the process.
+func (k *Keys) hashSecret(secret []byte) [32]byte {
 	var buf [128]byte
 	data := append(append(buf[:0], k.hashKey[:]...), secret...)
 	defer clear(data)
 	return sha256.Sum256(data)
 }
 
-// put puts in a key that get did not find and that verified a request.
+// put adds a key that get did not find and that has verified a request.
 func (k *Keys) put(id keyID, t ticket, key [32]byte) {
 	if k == nil {
 		return
@@ -118,17 +120,17 @@ func (k *Keys) put(id keyID, t ticket, key [32]byte) {
 	}
 	i, found := s.index[id]
 	if !found {
-		// The strings of a request are parts of its whole header, which must not stay in memory.
+		// Clone the strings, because they point into the request's whole header, which must not stay in memory.
 		id = keyID{strings.Clone(id.accessKeyID), strings.Clone(id.date), strings.Clone(id.region), strings.Clone(id.service)}
 		i = s.free()
 		s.index[id] = i
 		s.entries[i].id = id
 	}
 	e := &s.entries[i]
-	e.secret, e.key, e.used = t.secret, key, false // not used again yet
+	e.secret, e.key, e.used = t.secret, key, false // used is set only by a later cache hit.
 }
 
-// free returns the place of an entry that is not in use, after evicting one if there is none.
+// free returns the index of an unused entry, evicting an entry if the shard is full.
 func (s *shard) free() int {
 	if s.entries == nil {
 		s.entries = make([]entry, 0, s.size)

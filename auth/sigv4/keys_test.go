@@ -68,13 +68,13 @@ func TestKeysAreBoundToTheirSecret(t *testing.T) {
 			t.Fatalf("secret %q verified with the key of another: %v", secret, f)
 		}
 	}
-	// The same key serves on, and the entry of a changed secret is replaced.
+	// The original secret still verifies, and the cache entry for a changed secret is replaced.
 	if err := check(r, rules, testSecret, k); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestRefusedRequestsAreNotCached: nobody without a secret fills the cache.
+// TestRefusedRequestsAreNotCached checks that a caller without the secret cannot fill the cache.
 func TestRefusedRequestsAreNotCached(t *testing.T) {
 	k, r := NewKeys(16), kmsRequest(t)
 	for _, secret := range []string{"", "wrong"} {
@@ -84,8 +84,8 @@ func TestRefusedRequestsAreNotCached(t *testing.T) {
 	}
 }
 
-// TestEqualWork compares refusals by their allocations, most of which are those of the four HMACs of a
-// derivation: an access key that does not exist, one whose key is cached and one whose key is not.
+// TestEqualWork checks that refusals cost the same for an unknown access key, a cached key and an uncached key. It
+// compares allocations, most of which come from the four HMACs of a key derivation.
 func TestEqualWork(t *testing.T) {
 	k, r := NewKeys(16), kmsRequest(t)
 	if err := check(r, kmsRules(), testSecret, k); err != nil {

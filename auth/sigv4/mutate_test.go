@@ -18,7 +18,7 @@ func hexHash(s string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// richRequest has something in every part that a signature covers.
+// richRequest returns a request with content in every part that a signature covers.
 func richRequest(t testing.TB) (*Request, string) {
 	h := kmsHeader()
 	h["X-Note"] = []string{"one  two", "three"}
@@ -29,9 +29,9 @@ func richRequest(t testing.TB) (*Request, string) {
 	return r, testBody
 }
 
-// same reports whether two requests differ only in what a signature does not tell apart: the order
-// and the escaping of the query, runs of spaces in header values, and how a list is put into headers.
-func same(a, b *Request) bool {
+// equivalent reports whether two requests differ only in ways that a signature ignores: the order and escaping of the
+// query, runs of spaces in header values, and how a list is split across headers.
+func equivalent(a, b *Request) bool {
 	qa, errA := url.ParseQuery(a.RawQuery)
 	qb, errB := url.ParseQuery(b.RawQuery)
 	for _, q := range []url.Values{qa, qb} {
@@ -56,8 +56,8 @@ func same(a, b *Request) bool {
 		qa.Encode() == qb.Encode() && headers(a) == headers(b) && a.BodySHA256() == b.BodySHA256()
 }
 
-// TestEveryByteIsCovered changes each byte of each part to several others and wants each refused,
-// with and without a cached key.
+// TestEveryByteIsCovered changes each byte of each signed part to several other values, and checks that each change is
+// refused, with and without a cached key.
 func TestEveryByteIsCovered(t *testing.T) {
 	keys := NewKeys(16)
 	base, baseBody := richRequest(t)
@@ -81,7 +81,7 @@ func TestEveryByteIsCovered(t *testing.T) {
 	for name, part := range parts {
 		value, _ := part(base)
 		for i := range len(value) {
-			// The access key id is not signed itself: the secret is that of the id.
+			// The access key id is not signed. It only selects the secret.
 			if at := strings.Index(value, testID); name == "Authorization" && i >= at && i <= at+len(testID) {
 				continue
 			}
@@ -92,7 +92,7 @@ func TestEveryByteIsCovered(t *testing.T) {
 					r.Header = base.Header.Clone()
 					_, set := part(&r)
 					set(v)
-					if v == value || same(base, &r) {
+					if v == value || equivalent(base, &r) {
 						continue
 					}
 					if err := check(&r, kmsRules(), testSecret, keys); err == nil && !sameAuthorization(name, value, v) {
@@ -104,7 +104,7 @@ func TestEveryByteIsCovered(t *testing.T) {
 	}
 }
 
-// sameAuthorization allows blanks around the commas of an Authorization header.
+// sameAuthorization compares two Authorization headers, ignoring spaces around commas.
 func sameAuthorization(name, a, b string) bool {
 	squeeze := func(s string) string {
 		scheme, parts, _ := strings.Cut(s, " ")
@@ -117,7 +117,7 @@ func sameAuthorization(name, a, b string) bool {
 	return name == "Authorization" && squeeze(a) == squeeze(b)
 }
 
-// TestEquivalentForms: what a proxy or a client may write in another way still verifies.
+// TestEquivalentForms checks that a request still verifies if a proxy or client writes it in an equivalent form.
 func TestEquivalentForms(t *testing.T) {
 	for name, change := range map[string]func(*Request){
 		"query order":          func(r *Request) { r.RawQuery = "a=1&a=x%2Fy&c&b=2" },
@@ -145,9 +145,9 @@ func TestEquivalentForms(t *testing.T) {
 	}
 }
 
-// TestSecondPathForm: the path as sent may be what was signed, as curl does, but a signature for one
-// path never verifies another one. A path with an escaped per cent sign that is signed as sent is the
-// canonical form of another path, for every verifier of the protocol, so it must not be accepted.
+// TestSecondPathForm checks that a client may sign the path exactly as sent, as curl does, but that a signature for one
+// path never verifies another path. If such a path contains an escaped percent sign, every SigV4 verifier sees it as
+// the canonical form of a different path, so it must be rejected.
 func TestSecondPathForm(t *testing.T) {
 	paths := []string{"/a%2Fb", "/a%252Fb", "/a%25252Fb", "/a:b", "/a%3Ab", "/a%253Ab", "/a/b", "/a%20b", "/a+b", "/a%2Bb", "/%C3%A9", "/%25", "/%2525"}
 	for _, signedPath := range paths {
@@ -178,7 +178,8 @@ func TestSecondPathForm(t *testing.T) {
 	}
 }
 
-// TestSDKSignedVerifies: whatever the signer of the SDK signs verifies, and one changed byte does not.
+// TestSDKSignedVerifies checks that every request that the SDK signs verifies, and fails to verify after one byte is
+// changed.
 func TestSDKSignedVerifies(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		text := rapid.StringMatching(`[ -~é]{0,12}`)

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// vanilla is a signed request that every refusal below starts from.
-func vanilla(t testing.TB) *Request {
+// validRequest returns the valid signed request that each refusal test modifies.
+func validRequest(t testing.TB) *Request {
 	r := kmsRequest(t)
 	if err := check(r, kmsRules(), testSecret, nil); err != nil {
 		t.Fatal(err)
@@ -16,7 +16,7 @@ func vanilla(t testing.TB) *Request {
 	return r
 }
 
-// TestRefusals says for each thing that can be wrong what the caller sees.
+// TestRefusals checks the error that the caller sees for each kind of mistake.
 func TestRefusals(t *testing.T) {
 	const hash = "(Hashed with SHA-256 and encoded with Base64) Authorization="
 	auth := func(old, replacement string) func(*Request) {
@@ -37,7 +37,7 @@ func TestRefusals(t *testing.T) {
 		name    string
 		change  func(*Request)
 		failure Failure
-		message string // its beginning
+		message string // expected prefix of the message
 	}{
 		{"no header", func(r *Request) { r.Header.Del("Authorization") }, MissingToken, "Missing Authentication Token"},
 		{"another scheme", header("Authorization", "Basic QQ=="), MissingToken, "Missing Authentication Token"},
@@ -116,7 +116,7 @@ func TestRefusals(t *testing.T) {
 		{"host with line feed", func(r *Request) { r.Host = "a\nb" }, Incomplete, "The request has a malformed Host header."},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r, rules := vanilla(t), kmsRules()
+			r, rules := validRequest(t), kmsRules()
 			rules.Required = []string{"x-required"}
 			c.change(r)
 			_, err := Parse(r, rules)
@@ -154,11 +154,11 @@ func TestContentHash(t *testing.T) {
 	}
 }
 
-// TestSkew walks over both ends of the window.
+// TestSkew tests both ends of the allowed time window.
 func TestSkew(t *testing.T) {
-	r := vanilla(t)
+	r := validRequest(t)
 	for _, c := range []struct {
-		now     time.Duration // after the signature
+		now     time.Duration // time since the request was signed
 		failure Failure
 		message string
 	}{
@@ -179,7 +179,7 @@ func TestSkew(t *testing.T) {
 	}
 }
 
-// TestDateHeader: without X-Amz-Date the time is that of Date, which must then be signed and single.
+// TestDateHeader checks that Date is used if X-Amz-Date is absent. Date must then be signed and occur only once.
 func TestDateHeader(t *testing.T) {
 	var c suiteCase
 	for _, c = range suite(t) {
@@ -211,21 +211,21 @@ func TestDateHeader(t *testing.T) {
 	}
 }
 
-// TestNothingAccepted: rules that name no service or region accept nothing.
+// TestNothingAccepted checks that rules without a service or region accept no request.
 func TestNothingAccepted(t *testing.T) {
-	if f := failureOf(t, check(vanilla(t), &Rules{Now: testNow}, testSecret, nil)); f != Scope {
+	if f := failureOf(t, check(validRequest(t), &Rules{Now: testNow}, testSecret, nil)); f != Scope {
 		t.Fatal(f)
 	}
 }
 
 func TestUnknownKey(t *testing.T) {
 	for _, keys := range []*Keys{nil, NewKeys(1)} {
-		if f := failureOf(t, check(vanilla(t), kmsRules(), "", keys)); f != Mismatch {
+		if f := failureOf(t, check(validRequest(t), kmsRules(), "", keys)); f != Mismatch {
 			t.Fatal(f)
 		}
 	}
-	// Not even the secret that stands for the unknown one opens anything.
-	r := vanilla(t)
+	// Even the placeholder secret for unknown keys must not verify a request.
+	r := validRequest(t)
 	s, err := Parse(r, kmsRules())
 	if err != nil {
 		t.Fatal(err)

@@ -9,10 +9,12 @@ import (
 
 const headerInvocation = "Amz-Sdk-Invocation-Id"
 
-// RetryID returns what tells a signed request apart from others of its signer: the SDK's invocation id, which its
-// retries share although each is signed anew, when that is signed; else the signature. A copy of a request that
-// verifies has the same RetryID, whatever of it was not signed. It is "" when the request has no Authorization header
-// of this scheme, and proves nothing.
+// RetryID returns an id that distinguishes a signed request from the signer's other requests. If the SDK's invocation
+// id is signed, RetryID uses it, because retries share that id although each retry has a new signature. Otherwise
+// RetryID uses the signature. Any copy of a request that verifies has the same RetryID, however its unsigned parts were
+// changed.
+//
+// The result is "" if the request has no SigV4 Authorization header. RetryID does not verify the signature.
 func RetryID(h http.Header) string {
 	values := h["Authorization"]
 	if len(values) != 1 || len(values[0]) > maxAuthorization {
@@ -22,7 +24,7 @@ func RetryID(h http.Header) string {
 	if err != nil {
 		return ""
 	}
-	// Of another form, such as one with blanks, a copy could be spelled in another way and verify still.
+	// An id of any other form, such as one with spaces, could be spelled differently in a copy and still verify.
 	id := h[headerInvocation]
 	if len(id) == 1 && isInvocation(id[0]) && slices.Contains(strings.Split(a.signedHeaders, ";"), strings.ToLower(headerInvocation)) {
 		return "sigv4:id:" + id[0]
@@ -30,10 +32,10 @@ func RetryID(h http.Header) string {
 	return "sigv4:" + hex.EncodeToString(a.signature[:])
 }
 
-// InvocationID is RetryID with an invocation id that counts though nobody signed it: botocore, on which boto3 and the AWS CLI
-// stand, adds it after it has signed, so that its retries share nothing else, and two equal changes that it signs within a
-// second share everything else. What that gives up, a copy of a request under another id being another request, AWS does not
-// promise either.
+// InvocationID is like RetryID, but also uses an invocation id that is not signed. botocore, which underlies boto3 and
+// the AWS CLI, adds the id after signing. The id is then the only thing that its retries share, and the only thing that
+// distinguishes two equal changes signed in the same second. The drawback is that a copy of a request with a different
+// id counts as a new request, but AWS does not prevent that either.
 func InvocationID(h http.Header) string {
 	of := RetryID(h)
 	if id := h[headerInvocation]; of != "" && len(id) == 1 && isInvocation(id[0]) {
@@ -42,20 +44,20 @@ func InvocationID(h http.Header) string {
 	return of
 }
 
-// isInvocation reports whether s is like the UUIDs that SDKs send.
+// isInvocation reports whether s resembles the UUIDs that SDKs send as invocation ids.
 func isInvocation(s string) bool {
 	return s != "" && len(s) <= maxHeaderName && !slices.ContainsFunc([]byte(s), func(c byte) bool { return !isAlphanumeric(c) && c != '-' })
 }
 
-// Region returns the region that a request's signature is scoped to, "" when it has none that can be read. It proves
-// nothing: Parse decides whether the region may be named.
-func Region(h http.Header) string { return scoped(h, 2) }
+// Region returns the region in the scope of a request's signature, or "" if the scope cannot be parsed. It verifies
+// nothing. Parse checks whether the region is allowed.
+func Region(h http.Header) string { return credentialPart(h, 2) }
 
-// Service returns the service that a request's signature is scoped to, as Region does.
-func Service(h http.Header) string { return scoped(h, 3) }
+// Service is like Region, but returns the service in the signature's scope.
+func Service(h http.Header) string { return credentialPart(h, 3) }
 
-// scoped returns an element of the scope.
-func scoped(h http.Header, n int) string {
+// credentialPart returns element n of the slash-separated credential, or "" if the credential cannot be parsed.
+func credentialPart(h http.Header, n int) string {
 	values := h["Authorization"]
 	if len(values) != 1 || len(values[0]) > maxAuthorization || !strings.HasPrefix(values[0], algorithm) {
 		return ""

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestRetryID changes what is not signed of a request: its RetryID stays. What is signed makes another one.
+// TestRetryID checks that a request's RetryID changes with its signed parts, but not with its unsigned parts.
 func TestRetryID(t *testing.T) {
 	header := func(id string) http.Header {
 		h := kmsHeader()
@@ -30,7 +30,7 @@ func TestRetryID(t *testing.T) {
 			t.Errorf("%s: %q, %v", same, RetryID(plain.Header), err)
 		}
 	}
-	plain.Header.Set(headerInvocation, uuid) // nobody signed it
+	plain.Header.Set(headerInvocation, uuid) // This header is not signed.
 	if err := check(plain, kmsRules(), testSecret, nil); err != nil || RetryID(plain.Header) != of {
 		t.Errorf("an invocation id that is not signed: %q, %v", RetryID(plain.Header), err)
 	}
@@ -54,7 +54,7 @@ func TestRetryID(t *testing.T) {
 	}
 }
 
-// TestInvocationID signs as botocore does, which adds the invocation id afterwards.
+// TestInvocationID signs as botocore does, which adds the invocation id after signing.
 func TestInvocationID(t *testing.T) {
 	const one, two = "6fa5b3a4-5f0e-4b8e-8a34-0a4d3f0d1c2b", "0b6f6b1e-5b1c-4d0e-8d63-2d0a1c5a9f10"
 	q := signed(t, "POST", "https://kms.example/", testBody, kmsHeader())

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// The words of the protocol.
+// Constants of the protocol.
 const (
-	algorithm  = "AWS4-HMAC-SHA256"
-	terminator = "aws4_request"
-	basic      = "20060102T150405Z" // ISO 8601 basic format, as a layout of package time
+	algorithm       = "AWS4-HMAC-SHA256"
+	terminator      = "aws4_request"
+	basicTimeFormat = "20060102T150405Z" // ISO 8601 basic format, as a layout of package time
 )
 
-// Bounds on what is read of a request. They are far above what AWS clients send, and what is above
-// them is refused before any work is done on it.
+// Size limits on the parts of a request. They are far above the sizes that AWS clients send, and larger input is
+// refused before any work is done on it.
 const (
 	maxAuthorization = 4 << 10  // bytes of the Authorization header
 	maxAccessKeyID   = 128      // bytes
@@ -29,36 +29,36 @@ const (
 	maxHost          = 512 // bytes
 )
 
-// Skew is how far the time of a signature may be from the server's, either way.
+// Skew is the maximum difference, in either direction, between a signature's time and the server's time.
 const Skew = 5 * time.Minute
 
-// Request is what is signed of an HTTP request, as it arrived.
+// Request holds the parts of an HTTP request that a signature covers, exactly as they arrived.
 type Request struct {
 	Method     string
-	Host       string // as the Host header or :authority has it
+	Host       string // from the Host header or :authority
 	RawPath    string // the path as sent, still escaped
 	RawQuery   string
-	Header     http.Header     // canonical names as net/http makes them, without Host
+	Header     http.Header     // with net/http's canonical names, and without Host
 	BodySHA256 func() [32]byte // the hash of the body; nil for no body
 }
 
-// Rules are what a server asks of a signature.
+// Rules holds a server's requirements for a signature.
 type Rules struct {
-	Services []string  // names accepted in the scope, such as kms; the first is named in errors
-	Regions  []string  // names accepted in the scope
+	Services []string  // services accepted in the scope, such as kms; errors name the first
+	Regions  []string  // regions accepted in the scope
 	Now      time.Time // the server's time
 	Required []string  // further lower-case header names that must be signed when they are present
-	Untyped  bool      // the server does not read Content-Type, which need not be signed then
+	Untyped  bool      // allows an unsigned Content-Type, for a server that does not read it
 }
 
-// Signature is what a request says of its signature. Parse makes it; nothing in it is proven before
-// Verify has returned nil.
+// Signature is the signature information that Parse extracts from a request. None of it can be trusted until Verify has
+// returned nil.
 type Signature struct {
 	AccessKeyID   string
-	Date          string // YYYYMMDD, of the scope
+	Date          string // the scope's date, as YYYYMMDD
 	Region        string
 	Service       string
-	SecurityToken string    // of X-Amz-Security-Token; empty without one
+	SecurityToken string    // value of X-Amz-Security-Token; empty if there is none
 	Time          time.Time // UTC, in whole seconds
 	Signature     [32]byte
 
@@ -67,10 +67,10 @@ type Signature struct {
 	signedHeaders string // lower-case names, ascending, joined with ';'
 }
 
-// Parse checks everything of r's signature that can be checked without the secret, in the order in
-// which AWS checks it. The error is an *Error. See the package comment for the rules.
+// Parse checks everything about r's signature that can be checked without the secret, in the same order as AWS. The
+// error is an *Error. See the package comment for the rules.
 func Parse(r *Request, rules *Rules) (Signature, error) {
-	if err := checkLine(r); err != nil {
+	if err := checkRequestLine(r); err != nil {
 		return Signature{}, err
 	}
 	header, err := authorizationHeader(r)
@@ -95,26 +95,26 @@ func Parse(r *Request, rules *Rules) (Signature, error) {
 	if err := s.checkHeaders(r, rules, dateHeader); err != nil {
 		return Signature{}, err
 	}
-	s.SecurityToken = single(r.Header, "X-Amz-Security-Token")
+	s.SecurityToken = singleValue(r.Header, "X-Amz-Security-Token")
 	return s, nil
 }
 
-// authorizationHeader returns the one Authorization header.
+// authorizationHeader returns the request's Authorization header, of which there must be exactly one.
 func authorizationHeader(r *Request) (string, error) {
 	values := r.Header["Authorization"]
 	switch {
 	case len(values) == 0 || !strings.HasPrefix(values[0], "AWS4-"):
 		return "", &Error{MissingToken, "Missing Authentication Token"}
 	case len(values) > 1:
-		return "", duplicated("authorization")
+		return "", errDuplicateHeader("authorization")
 	case len(values[0]) > maxAuthorization:
-		return "", incomplete("The Authorization header is too long.")
+		return "", errIncomplete("The Authorization header is too long.")
 	}
 	return values[0], nil
 }
 
-// setTime reads the time of the request: of X-Amz-Date or, when the request has none, of Date. It
-// returns the lower-case name of the header used.
+// setTime reads the request's time from X-Amz-Date or, if that is absent, from Date. It returns the lower-case name of
+// the header that it used.
 func (s *Signature) setTime(h http.Header) (string, error) {
 	name, value := "x-amz-date", ""
 	if values := h["X-Amz-Date"]; len(values) > 0 {
@@ -122,18 +122,19 @@ func (s *Signature) setTime(h http.Header) (string, error) {
 	} else if values = h["Date"]; len(values) > 0 {
 		name, value = "date", values[0]
 	}
-	// time.Parse also takes fractions of a second, which the length rules out.
-	t, err := time.Parse(basic, value)
-	if err == nil && len(value) == len(basic) {
+	// time.Parse also accepts fractions of a second, which the length check rules out.
+	t, err := time.Parse(basicTimeFormat, value)
+	if err == nil && len(value) == len(basicTimeFormat) {
 		s.Time, s.stamp = t, value
 		return name, nil
 	}
 	if t, err = time.Parse(http.TimeFormat, value); err == nil && name == "date" && len(value) == len(http.TimeFormat) {
 		s.Time = t.UTC()
-		s.stamp = s.Time.Format(basic)
+		s.stamp = s.Time.Format(basicTimeFormat)
 		return name, nil
 	}
-	return "", incomplete("Date must be in ISO-8601 'basic format'. Got '" + shown(value) + "'. See http://en.wikipedia.org/wiki/ISO_8601")
+	return "", errIncomplete("Date must be in ISO-8601 'basic format'. Got '" + sanitize(value) +
+		"'. See http://en.wikipedia.org/wiki/ISO_8601")
 }
 
 // checkSkew refuses a time further than Skew from now.
@@ -141,29 +142,30 @@ func checkSkew(t, now time.Time) error {
 	now = now.UTC()
 	switch early, late := now.Add(-Skew), now.Add(Skew); {
 	case t.Before(early):
-		return &Error{TooOld, "Signature expired: " + t.Format(basic) + " is now earlier than " +
-			early.Format(basic) + " (" + now.Format(basic) + " - 5 min.)"}
+		return &Error{TooOld, "Signature expired: " + t.Format(basicTimeFormat) + " is now earlier than " +
+			early.Format(basicTimeFormat) + " (" + now.Format(basicTimeFormat) + " - 5 min.)"}
 	case t.After(late):
-		return &Error{TooNew, "Signature not yet current: " + t.Format(basic) + " is still later than " +
-			late.Format(basic) + " (" + now.Format(basic) + " + 5 min.)"}
+		return &Error{TooNew, "Signature not yet current: " + t.Format(basicTimeFormat) + " is still later than " +
+			late.Format(basicTimeFormat) + " (" + now.Format(basicTimeFormat) + " + 5 min.)"}
 	}
 	return nil
 }
 
-// setCredential takes the credential apart and checks its scope. The message names every part of the
-// scope that is wrong.
+// setCredential parses the credential and validates its scope. The error message lists every part of the scope that is
+// wrong.
 func (s *Signature) setCredential(credential string, rules *Rules) error {
-	var parts [5]string // access key id, date, region, service, end
+	var parts [5]string // access key id, date, region, service, terminator
 	rest := credential
 	for i := range parts {
 		parts[i], rest, _ = strings.Cut(rest, "/")
 	}
 	if strings.Count(credential, "/") != 4 || !isAccessKeyID(parts[0]) {
-		return incomplete("Credential must have exactly 5 slash-delimited elements, e.g. keyid/date/region/service/term, got '" + shown(credential) + "'")
+		return errIncomplete("Credential must have exactly 5 slash-delimited elements, e.g. " +
+			"keyid/date/region/service/term, got '" + sanitize(credential) + "'")
 	}
 	var wrong []string
 	if !slices.Contains(rules.Regions, parts[2]) {
-		wrong = append(wrong, "Credential should be scoped to a valid region, not '"+shown(parts[2])+"'. ")
+		wrong = append(wrong, "Credential should be scoped to a valid region, not '"+sanitize(parts[2])+"'. ")
 	}
 	if !slices.Contains(rules.Services, parts[3]) {
 		service := ""
@@ -173,11 +175,12 @@ func (s *Signature) setCredential(credential string, rules *Rules) error {
 		wrong = append(wrong, "Credential should be scoped to correct service: '"+service+"'. ")
 	}
 	if parts[4] != terminator {
-		wrong = append(wrong, "Credential should be scoped with a valid terminator: '"+terminator+"', not '"+shown(parts[4])+"'. ")
+		wrong = append(wrong, "Credential should be scoped with a valid terminator: '"+terminator+"', not '"+sanitize(
+			parts[4])+"'. ")
 	}
 	if date := s.stamp[:8]; parts[1] != date {
 		wrong = append(wrong, "Date in Credential scope does not match YYYYMMDD from ISO-8601 version of date from HTTP: '"+
-			shown(parts[1])+"' != '"+date+"', from '"+s.stamp+"'.")
+			sanitize(parts[1])+"' != '"+date+"', from '"+s.stamp+"'.")
 	}
 	if len(wrong) > 0 {
 		return &Error{Scope, strings.Join(wrong, "")}
@@ -187,8 +190,8 @@ func (s *Signature) setCredential(credential string, rules *Rules) error {
 	return nil
 }
 
-// single returns the value of a header that was checked to be there at most once.
-func single(h http.Header, name string) string {
+// singleValue returns the value of a header that is known to appear at most once.
+func singleValue(h http.Header, name string) string {
 	if values := h[name]; len(values) == 1 {
 		return values[0]
 	}

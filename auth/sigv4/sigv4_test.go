@@ -16,13 +16,13 @@ const (
 	testSecret = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY"
 )
 
-// suiteCase is a published signature: of the AWS SigV4 test suite (2015, with X-Amz-Date, and 2011,
-// with Date) and of the signing example of the IAM user guide.
+// suiteCase is a published signature from the AWS SigV4 test suite (2015, with X-Amz-Date, and 2011, with Date) or from
+// the signing example of the IAM User Guide.
 type suiteCase struct {
 	Name, Method, Path, Query, Body string
 	Headers                         []string
 	Scope, Signed, Signature        string
-	Refused                         string // a part of the message, for what is not accepted here
+	Refused                         string // part of the expected message, for cases that this package rejects
 }
 
 func (c *suiteCase) request() *Request {
@@ -45,7 +45,7 @@ func (c *suiteCase) rules() *Rules {
 	if strings.HasPrefix(c.Scope, "2011") {
 		at = "20110909T233600Z"
 	}
-	now, _ := time.Parse(basic, at)
+	now, _ := time.Parse(basicTimeFormat, at)
 	return &Rules{Regions: []string{parts[1]}, Services: []string{parts[2]}, Now: now}
 }
 
@@ -62,7 +62,7 @@ func check(r *Request, rules *Rules, secret string, keys *Keys) error {
 	return s.Verify(r, []byte(secret), keys)
 }
 
-// failureOf returns the failure of an error of this package, 0 for nil.
+// failureOf returns the Failure in an error of this package, or 0 for nil.
 func failureOf(t testing.TB, err error) Failure {
 	t.Helper()
 	if err == nil {

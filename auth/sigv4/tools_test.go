@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// runTool runs a client as its user would. It skips the test when the client is not installed,
-// except in CI, which installs all of them.
+// runTool runs a client program as a user would. It skips the test if the client is not installed, except in CI, which
+// installs all clients.
 func runTool(t *testing.T, probe []string, command []string, server string) {
 	t.Helper()
 	if out, err := exec.Command(probe[0], probe[1:]...).CombinedOutput(); err != nil {
@@ -45,7 +45,8 @@ func wantVerified(t *testing.T, verdicts <-chan verdict, target, path string) {
 	}
 }
 
-// python finds an interpreter that has boto3: a distribution's packages are not seen by others.
+// python returns an interpreter that has boto3. A distribution's packages are visible only to the distribution's own
+// interpreter.
 func python() string {
 	for _, p := range []string{"python3", "/usr/bin/python3"} {
 		if exec.Command(p, "-c", "import boto3").Run() == nil {
@@ -62,7 +63,7 @@ kms = boto3.client("kms", endpoint_url=os.environ["ENDPOINT"])
 kms.encrypt(KeyId="alias/orders", Plaintext=b"\x00hello", EncryptionContext={"a b": "\u00e9/%2F"})
 boto3.client("kms", endpoint_url=os.environ["ENDPOINT"], aws_session_token="AQoD//token+==").list_keys()
 `
-	srv, verdicts := verifying(t, time.Now, false)
+	srv, verdicts := startVerifyingServer(t, time.Now, false)
 	p := python()
 	runTool(t, []string{p, "-c", "import boto3"}, []string{p, "-c", script}, srv.URL)
 	wantVerified(t, verdicts, "TrentService.Encrypt", "/")
@@ -70,7 +71,7 @@ boto3.client("kms", endpoint_url=os.environ["ENDPOINT"], aws_session_token="AQoD
 }
 
 func TestAWSCLI(t *testing.T) {
-	srv, verdicts := verifying(t, time.Now, false)
+	srv, verdicts := startVerifyingServer(t, time.Now, false)
 	runTool(t, []string{"aws", "--version"}, []string{"aws", "kms", "list-keys", "--endpoint-url", srv.URL}, srv.URL)
 	wantVerified(t, verdicts, "TrentService.ListKeys", "/")
 }
@@ -84,7 +85,7 @@ func TestCurl(t *testing.T) {
 		"/v1/keys?limit=10":               "",
 	} {
 		t.Run(path, func(t *testing.T) {
-			srv, verdicts := verifying(t, time.Now, false)
+			srv, verdicts := startVerifyingServer(t, time.Now, false)
 			args := []string{"curl", "--silent", "--show-error", "--fail", "--aws-sigv4", "aws:amz:us-east-1:kms", "--user", testID + ":" + testSecret, srv.URL + path}
 			target := ""
 			if body != "" {

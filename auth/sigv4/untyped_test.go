@@ -2,8 +2,8 @@ package sigv4
 
 import "testing"
 
-// A server that does not read Content-Type takes a signature that does not cover it, and of one that does every byte
-// still counts. Other servers take none of the first kind.
+// TestUntyped checks that a server that ignores Content-Type accepts a signature that omits the header, and that other
+// servers reject it. If the signature does cover the header, every byte of it still counts.
 func TestUntyped(t *testing.T) {
 	untyped := kmsRules()
 	untyped.Untyped = true

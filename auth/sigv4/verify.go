@@ -7,16 +7,16 @@ import (
 	"encoding/hex"
 )
 
-// Verify reports whether the signature is that of r, the request it was parsed from, under secret.
-// The error is nil or an *Error with Mismatch.
+// Verify checks that s is the signature of r under secret. r must be the request that s was parsed from. The error is
+// nil or an *Error with Mismatch.
 //
-// An empty secret stands for an access key that does not exist: it never verifies. The work of a
-// refusal, one derivation and one comparison, does not depend on whether the access key exists, is
-// cached, or which part of the request is wrong. keys may be nil: then nothing is cached.
+// An empty secret stands for an access key that does not exist, and never verifies. A refusal always takes one
+// derivation and one comparison, whether or not the access key exists or is cached, and whichever part of the request
+// is wrong. If keys is nil, nothing is cached.
 func (s *Signature) Verify(r *Request, secret []byte, keys *Keys) error {
 	known := 1
 	if len(secret) == 0 {
-		known, secret = 0, make([]byte, 43) // as long as a real one
+		known, secret = 0, make([]byte, 43) // The dummy secret has the length of a real secret.
 	}
 	body := sha256.Sum256(nil)
 	if r.BodySHA256 != nil {
@@ -28,7 +28,7 @@ func (s *Signature) Verify(r *Request, secret []byte, keys *Keys) error {
 		key = derive(secret, id)
 	}
 	defer clear(key[:])
-	if known&s.matches(r, &body, key[:])&contentHash(r, &body) == 1 {
+	if known&s.matches(r, &body, key[:])&contentHashMatches(r, &body) == 1 {
 		if !cached {
 			keys.put(id, ticket, key)
 		}
@@ -38,10 +38,10 @@ func (s *Signature) Verify(r *Request, secret []byte, keys *Keys) error {
 		spent := derive(secret, id)
 		clear(spent[:])
 	}
-	return mismatch()
+	return errMismatch()
 }
 
-// matches returns 1 if the signature is that of r under the signing key.
+// matches returns 1 if s is the signature of r under the signing key, and otherwise 0.
 func (s *Signature) matches(r *Request, body *[32]byte, key []byte) int {
 	var buf [1 << 10]byte
 	canonical := s.appendCanonical(buf[:0], r, body, false)
@@ -68,10 +68,10 @@ func (s *Signature) sign(canonical, key []byte) [32]byte {
 	return hmacOf(key, toSign)
 }
 
-// contentHash returns 1 if the request has no X-Amz-Content-Sha256 or the right one.
-func contentHash(r *Request, body *[32]byte) int {
+// contentHashMatches returns 1 if X-Amz-Content-Sha256 is absent or equals the body's hash, and otherwise 0.
+func contentHashMatches(r *Request, body *[32]byte) int {
 	var claimed [32]byte
-	value := single(r.Header, "X-Amz-Content-Sha256")
+	value := singleValue(r.Header, "X-Amz-Content-Sha256")
 	if value == "" && len(r.Header["X-Amz-Content-Sha256"]) == 0 {
 		return 1
 	}

@@ -1,4 +1,4 @@
-// Package vocabulary has the words that policies can use in this product, for those who check and complete them.
+// Package vocabulary lists the actions and condition values that Lockstep policies can use, for linting and completion.
 package vocabulary
 
 import (
@@ -8,18 +8,24 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// All has all that policies can allow here. Re-encryption is two actions, and passing session tags is one
-// without an operation of its own.
+// All returns the full policy vocabulary. It includes two actions that have no operation of their own:
+// kms:ReEncryptFrom, the second action of ReEncrypt, and sts:TagSession.
 func All() *policy.Vocabulary {
 	v := &policy.Vocabulary{Actions: []policy.Action{{Name: "kms:ReEncryptFrom", On: []string{policy.OnKeys}}, {Name: "sts:TagSession"}},
 		Words: map[string][]string{
-			"kms:keyspec": words(kms.KeySpecs), "kms:customermasterkeyspec": words(kms.KeySpecs), "kms:datakeypairspec": words(kms.DataKeyPairSpecs),
-			"kms:keyusage": words(kms.KeyUsages), "kms:customermasterkeyusage": words(kms.KeyUsages), "kms:keyorigin": words(kms.Origins),
-			"kms:encryptionalgorithm": words(kms.EncryptionAlgorithms), "kms:signingalgorithm": words(kms.SigningAlgorithms),
-			"kms:macalgorithm": words(kms.MacAlgorithms), "kms:keyagreementalgorithm": words(kms.KeyAgreementAlgorithms),
-			"kms:messagetype": words(kms.MessageTypes), "kms:grantoperations": words(kms.GrantOperations),
-			"kms:expirationmodel": words(kms.ExpirationModels), "kms:wrappingalgorithm": words(kms.WrappingAlgorithms),
-			"kms:wrappingkeyspec": words(kms.WrappingKeySpecs),
+			"kms:keyspec": toStrings(kms.KeySpecs), "kms:customermasterkeyspec": toStrings(kms.KeySpecs),
+			"kms:datakeypairspec": toStrings(kms.DataKeyPairSpecs),
+			"kms:keyusage":        toStrings(kms.KeyUsages), "kms:customermasterkeyusage": toStrings(kms.KeyUsages),
+			"kms:keyorigin":             toStrings(kms.Origins),
+			"kms:encryptionalgorithm":   toStrings(kms.EncryptionAlgorithms),
+			"kms:signingalgorithm":      toStrings(kms.SigningAlgorithms),
+			"kms:macalgorithm":          toStrings(kms.MacAlgorithms),
+			"kms:keyagreementalgorithm": toStrings(kms.KeyAgreementAlgorithms),
+			"kms:messagetype":           toStrings(kms.MessageTypes),
+			"kms:grantoperations":       toStrings(kms.GrantOperations),
+			"kms:expirationmodel":       toStrings(kms.ExpirationModels),
+			"kms:wrappingalgorithm":     toStrings(kms.WrappingAlgorithms),
+			"kms:wrappingkeyspec":       toStrings(kms.WrappingKeySpecs),
 		}}
 	for _, op := range kms.Operations {
 		action := policy.Action{Name: op.Action}
@@ -36,7 +42,7 @@ func All() *policy.Vocabulary {
 	return v
 }
 
-// Actions are the names of all that policies can allow here.
+// Actions returns the sorted names of all actions that a policy can allow.
 func Actions() []string {
 	var all []string
 	for _, action := range All().Actions {
@@ -46,7 +52,7 @@ func Actions() []string {
 	return slices.Compact(all)
 }
 
-func words[T ~string](all []T) (list []string) {
+func toStrings[T ~string](all []T) (list []string) {
 	for _, one := range all {
 		list = append(list, string(one))
 	}

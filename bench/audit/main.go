@@ -1,10 +1,11 @@
-// Command audit measures what the audit trail costs an encrypt request, for each durability, for one sink and two, and while rotated files
-// are compressed.
+// Command audit measures how much the audit trail adds to the cost of an encrypt request: for each durability setting,
+// with one and two sinks, and while rotated files are being compressed.
 //
-// It starts a one-node cluster of 'lockstep dev' for each way of keeping records, beside one whose records go nowhere
-// (/dev/null, which renders, chains and hands them over all the same), and lets bench/load, another process, load one after
-// the other for several rounds whose order rotates, so that drift of the machine meets all alike. The figure that counts is the
-// CPU time of the server process per request, and its difference to that of the cluster without a file; latencies stand beside it.
+// It starts a one-node 'lockstep dev' cluster for each audit configuration. A baseline cluster writes its records to
+// /dev/null, but still renders, chains and delivers them. A separate bench/load process then loads the clusters one
+// after another for several rounds. The order rotates, so that drift in the machine's speed affects all clusters
+// equally. The main result is the server's CPU time per request and its difference from the baseline; latencies are
+// reported too.
 //
 //	go run ./bench/audit
 //	go run ./bench/audit -rounds 7 -duration 3s
@@ -29,25 +30,26 @@ import (
 
 const body = `{"plaintext":"AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=","encryption_context":{"purpose":"bench"}}`
 
-// way is a way of keeping records.
-type way struct {
-	name string
-	env  []string // of the node
-	two  bool     // a second file, and both are required
+// variant is one audit configuration to measure.
+type variant struct {
+	name     string
+	env      []string // environment of the node
+	twoFiles bool     // write to a second file and require both
 
 	cluster *lab.Cluster
 	url     string
 	rounds  []lab.Result
 }
 
-func ways() []*way {
-	fsync, rotated := "LOCKSTEP_AUDIT_DURABILITY=fsync", "LOCKSTEP_AUDIT_MAX_SIZE=33554432" // a file about every ten seconds
-	return []*way{
+func variants() []*variant {
+	// rotates about every ten seconds
+	fsync, rotated := "LOCKSTEP_AUDIT_DURABILITY=fsync", "LOCKSTEP_AUDIT_MAX_SIZE=33554432"
+	return []*variant{
 		{name: "nowhere", env: []string{"LOCKSTEP_AUDIT_FILE=/dev/null"}},
 		{name: "write"},
 		{name: "fsync", env: []string{fsync}},
-		{name: "write, two files", two: true},
-		{name: "fsync, two files", env: []string{fsync}, two: true},
+		{name: "write, two files", twoFiles: true},
+		{name: "fsync, two files", env: []string{fsync}, twoFiles: true},
 		{name: "rotated, plain", env: []string{rotated, "LOCKSTEP_AUDIT_COMPRESS=false"}},
 		{name: "compressed", env: []string{rotated}},
 	}
@@ -68,7 +70,8 @@ func main() {
 	})
 }
 
-// run builds, starts, measures and prints. What it started has ended when it returns.
+// run builds the programs, starts them, measures and prints the results. It stops everything that it started before it
+// returns.
 func run(ctx context.Context, dir string, rounds, basePort int, compression bool, args []string) error {
 	if rounds < 1 {
 		return errors.New("-rounds must be at least 1")
@@ -81,7 +84,7 @@ func run(ctx context.Context, dir string, rounds, basePort int, compression bool
 		return err
 	}
 	fmt.Printf("fsync of this disk: %v\n\n", fsync)
-	all := ways()
+	all := variants()
 	if compression {
 		all = all[len(all)-2:]
 	}
@@ -117,8 +120,8 @@ func run(ctx context.Context, dir string, rounds, basePort int, compression bool
 	return nil
 }
 
-// start starts the way's cluster and makes a key in it.
-func (w *way) start(ctx context.Context, dir string, port int) (err error) {
+// start starts the variant's cluster and creates a key in it.
+func (w *variant) start(ctx context.Context, dir string, port int) (err error) {
 	home := filepath.Join(dir, strconv.Itoa(port))
 	if err := os.Mkdir(home, 0o700); err != nil {
 		return err
@@ -127,7 +130,7 @@ func (w *way) start(ctx context.Context, dir string, port int) (err error) {
 		return err
 	}
 	env := w.env
-	if w.two {
+	if w.twoFiles {
 		env = append(env, "LOCKSTEP_AUDIT_SINKS=file:"+filepath.Join(home, "second.jsonl"), "LOCKSTEP_AUDIT_REQUIRE=2")
 	}
 	if w.cluster, err = lab.StartDev(ctx, lab.DevOptions{Dir: home, BasePort: port, Nodes: 1}); err != nil {
@@ -142,8 +145,8 @@ func (w *way) start(ctx context.Context, dir string, port int) (err error) {
 	return w.cluster.Serve(ctx, env...)
 }
 
-// load runs bench/load against the way's node.
-func (w *way) load(ctx context.Context, dir string, args []string) (r lab.Result, err error) {
+// load runs bench/load against the variant's node.
+func (w *variant) load(ctx context.Context, dir string, args []string) (r lab.Result, err error) {
 	root, node := w.cluster.Root(), w.cluster.Nodes[0]
 	cmd := exec.CommandContext(ctx, filepath.Join(dir, "load"), append([]string{"-url", w.url, "-pid", strconv.Itoa(node.PID)}, args...)...)
 	cmd.Env = append(os.Environ(), "LOCKSTEP_ACCESS_KEY_ID="+root.ID, "LOCKSTEP_SECRET_ACCESS_KEY="+root.Secret)

@@ -18,15 +18,15 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 )
 
-// portion is what one command has run. A ledger has a line of JSON for each.
-type portion struct {
-	Commit      string // the last one that changed code
-	Code        string // a hash of that code, which outlasts a rebase
+// runRecord summarizes one run of the command. The ledger holds one line of JSON per run.
+type runRecord struct {
+	Commit      string // the last commit that changed code
+	Code        string // a hash of that code, which survives a rebase
 	Arguments   string
-	First, Next uint64 // seeds
+	First, Next uint64 // the range of seeds; Next is exclusive
 	Schedules   int
 	Seconds     int
-	Lived       time.Duration // by the clusters
+	Lived       time.Duration // total running time of the clusters
 	Failed      []failure
 	Counts      map[string]int
 }
@@ -36,8 +36,8 @@ type failure struct {
 	Rule check.Rule
 }
 
-// add reports whether the result is the first one to break its rule.
-func (p *portion) add(s chaos.Schedule, r chaos.Result) (news bool) {
+// add adds a result to the record. It reports whether the result is the first in this run to violate its rule.
+func (p *runRecord) add(s chaos.Schedule, r chaos.Result) (news bool) {
 	p.Schedules++
 	p.Lived += r.Length
 	p.Counts[fmt.Sprint("cluster of-", s.Nodes)]++
@@ -58,21 +58,21 @@ func (p *portion) add(s chaos.Schedule, r chaos.Result) (news bool) {
 	return news
 }
 
-// ledger is the portions that ran on the present code.
+// ledger holds the runs that were made with the current code.
 type ledger struct {
-	path, commit, code string // "" without a file
-	portions           []portion
+	path, commit, code string // "" if there is no ledger file
+	runs               []runRecord
 }
 
 func openLedger(path string, real, careless bool) (*ledger, error) {
 	if path == "" {
 		return &ledger{}, nil
 	}
-	commit, code, err := presentCode()
+	commit, code, err := currentCode()
 	if err != nil {
 		return nil, err
 	}
-	if real { // such runs have sums and seeds of their own
+	if real { // These modes keep separate totals and seeds.
 		code += " (real)"
 	}
 	if careless {
@@ -81,7 +81,7 @@ func openLedger(path string, real, careless bool) (*ledger, error) {
 	return readLedger(path, commit, code)
 }
 
-func presentCode() (commit, code string, err error) {
+func currentCode() (commit, code string, err error) {
 	git := func(args ...string) ([]byte, error) {
 		return exec.Command("git", append(args, "--", ":/*.go", ":/go.mod", ":/!*_test.go")...).Output()
 	}
@@ -95,14 +95,14 @@ func presentCode() (commit, code string, err error) {
 
 func readLedger(path, commit, code string) (*ledger, error) {
 	l := &ledger{path: path, commit: commit, code: code}
-	if err := l.append(nil); err != nil { // better now than after a night
+	if err := l.append(nil); err != nil { // Check that the file is writable now, not after a long run.
 		return nil, err
 	}
 	content, err := os.ReadFile(path)
 	for lines := json.NewDecoder(bytes.NewReader(content)); err == nil && lines.More(); {
-		var p portion
+		var p runRecord
 		if err = lines.Decode(&p); p.Code == code {
-			l.portions = append(l.portions, p)
+			l.runs = append(l.runs, p)
 		}
 	}
 	if err != nil {
@@ -111,10 +111,10 @@ func readLedger(path, commit, code string) (*ledger, error) {
 	return l, nil
 }
 
-// firstSeed sees to it that no schedule counts twice.
+// firstSeed returns the seed to start from, so that no schedule is counted twice.
 func (l *ledger) firstSeed(wanted uint64) (uint64, error) {
 	next := uint64(1)
-	for _, p := range l.portions {
+	for _, p := range l.runs {
 		next = max(next, p.Next)
 	}
 	if wanted != 0 && wanted < next {
@@ -123,9 +123,9 @@ func (l *ledger) firstSeed(wanted uint64) (uint64, error) {
 	return max(wanted, next), nil
 }
 
-func (l *ledger) add(p portion) error {
+func (l *ledger) add(p runRecord) error {
 	p.Commit, p.Code, p.Arguments = l.commit, l.code, strings.Join(os.Args[1:], " ")
-	l.portions = append(l.portions, p)
+	l.runs = append(l.runs, p)
 	line, err := json.Marshal(p)
 	if err != nil || l.path == "" {
 		return err
@@ -142,11 +142,11 @@ func (l *ledger) append(line []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// print sums all portions up, in 80 columns.
+// print writes the totals of all runs, in 80 columns.
 func (l *ledger) print(w io.Writer) {
-	sum := portion{Counts: map[string]int{}}
+	sum := runRecord{Counts: map[string]int{}}
 	begun := 0
-	for _, p := range l.portions {
+	for _, p := range l.runs {
 		begun += int(p.Next - p.First)
 		sum.Schedules, sum.Seconds, sum.Lived, sum.Failed = sum.Schedules+p.Schedules, sum.Seconds+p.Seconds, sum.Lived+p.Lived, append(sum.Failed, p.Failed...)
 		for name, n := range p.Counts {
@@ -169,7 +169,7 @@ func (l *ledger) print(w io.Writer) {
 		fmt.Fprintf(w, "begun but not judged, since a run was interrupted: %d\n", begun-sum.Schedules)
 	}
 	if l.path != "" {
-		fmt.Fprintf(w, "commit %s, code %s, portions: %d\n", l.commit, l.code, len(l.portions))
+		fmt.Fprintf(w, "commit %s, code %s, portions: %d\n", l.commit, l.code, len(l.runs))
 	}
 	fmt.Fprintf(w, "%d schedules in %v (%d an hour), %v of cluster time: %d failed\n", sum.Schedules, time.Duration(sum.Seconds)*time.Second,
 		sum.Schedules*3600/max(1, sum.Seconds), sum.Lived.Round(time.Second), len(sum.Failed))

@@ -1,4 +1,5 @@
-// Command chaos runs random schedules of faults against whole clusters and prints one summary. docs/design/reliability.md is the manual.
+// Command chaos runs random schedules of faults against whole clusters and prints one summary.
+// docs/design/reliability.md is the manual.
 package main
 
 import (
@@ -24,7 +25,8 @@ type options struct {
 	real, careless     bool
 }
 
-// player plays one schedule after the other. An error means that it could not, not that the cluster did wrong.
+// player runs schedules one at a time. An error means that a schedule could not be run, not that the cluster
+// misbehaved.
 type player interface {
 	play(ctx context.Context, s chaos.Schedule) (outcome, error)
 	close()
@@ -67,8 +69,8 @@ func main() {
 	}
 }
 
-// author returns what makes the schedule of a seed.
-func author(careless bool) func(seed uint64) chaos.Schedule {
+// scheduleGenerator returns the function that generates the schedule for a seed.
+func scheduleGenerator(careless bool) func(seed uint64) chaos.Schedule {
 	if careless {
 		return chaos.Careless
 	}
@@ -83,7 +85,9 @@ func run(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	s := search{options: o, schedule: author(o.careless), newPlayer: func() player { return &worker{binary: self} }}
+	s := search{options: o, schedule: scheduleGenerator(o.careless), newPlayer: func() player {
+		return &worker{binary: self}
+	}}
 	if o.schedules == 0 && o.limit == 0 {
 		s.schedules = 200
 	}
@@ -98,11 +102,11 @@ func run(ctx context.Context, o options) error {
 		}
 		s.schedule, s.firstOnly, o.ledger = func(uint64) chaos.Schedule { return kept }, true, ""
 	}
-	book, err := openLedger(o.ledger, o.real, o.careless)
+	ledger, err := openLedger(o.ledger, o.real, o.careless)
 	if err != nil {
 		return err
 	}
-	if s.seed, err = book.firstSeed(o.seed); err != nil {
+	if s.seed, err = ledger.firstSeed(o.seed); err != nil {
 		return err
 	}
 	if o.real {
@@ -114,8 +118,8 @@ func run(ctx context.Context, o options) error {
 		s.newPlayer = func() player { return &worker{binary: self, env: env} }
 	}
 	done, err := s.run(ctx)
-	err = errors.Join(err, book.add(done))
-	if book.print(os.Stdout); len(done.Failed) > 0 {
+	err = errors.Join(err, ledger.add(done))
+	if ledger.print(os.Stdout); len(done.Failed) > 0 {
 		return errors.Join(err, errViolated)
 	}
 	return err

@@ -18,17 +18,17 @@ import (
 )
 
 const (
-	plantLimit = 1000 // schedules within which a bug must be caught
-	controls   = 3    // schedules that must pass with no bug on
+	plantLimit       = 1000 // schedules within which a bug must be caught
+	controlSchedules = 3    // schedules that must pass with no bug enabled
 )
 
-// hunt looks for planted bugs, with the same schedules as any search.
+// hunt searches for planted bugs, using the same schedules as a normal search.
 type hunt struct {
 	options
-	newPlayer func(bug string) player // "": none is on
+	newPlayer func(bug string) player // "" enables no bug
 }
 
-// catch is how a bug was found. It has no rule if the bug escaped.
+// catch records how a bug was found. Its Rule is empty if the bug escaped.
 type catch struct {
 	check.Violation
 	seed uint64
@@ -64,12 +64,12 @@ func runPlanted(ctx context.Context, o options) error {
 }
 
 func (h hunt) run(ctx context.Context, out io.Writer, bugs []plant.Bug) error {
-	for seed := h.seed; seed < h.seed+controls; seed++ {
-		if broken, err := h.unplanted(ctx, author(h.careless)(seed)); err != nil || len(broken) > 0 {
+	for seed := h.seed; seed < h.seed+controlSchedules; seed++ {
+		if broken, err := h.playWithoutBug(ctx, scheduleGenerator(h.careless)(seed)); err != nil || len(broken) > 0 {
 			return cmp.Or(err, fmt.Errorf("seed %d fails with no bug on: %v", seed, broken))
 		}
 	}
-	fmt.Fprintf(out, "%d schedules pass with no bug on\n\n", controls)
+	fmt.Fprintf(out, "%d schedules pass with no bug on\n\n", controlSchedules)
 	catches := make([]catch, len(bugs))
 	workers, ctx := errgroup.WithContext(ctx)
 	workers.SetLimit(h.workers)
@@ -99,12 +99,13 @@ func (h hunt) run(ctx context.Context, out io.Writer, bugs []plant.Bug) error {
 	return nil
 }
 
-// find looks for the first seed that breaks one of a bug's rules with it, and no rule without it.
+// find returns the first seed that violates one of the bug's rules with the bug enabled, and no rule with the bug
+// disabled.
 func (h hunt) find(ctx context.Context, bug plant.Bug) (catch, error) {
 	p := h.newPlayer(bug.Name)
 	defer p.close()
 	for seed := h.seed; seed < h.seed+uint64(h.schedules); seed++ {
-		schedule := author(h.careless || bug.Careless)(seed)
+		schedule := scheduleGenerator(h.careless || bug.Careless)(seed)
 		o, err := p.play(ctx, schedule)
 		if err != nil {
 			return catch{}, err
@@ -113,7 +114,7 @@ func (h hunt) find(ctx context.Context, bug plant.Bug) (catch, error) {
 		if i < 0 || !strings.Contains(o.Trace, bug.Sign) {
 			continue
 		}
-		broken, err := h.unplanted(ctx, schedule)
+		broken, err := h.playWithoutBug(ctx, schedule)
 		if err != nil || len(broken) == 0 {
 			return catch{o.Violations[i], seed}, err
 		}
@@ -122,7 +123,7 @@ func (h hunt) find(ctx context.Context, bug plant.Bug) (catch, error) {
 	return catch{}, nil
 }
 
-func (h hunt) unplanted(ctx context.Context, s chaos.Schedule) ([]check.Violation, error) {
+func (h hunt) playWithoutBug(ctx context.Context, s chaos.Schedule) ([]check.Violation, error) {
 	p := h.newPlayer("")
 	defer p.close()
 	o, err := p.play(ctx, s)

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/chaos/plant"
 )
 
-// verdicts is a player that breaks a rule at some seeds. Its trace is the schedule.
+// verdicts is a fake player that reports a violation for some seeds. Its trace is the schedule.
 type verdicts map[uint64]check.Rule
 
 func (v verdicts) play(_ context.Context, s chaos.Schedule) (o outcome, err error) {
@@ -33,7 +33,8 @@ func TestWhatCountsAsACatch(t *testing.T) {
 		"another rule":     {with: verdicts{5: check.Audited, 7: check.Level}, prints: "bug level 7"},
 		"without its sign": {with: verdicts{5: check.Level, 7: check.Level}, sign: "seed 7", prints: "bug level 7"},
 		"fails anyway":     {with: verdicts{5: check.Level, 7: check.Level}, without: verdicts{5: check.Level}, prints: "bug level 7"},
-		"a control fails":  {with: verdicts{1: check.Level}, without: verdicts{controls: check.Audited}, fails: true},
+		"a control fails": {with: verdicts{1: check.Level}, without: verdicts{controlSchedules: check.Audited},
+			fails: true},
 	} {
 		players := map[string]player{"bug": c.with, "": c.without}
 		h := hunt{options{seed: 1, schedules: 9, workers: 1}, func(bug string) player { return players[bug] }}

@@ -12,11 +12,12 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/chaos/processes"
 )
 
-const earlierVariable = "LOCKSTEP_CHAOS_EARLIER" // the programs of earlier releases, as a list of paths
+const earlierVariable = "LOCKSTEP_CHAOS_EARLIER" // list of paths to the binaries of earlier releases
 
-// prepareReal builds the programs and returns the environment that has a worker run them.
+// prepareReal builds the binaries and returns the environment that makes a worker run them.
 func prepareReal() (env []string, remove func() error, err error) {
-	trial, err := processes.New(processes.Programs{}, 1, io.Discard) // says what is missing before minutes of building
+	// Report missing prerequisites before minutes of building.
+	trial, err := processes.New(processes.Programs{}, 1, io.Discard)
 	if err == nil {
 		err = trial.Close()
 	}

@@ -16,21 +16,21 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 )
 
-// search runs the schedules of one seed after the other, several at a time.
+// search runs the schedules of consecutive seeds, several at a time.
 type search struct {
 	options
 	schedule  func(seed uint64) chaos.Schedule
 	newPlayer func() player
-	firstOnly bool // it ends with the first failure
+	firstOnly bool // stop at the first failure
 
-	mu          sync.Mutex
-	begun, told time.Time // guarded by mu
-	done        portion   // guarded by mu
+	mu                  sync.Mutex
+	begun, lastProgress time.Time // guarded by mu
+	done                runRecord // guarded by mu
 }
 
-func (s *search) run(ctx context.Context) (portion, error) {
-	s.begun, s.told = time.Now(), time.Now()
-	s.done = portion{First: s.seed, Next: s.seed, Counts: map[string]int{}}
+func (s *search) run(ctx context.Context) (runRecord, error) {
+	s.begun, s.lastProgress = time.Now(), time.Now()
+	s.done = runRecord{First: s.seed, Next: s.seed, Counts: map[string]int{}}
 	workers, ctx := errgroup.WithContext(ctx)
 	for range s.workers {
 		workers.Go(func() error {
@@ -52,8 +52,8 @@ func (s *search) run(ctx context.Context) (portion, error) {
 func (s *search) next() (seed uint64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if time.Since(s.told) > time.Minute {
-		s.told = time.Now()
+	if time.Since(s.lastProgress) > time.Minute {
+		s.lastProgress = time.Now()
 		fmt.Fprintf(os.Stderr, "%v: %d schedules, %d failed\n", time.Since(s.begun).Round(time.Second), s.done.Schedules, len(s.done.Failed))
 	}
 	if s.schedules > 0 && s.done.Next-s.seed >= uint64(s.schedules) || s.limit > 0 && time.Since(s.begun) > s.limit || s.firstOnly && len(s.done.Failed) > 0 {
@@ -77,24 +77,25 @@ func (s *search) try(ctx context.Context, p player, schedule chaos.Schedule) err
 	if len(o.Violations) == 0 {
 		return nil
 	}
-	if err := s.keep(fmt.Sprint("seed-", schedule.Seed), schedule, o); err != nil || !news || s.shorten == 0 {
+	if err := s.saveFailure(fmt.Sprint("seed-", schedule.Seed), schedule, o); err != nil || !news || s.shorten == 0 {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.shorten)
 	defer cancel()
 	rule := o.Violations[0].Rule
 	short := schedule.Shorten(func(shorter chaos.Schedule) bool {
-		again, fails := breaks(ctx, p, shorter, rule)
+		again, fails := reproduces(ctx, p, shorter, rule)
 		if fails {
 			o = again
 		}
 		return fails
 	})
-	return s.keep(fmt.Sprint("seed-", schedule.Seed, "-short"), short, o)
+	return s.saveFailure(fmt.Sprint("seed-", schedule.Seed, "-short"), short, o)
 }
 
-// breaks tries a few times, since goroutines do not run in the same order twice.
-func breaks(ctx context.Context, p player, s chaos.Schedule, rule check.Rule) (outcome, bool) {
+// reproduces reports whether schedule s violates rule. It tries several times, because goroutine scheduling differs
+// between runs.
+func reproduces(ctx context.Context, p player, s chaos.Schedule, rule check.Rule) (outcome, bool) {
 	for try := 0; try < 4 && ctx.Err() == nil; try++ {
 		o, err := p.play(ctx, s)
 		if err == nil && slices.ContainsFunc(o.Violations, func(v check.Violation) bool { return v.Rule == rule }) {
@@ -104,8 +105,8 @@ func breaks(ctx context.Context, p player, s chaos.Schedule, rule check.Rule) (o
 	return outcome{}, false
 }
 
-// keep writes a failure down, and says how to repeat it.
-func (s *search) keep(name string, schedule chaos.Schedule, o outcome) error {
+// saveFailure writes a failing schedule and its trace to files, and prints how to repeat it.
+func (s *search) saveFailure(name string, schedule chaos.Schedule, o outcome) error {
 	path, verdict := filepath.Join(s.out, name), ""
 	for _, v := range o.Violations {
 		verdict += v.String() + "\n"

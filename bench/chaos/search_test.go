@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 )
 
-// fragile loses a write in schedule 7, as long as that begins by finding the leader.
+// fragile is a fake player that loses a write in schedule 7, as long as the schedule begins by finding the leader.
 type fragile struct{}
 
 func (fragile) close() {}
@@ -59,7 +59,7 @@ func TestPortionsOfTheSameCodeAddUp(t *testing.T) {
 	}
 }
 
-// starved is a worker that the machine kills in schedule 3.
+// starved is a fake worker that the operating system kills in schedule 3.
 type starved struct{ fragile }
 
 func (starved) play(_ context.Context, s chaos.Schedule) (o outcome, err error) {

@@ -21,20 +21,22 @@ import (
 )
 
 const (
-	workerVariable = "LOCKSTEP_CHAOS_WORKER" // its scratch directory
+	workerVariable = "LOCKSTEP_CHAOS_WORKER" // the worker's scratch directory
 	realVariable   = "LOCKSTEP_CHAOS_REAL"   // the program to run instead of simulating
-	traceFile      = "trace"                 // a file, which outlasts a panic
-	standstill     = 3 * time.Minute         // of real time, for a schedule that takes a second
-	lifetime       = 100                     // schedules of one process: goroutines that Raft leaves behind keep their clusters in memory
+	traceFile      = "trace"                 // a file, so that the trace survives a panic
+	stallTimeout   = 3 * time.Minute         // real-time limit for a schedule, which normally takes a second
+	// A worker process is restarted after this many schedules, because goroutines that Raft leaks keep their clusters
+	// in memory.
+	schedulesPerProcess = 100
 )
 
-// worker is a player that simulates in a process of its own, so that a node's panic or deadlock is one more finding and not the end of the
-// night. The process has one thread: that is faster, and runs differ less.
+// worker is a player that runs simulations in a separate process, so that a node's panic or deadlock is reported as a
+// finding instead of ending the whole run. The process uses one thread, which is faster and makes runs more repeatable.
 type worker struct {
 	binary string
 	env    []string
 
-	cmd       *exec.Cmd // nil: it does not run
+	cmd       *exec.Cmd // nil if the process is not running
 	played    int
 	scratch   string
 	schedules *json.Encoder
@@ -48,10 +50,11 @@ func (w *worker) start() (err error) {
 	}
 	cmd := exec.Command(w.binary)
 	cmd.Env = slices.Concat(os.Environ(), []string{workerVariable + "=" + w.scratch, "TMPDIR=" + w.scratch, "GOTRACEBACK=all", "GOMAXPROCS=1", "GOGC=400",
-		"GODEBUG=randseednop=0,madvdontneed=0,tlsmlkem=0"}, w.env) // seeds count; freed pages stay; handshakes are cheaper
+		// These settings make seeds take effect, keep freed pages mapped and make TLS handshakes cheaper.
+		"GODEBUG=randseednop=0,madvdontneed=0,tlsmlkem=0"}, w.env)
 	w.stderr.Reset()
 	cmd.Stderr = &w.stderr
-	platform.Apart(cmd) // from Ctrl-C
+	platform.DetachChild(cmd) // Shield the worker from Ctrl-C.
 	in, inErr := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()
 	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
@@ -62,7 +65,7 @@ func (w *worker) start() (err error) {
 }
 
 func (w *worker) play(ctx context.Context, s chaos.Schedule) (o outcome, err error) {
-	if w.played++; w.played%lifetime == 0 {
+	if w.played++; w.played%schedulesPerProcess == 0 {
 		w.close()
 	}
 	if w.cmd == nil {
@@ -99,10 +102,10 @@ func (w *worker) close() {
 	os.RemoveAll(w.scratch)
 }
 
-// work is the worker's process. It poses as a test, since only tests get simulated time.
+// work is the main function of a worker process. It runs as a test, because only tests can use simulated time.
 func work() {
 	schedules, outcomes := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
-	os.Stdout, _ = os.OpenFile(os.DevNull, os.O_WRONLY, 0) // for what package testing prints
+	os.Stdout, _ = os.OpenFile(os.DevNull, os.O_WRONLY, 0) // Discard the output of package testing.
 	all := func(_, _ string) (bool, error) { return true, nil }
 	testing.Main(all, []testing.InternalTest{{Name: "schedules", F: func(t *testing.T) {
 		for {
@@ -123,7 +126,9 @@ func playHere(t *testing.T, s chaos.Schedule) chaos.Result {
 	if os.Getenv(realVariable) != "" {
 		return playReal(s, trace)
 	}
-	defer time.AfterFunc(standstill, func() { panic("simulated time stands still: a goroutine spins, or waits for a mutex") }).Stop()
+	defer time.AfterFunc(stallTimeout, func() {
+		panic("simulated time stands still: a goroutine spins, or waits for a mutex")
+	}).Stop()
 	//lint:ignore SA1019 Raft draws its timeouts from the global source.
 	rand.Seed(int64(s.Seed))
 	return simulated.Run(t, s, trace)

@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/bench/lab"
 )
 
-// fakeNode answers as a node of a cluster would.
+// fakeNode responds like a node of a cluster.
 func fakeNode(t *testing.T, leader *bool) *httptest.Server {
 	t.Helper()
 	mux := http.NewServeMux()
@@ -77,7 +77,7 @@ func TestPrepare(t *testing.T) {
 		}
 	}
 	write("secret")
-	open := func() (*setting, error) {
+	open := func() (*fixture, error) {
 		c, err := lab.OpenDev(env)
 		if err != nil {
 			t.Fatal(err)
@@ -88,8 +88,8 @@ func TestPrepare(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.user.Secret != "of the user" || !strings.HasPrefix(s.user.ID, "bench-") || s.guarded != "the-key" {
-		t.Errorf("user %v, key %q", s.user.ID, s.guarded)
+	if s.user.Secret != "of the user" || !strings.HasPrefix(s.user.ID, "bench-") || s.policyKey != "the-key" {
+		t.Errorf("user %v, key %q", s.user.ID, s.policyKey)
 	}
 	if s.follower != (lab.Node{URL: follower.URL, PID: 12}) || s.key != "the-key" {
 		t.Errorf("follower %v, key %q", s.follower, s.key)

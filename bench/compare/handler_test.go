@@ -23,8 +23,8 @@ func (d *discard) Header() http.Header         { return d.h }
 func (d *discard) Write(b []byte) (int, error) { return len(b), nil }
 func (d *discard) WriteHeader(status int)      { d.status = status }
 
-// BenchmarkEncryptHandler is one encrypt request from the handler on, without net/http and Raft: for
-// profiles and for counting allocations.
+// BenchmarkEncryptHandler measures one encrypt request from the handler down, without net/http and Raft. It is meant
+// for profiling and for counting allocations.
 func BenchmarkEncryptHandler(b *testing.B) {
 	sink, err := audit.OpenFile(filepath.Join(b.TempDir(), "audit"), audit.FileOptions{})
 	if err != nil {

@@ -1,18 +1,23 @@
-// Command compare measures side by side what an encrypt request costs in Lockstep and what the floors
-// of bench/floor cost on the same machine at the same time: echo, minimal, and encrypt on a follower
-// of a three-node cluster with Basic authentication, lease, authorization and audit record; and the same by a user who
-// signs with SigV4, under a key policy of 10 statements. "batch" is 100 items with one context, "contexts" 100 with one each;
-// "decrypts" and "data keys" are the other two batches, with one context.
+// Command compare measures the cost of an encrypt request in Lockstep side by side with the baselines of bench/floor,
+// on the same machine at the same time. The targets are:
 //
-// It builds the programs, starts the floor and 'lockstep dev' as processes of their own, and lets
-// bench/load, another process, load one server after the other for several rounds whose order
-// rotates, so that drift of the machine meets all alike. It prints every round, the medians, and the
-// medians of the ratios within a round. The figure that counts is the CPU time of the server process
-// per request; background work of the node (heartbeats, lease polls, gossip) is part of it.
+//   - "echo" and "minimal", the baselines;
+//   - "lockstep", an encrypt on a follower of a three-node cluster, with Basic authentication, lease check,
+//     authorization and audit record;
+//   - "sigv4", the same request from a user who signs with SigV4, under a key policy of 10 statements;
+//   - "aws door", a signed encrypt through the AWS KMS door;
+//   - "batch", 100 items with one encryption context, and "contexts", 100 items with a context each;
+//   - "decrypts" and "data keys", the other two batch operations, with one context.
+//
+// The command builds the programs and starts bench/floor and 'lockstep dev' as separate processes. A bench/load process
+// then loads the servers one after another for several rounds. The order rotates, so that drift in the machine's speed
+// affects all targets equally. The command prints every round, the medians, and the medians of the ratios within each
+// round. The main result is the server's CPU time per request, which includes the node's background work (heartbeats,
+// lease polls and gossip).
 //
 //	go run ./bench/compare
 //	go run ./bench/compare -rounds 9 -duration 8s
-//	go run ./bench/compare -env-file dev.env   # a cluster of 'lockstep dev --env-file' that is up
+//	go run ./bench/compare -env-file dev.env   # use a running 'lockstep dev --env-file' cluster
 package main
 
 import (
@@ -33,7 +38,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
-// plaintext is 32 bytes in base64, and body the request that every target gets.
+// plaintext is 32 bytes in base64, and body is the default request for all targets.
 const (
 	plaintext         = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
 	encryptionContext = `"encryption_context":{"purpose":"bench"}`
@@ -62,7 +67,8 @@ func main() {
 	lab.Main("compare", "", func(ctx context.Context, dir string) error { return run(ctx, dir, o) })
 }
 
-// run builds, starts, measures and prints. What it started has ended when it returns.
+// run builds the programs, starts them, measures and prints the results. It stops everything that it started before it
+// returns.
 func run(ctx context.Context, dir string, o options) error {
 	if o.rounds < 1 {
 		return errors.New("-rounds must be at least 1")
@@ -93,7 +99,8 @@ func run(ctx context.Context, dir string, o options) error {
 		{name: "echo", url: "http://" + address + "/v1/keys/k/echo", pid: floor.PID()},
 		{name: minimal, url: "http://" + address + "/v1/keys/k/encrypt", pid: floor.PID()},
 		{name: "lockstep", url: s.follower.URL + "/v1/keys/" + s.key + "/encrypt", pid: s.follower.PID, credential: &root},
-		{name: "sigv4", url: s.follower.URL + "/v1/keys/" + s.guarded + "/encrypt", pid: s.follower.PID, credential: &s.user, signed: true},
+		{name: "sigv4", url: s.follower.URL + "/v1/keys/" + s.policyKey + "/encrypt", pid: s.follower.PID,
+			credential: &s.user, signed: true},
 		{name: "aws door", url: s.follower.URL + "/", pid: s.follower.PID, credential: &root, signed: true, operation: "TrentService.Encrypt",
 			body: `{"KeyId":"` + s.key + `","Plaintext":"` + plaintext + `","EncryptionContext":{"purpose":"bench"}}`},
 		{name: "batch", url: s.follower.URL + "/v1/keys/" + s.key + "/encrypt-batch", pid: s.follower.PID, credential: &root, body: batchOf(1)},
@@ -134,10 +141,10 @@ func variant(ctx context.Context, dir, name string, basePort int, variable strin
 
 var dataKeys = repeated(`{"key_spec":"AES_256",` + encryptionContext + `}`)
 
-// repeated is a batch that has one item 100 times.
+// repeated returns a batch that contains item 100 times.
 func repeated(item string) string { return `{"items":[` + strings.Repeat(item+",", 99) + item + `]}` }
 
-// batchOf is a batch of 100 items with so many different encryption contexts.
+// batchOf returns a batch of 100 items with the given number of distinct encryption contexts.
 func batchOf(contexts int) string {
 	items := make([]string, 100)
 	for i := range items {
@@ -153,20 +160,20 @@ func openCluster(ctx context.Context, dir string, o options) (*lab.Cluster, erro
 	return lab.StartDev(ctx, lab.DevOptions{Dir: dir, BasePort: o.basePort})
 }
 
-// setting is what is measured of a cluster.
-type setting struct {
+// fixture holds the node, keys and user that the measurements use.
+type fixture struct {
 	cluster  *lab.Cluster
 	follower lab.Node
-	key      string // id of a key made for this run
-	decrypts string // a batch of its ciphertexts
+	key      string // ID of a key created for this run
+	decrypts string // a decrypt batch of ciphertexts under that key
 
-	guarded string         // id of a key with a policy of 10 statements
-	user    lab.Credential // of a user whom that policy lets encrypt
+	policyKey string         // ID of a key with a policy of 10 statements
+	user      lab.Credential // a user whom that policy allows to encrypt
 }
 
-// prepare finds a follower, makes a key through it, and proves before anything is measured that what
-// the follower encrypts another node decrypts.
-func prepare(ctx context.Context, c *lab.Cluster) (*setting, error) {
+// prepare finds a follower and creates a key through it. Before anything is measured, it checks that another node can
+// decrypt the follower's ciphertext.
+func prepare(ctx context.Context, c *lab.Cluster) (*fixture, error) {
 	leader, err := c.Leader(ctx)
 	if err != nil {
 		return nil, err
@@ -175,7 +182,7 @@ func prepare(ctx context.Context, c *lab.Cluster) (*setting, error) {
 	if len(followers) == 0 {
 		return nil, errors.New("the cluster has no follower")
 	}
-	s := &setting{cluster: c, follower: followers[0]}
+	s := &fixture{cluster: c, follower: followers[0]}
 	if s.key, err = c.CreateKey(ctx, s.follower); err != nil {
 		return nil, err
 	}
@@ -198,7 +205,7 @@ func prepare(ctx context.Context, c *lab.Cluster) (*setting, error) {
 	for path, items := range map[string]string{"keys/" + s.key + "/encrypt-batch": batchOf(100), "decrypt-batch": s.decrypts, "keys/" + s.key + "/generate-data-key-batch": dataKeys} {
 		var batch struct {
 			Results []struct{ Ciphertext, Plaintext string }
-		} // its status says nothing of its items
+		} // Check the results, because a batch's status says nothing about its items.
 		if err := c.Call(ctx, http.MethodPost, s.follower.URL+"/v1/"+path, items, &batch); err != nil {
 			return nil, err
 		}
@@ -206,7 +213,7 @@ func prepare(ctx context.Context, c *lab.Cluster) (*setting, error) {
 			return nil, fmt.Errorf("%s was not served to its end", path)
 		}
 	}
-	return s, s.guard(ctx)
+	return s, s.createPolicyKey(ctx)
 }
 
 // policy is a key policy of 10 statements, the last of which lets the user encrypt.
@@ -222,8 +229,8 @@ const policy = `{"Version":"2012-10-17","Statement":[
 {"Sid":"Alias","Effect":"Allow","Principal":{"AWS":"arn:aws:iam::000000000000:root"},"Action":"kms:GenerateDataKey*","Resource":"*","Condition":{"StringLike":{"kms:RequestAlias":"alias/app/*"}}},
 {"Sid":"User","Effect":"Allow","Principal":{"AWS":"arn:aws:iam::000000000000:user/%s"},"Action":"kms:Encrypt","Resource":"*","Condition":{"StringEquals":{"kms:EncryptionAlgorithm":"SYMMETRIC_DEFAULT"},"ForAllValues:StringEquals":{"kms:EncryptionContextKeys":["purpose","tenant"]}}}]}`
 
-// guard makes a user and a key that only its policy lets the user encrypt with.
-func (s *setting) guard(ctx context.Context) error {
+// createPolicyKey creates a user, and a key that the user may encrypt with only because of the key policy.
+func (s *fixture) createPolicyKey(ctx context.Context) error {
 	c, through := s.cluster, s.follower.URL
 	name := fmt.Sprintf("bench-%d", os.Getpid())
 	var ignored map[string]any
@@ -241,14 +248,15 @@ func (s *setting) guard(ctx context.Context) error {
 	}
 	s.user = lab.Credential{ID: made.AccessKey.ID, Secret: made.Secret}
 	var err error
-	if s.guarded, err = c.CreateKey(ctx, s.follower); err != nil {
+	if s.policyKey, err = c.CreateKey(ctx, s.follower); err != nil {
 		return err
 	}
-	return c.Call(ctx, http.MethodPost, through+"/v1/keys/"+s.guarded+"/put-key-policy", `{"policy":`+fmt.Sprintf(policy, name)+`}`, &ignored)
+	return c.Call(ctx, http.MethodPost, through+"/v1/keys/"+s.policyKey+"/put-key-policy",
+		`{"policy":`+fmt.Sprintf(policy, name)+`}`, &ignored)
 }
 
-// stillFollower is an error when the measured node leads by now: the figures would not be one thing.
-func (s *setting) stillFollower(ctx context.Context) error {
+// stillFollower returns an error if the measured node has become the leader, which would make the results inconsistent.
+func (s *fixture) stillFollower(ctx context.Context) error {
 	h, err := s.cluster.Health(ctx, s.follower)
 	if err == nil && h.Leader {
 		err = errors.New("the measured follower became the leader; run again")
@@ -256,11 +264,12 @@ func (s *setting) stillFollower(ctx context.Context) error {
 	return err
 }
 
-// minimal is the target that ratios refer to.
+// minimal is the name of the baseline target for ratios.
 const minimal = "minimal"
 
 // compare measures every target in every round.
-func compare(ctx context.Context, o options, s *setting, targets []target, measure func(target) (measurement, error)) error {
+func compare(ctx context.Context, o options, s *fixture, targets []target,
+	measure func(target) (measurement, error)) error {
 	all := newTable(targets)
 	fmt.Printf("%s, %d connections, %d rounds of %v after %v warm-up\n\n", lab.Environment(), o.connections, o.rounds, o.duration, o.warmUp)
 	for round := range o.rounds {

@@ -10,18 +10,18 @@ import (
 	"github.com/lockstep-kms/lockstep/bench/lab"
 )
 
-// target is one thing to measure.
+// target is one endpoint and request to measure.
 type target struct {
 	name       string
 	url        string
-	pid        int             // of the server process
+	pid        int             // PID of the server process
 	credential *lab.Credential // nil for no authentication
-	signed     bool            // by SigV4, else Basic
+	signed     bool            // sign with SigV4 instead of using Basic authentication
 	operation  string          // X-Amz-Target of a signed request
-	body       string          // "" for that of the REST door
+	body       string          // "" means the default REST request
 }
 
-// measurement is what bench/load printed.
+// measurement is the output of bench/load.
 type measurement = lab.Result
 
 func parseMeasurement(line []byte) (measurement, error) {
@@ -47,7 +47,7 @@ func newTable(targets []target) *table {
 
 func (t *table) add(target int, m measurement) { t.rounds[target] = append(t.rounds[target], m) }
 
-// String renders the medians, then each target's CPU time against that of minimal.
+// String formats the medians, followed by each target's CPU time relative to minimal.
 func (t *table) String() string {
 	var b strings.Builder
 	base := slices.IndexFunc(t.targets, func(t target) bool { return t.name == minimal })

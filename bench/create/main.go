@@ -1,12 +1,11 @@
-// Command create measures how many keys a second a follower of a three-node cluster creates, and how
-// soon a key that one node created can be used on another.
+// Command create measures how many keys per second a follower of a three-node cluster can create, and how soon a key
+// created on one node can be used on another.
 //
-// It builds and starts 'lockstep dev', and for each number of clients lets that many keep-alive
-// connections create keys through one follower, with Basic authentication and an idempotency key
-// each, as the Go client sends them. bench/raft, what raft and bbolt alone replicate, runs in turn
-// with it in the same rounds; it also tells the disk's fsync time. Each run uses an account of its
-// own. What a node tries again within (a guard conflict, a leader that changed) does not show outside
-// but as time; what it answers as a refusal is counted.
+// It builds and starts 'lockstep dev'. For each client count, that many keep-alive connections create keys through one
+// follower. Like the Go client, they use Basic authentication and an idempotency key per request. In the same rounds it
+// alternates with bench/raft, which measures replication with only Raft and bbolt and also reports the disk's fsync
+// time. Each run uses its own account. Retries inside a node, such as after a guard conflict or a leader change, show
+// up only as latency. Error responses are counted.
 //
 //	go run ./bench/create
 //	go run ./bench/create -rounds 5 -clients 32,256 -uses 1000
@@ -56,7 +55,8 @@ func main() {
 	lab.Main("create", "", func(ctx context.Context, dir string) error { return run(ctx, dir, o) })
 }
 
-// run builds, starts, measures and prints. What it started has ended when it returns.
+// run builds the programs, starts them, measures and prints the results. It stops everything that it started before it
+// returns.
 func run(ctx context.Context, dir string, o options) error {
 	counts, err := parseClients(o.clients)
 	if err != nil {
@@ -81,7 +81,7 @@ func run(ctx context.Context, dir string, o options) error {
 		}
 	}
 	fmt.Print("\n", all, "\n")
-	return uses(ctx, cluster, o.uses)
+	return measureFirstUse(ctx, cluster, o.uses)
 }
 
 func parseClients(list string) (counts []int, err error) {
@@ -95,8 +95,7 @@ func parseClients(list string) (counts []int, err error) {
 	return counts, nil
 }
 
-// measureRound measures bare raft and the cluster with every number of clients, the one first in
-// this round and the other in the next.
+// measureRound measures bare Raft and the cluster with each client count. Their order alternates from round to round.
 func measureRound(ctx context.Context, o options, dir string, c *lab.Cluster, all *table, round int) error {
 	for _, clients := range all.clients {
 		bare := func() error {
@@ -120,7 +119,7 @@ func measureRound(ctx context.Context, o options, dir string, c *lab.Cluster, al
 			slices.Reverse(steps)
 		}
 		for _, step := range steps {
-			if err := again(ctx, step); err != nil {
+			if err := retryMeasurement(ctx, step); err != nil {
 				return err
 			}
 		}
@@ -128,12 +127,12 @@ func measureRound(ctx context.Context, o options, dir string, c *lab.Cluster, al
 	return nil
 }
 
-// attempts is how often a measurement that an election spoiled is made.
+// attempts is the number of times that a measurement is tried if elections spoil it.
 const attempts = 3
 
-// again repeats a measurement that failed: on a machine that is busy with other things a leader may
-// lose its term, and the figures of such a run would not be one thing.
-func again(ctx context.Context, step func() error) (err error) {
+// retryMeasurement repeats a failed measurement. On a busy machine a leader may lose its term, which would make the
+// results of that run inconsistent.
+func retryMeasurement(ctx context.Context, step func() error) (err error) {
 	for range attempts {
 		if err = step(); err == nil || ctx.Err() != nil {
 			return err
@@ -144,20 +143,20 @@ func again(ctx context.Context, step func() error) (err error) {
 }
 
 // measureRaft runs bench/raft.
-func measureRaft(ctx context.Context, o options, dir string, clients int) (bare, error) {
+func measureRaft(ctx context.Context, o options, dir string, clients int) (raftResult, error) {
 	cmd := exec.CommandContext(ctx, filepath.Join(dir, "raft"), "-dir", dir, "-clients", strconv.Itoa(clients), "-size", strconv.Itoa(o.size),
 		"-warm-up", o.warmUp.String(), "-duration", o.duration.String())
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return bare{}, fmt.Errorf("raft: %w", err)
+		return raftResult{}, fmt.Errorf("raft: %w", err)
 	}
-	var b bare
+	var b raftResult
 	err = json.Unmarshal(out, &b)
 	return b, err
 }
 
-// placeholder is what each request replaces by a number of its own.
+// placeholder is the part of the idempotency key that each request replaces with its own number.
 const placeholder = "0000000000000000"
 
 // measureCluster creates keys through a follower, in a new account.

@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-kms/lockstep/bench/lab"
 )
 
-// bare is what bench/raft printed; times are microseconds.
-type bare struct {
+// raftResult is the output of bench/raft. Times are in microseconds.
+type raftResult struct {
 	PerSecond float64 `json:"per_second"`
 	P50       float64 `json:"p50_us"`
 	P99       float64 `json:"p99_us"`
@@ -18,20 +18,20 @@ type bare struct {
 	FsyncP99  float64 `json:"fsync_p99_us"`
 }
 
-// String renders milliseconds.
-func (b bare) String() string {
+// String formats the result, with times in milliseconds.
+func (b raftResult) String() string {
 	return fmt.Sprintf("%6.0f/s  p50 %6.1f ms  p99 %6.1f ms  %5.1f commands/entry  fsync p50 %.2f ms p99 %.2f ms",
 		b.PerSecond, b.P50/1e3, b.P99/1e3, b.PerEntry, b.FsyncP50/1e3, b.FsyncP99/1e3)
 }
 
-// measurement is one run against the cluster; CPU times are microseconds a creation.
+// measurement is the result of one run against the cluster. CPU times are in microseconds per created key.
 type measurement struct {
 	lab.Result
 	leader, follower, other float64 // the CPU time of each node
-	perEntry                float64 // creations a log entry, warm-up included
+	perEntry                float64 // keys created per log entry, including the warm-up
 }
 
-// String renders milliseconds.
+// String formats the measurement, with latencies in milliseconds.
 func (m measurement) String() string {
 	return fmt.Sprintf("%6.0f/s  p50 %6.1f ms  p99 %6.1f ms  %5.1f creations/entry  CPU us/creation: follower %.0f, leader %.0f, other %.0f  failed %d (conflicts %d)",
 		m.PerSecond, m.P50/1e3, m.P99/1e3, m.perEntry, m.follower, m.leader, m.other, m.Failed, m.Refused[http.StatusConflict])
@@ -40,12 +40,12 @@ func (m measurement) String() string {
 // table collects the rounds by number of clients.
 type table struct {
 	clients  []int
-	raft     map[int][]bare
+	raft     map[int][]raftResult
 	lockstep map[int][]measurement
 }
 
 func newTable(clients []int) *table {
-	return &table{clients: clients, raft: map[int][]bare{}, lockstep: map[int][]measurement{}}
+	return &table{clients: clients, raft: map[int][]raftResult{}, lockstep: map[int][]measurement{}}
 }
 
 // String renders the medians and their ratio.
@@ -56,10 +56,12 @@ func (t *table) String() string {
 		if len(raft) == 0 || len(raft) != len(lockstep) {
 			continue
 		}
-		r := bare{PerSecond: medianOf(raft, func(b bare) float64 { return b.PerSecond }),
-			P50: medianOf(raft, func(b bare) float64 { return b.P50 }), P99: medianOf(raft, func(b bare) float64 { return b.P99 }),
-			PerEntry: medianOf(raft, func(b bare) float64 { return b.PerEntry }),
-			FsyncP50: medianOf(raft, func(b bare) float64 { return b.FsyncP50 }), FsyncP99: medianOf(raft, func(b bare) float64 { return b.FsyncP99 })}
+		r := raftResult{PerSecond: medianOf(raft, func(b raftResult) float64 { return b.PerSecond }),
+			P50:      medianOf(raft, func(b raftResult) float64 { return b.P50 }),
+			P99:      medianOf(raft, func(b raftResult) float64 { return b.P99 }),
+			PerEntry: medianOf(raft, func(b raftResult) float64 { return b.PerEntry }),
+			FsyncP50: medianOf(raft, func(b raftResult) float64 { return b.FsyncP50 }),
+			FsyncP99: medianOf(raft, func(b raftResult) float64 { return b.FsyncP99 })}
 		m := measurement{leader: medianOf(lockstep, func(m measurement) float64 { return m.leader }),
 			follower: medianOf(lockstep, func(m measurement) float64 { return m.follower }),
 			other:    medianOf(lockstep, func(m measurement) float64 { return m.other })}

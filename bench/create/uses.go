@@ -10,12 +10,12 @@ import (
 	"github.com/lockstep-kms/lockstep/bench/lab"
 )
 
-// useLimit is how long one request may take.
-const useLimit = 10 * time.Second
+// requestTimeout is how long one request may take.
+const requestTimeout = 10 * time.Second
 
-// uses creates n keys, each on one node, and encrypts with each on the next node as soon as the
-// answer is there, without a pause or a second try.
-func uses(ctx context.Context, c *lab.Cluster, n int) error {
+// measureFirstUse creates n keys, each on one node. As soon as the response arrives, it encrypts with the key on the
+// next node, without a pause or a retry.
+func measureFirstUse(ctx context.Context, c *lab.Cluster, n int) error {
 	conns := make([]*lab.Conn, len(c.Nodes))
 	for i, node := range c.Nodes {
 		conn, err := lab.Dial(node.Address())
@@ -61,7 +61,7 @@ func createOn(c *lab.Cluster, conn *lab.Conn, i int) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	status, body, err := conn.Do(request, useLimit)
+	status, body, err := conn.Do(request, requestTimeout)
 	if err != nil {
 		return "", err
 	}
@@ -83,5 +83,5 @@ func encryptOn(c *lab.Cluster, conn *lab.Conn, i int, key string) (status int, b
 	if err != nil {
 		return 0, nil, err
 	}
-	return conn.Do(request, useLimit)
+	return conn.Do(request, requestTimeout)
 }

@@ -1,12 +1,13 @@
-// Command failover kills the leader of a three-node cluster with SIGKILL, over and over, and measures
-// how long no write succeeds and what the survivors' crypto operations notice of it.
+// Command failover repeatedly kills the leader of a three-node cluster with SIGKILL. It measures how long writes are
+// unavailable, and how the crypto operations on the survivors are affected.
 //
-// It builds and starts 'lockstep dev'. In every round, connections to both survivors encrypt and
-// decrypt without a pause, from before the kill until after it; one connection to each survivor
-// begins, once the process is dead, to create keys. The time to the next write runs from the kill to
-// the first success on either survivor; the time on both, to the later of the two first successes.
-// Every crypto answer that is not 200 and every broken connection counts as failed. Then the node is
-// started again with 'lockstep dev restart'.
+// It builds and starts 'lockstep dev'. In every round, connections to both survivors encrypt and decrypt continuously,
+// from before the kill until after it. Every crypto response other than 200, and every broken connection, counts as a
+// failure.
+//
+// Once the leader is dead, one connection to each survivor starts creating keys. The command reports the time from the
+// kill to the first successful write on either survivor, and the time until both have succeeded. It then restarts the
+// node with 'lockstep dev restart'.
 //
 //	go run ./bench/failover
 //	go run ./bench/failover -rounds 50
@@ -26,8 +27,8 @@ import (
 type options struct {
 	rounds      int
 	connections int
-	lead        time.Duration
-	trail       time.Duration
+	loadBefore  time.Duration
+	loadAfter   time.Duration
 	basePort    int
 }
 
@@ -35,14 +36,14 @@ func main() {
 	var o options
 	flag.IntVar(&o.rounds, "rounds", 20, "leaders killed")
 	flag.IntVar(&o.connections, "connections", 4, "crypto connections to each survivor")
-	flag.DurationVar(&o.lead, "lead", time.Second, "crypto load before the kill")
-	flag.DurationVar(&o.trail, "trail", time.Second, "crypto load after the first write on both survivors")
+	flag.DurationVar(&o.loadBefore, "lead", time.Second, "crypto load before the kill")
+	flag.DurationVar(&o.loadAfter, "trail", time.Second, "crypto load after the first write on both survivors")
 	flag.IntVar(&o.basePort, "base-port", 28400, "API port of the cluster's first node")
 	flag.Parse()
 	lab.Main("failover", "", func(ctx context.Context, dir string) error { return run(ctx, dir, o) })
 }
 
-// run builds, starts, measures and prints. What it started has ended when it returns.
+// run builds and starts the cluster, runs the rounds and prints the results. It stops the cluster before it returns.
 func run(ctx context.Context, dir string, o options) error {
 	if err := launch.Build(ctx, dir, "cmd/lockstep"); err != nil {
 		return err
@@ -66,21 +67,22 @@ func run(ctx context.Context, dir string, o options) error {
 	return nil
 }
 
-// round is what one kill showed.
+// round holds the measurements for one kill of the leader.
 type round struct {
-	any, both  time.Duration // from the kill to the first write on one survivor, and on each
-	operations int           // crypto operations on the survivors
-	failed     int
-	firstError string
-	refused    int           // writes that were answered with a failure before one succeeded
-	slowest    time.Duration // crypto operation
-	restart    time.Duration // from 'lockstep dev restart' until the node serves
+	firstWrite, writesOnBoth time.Duration // time from the kill to the first write on either survivor, and on both
+	operations               int           // crypto operations on the survivors
+	failed                   int
+	firstError               string
+	refused                  int           // failed writes before the first success
+	slowest                  time.Duration // latency of the slowest crypto operation
+	restart                  time.Duration // time from 'lockstep dev restart' until the node serves
 }
 
-// String renders milliseconds.
+// String formats the round, with times in milliseconds.
 func (r round) String() string {
 	text := fmt.Sprintf("next write after %6.0f ms (on both %6.0f ms, %d refused before)  crypto on survivors: %d, failed %d, slowest %.0f ms  restart %.0f ms",
-		milliseconds(r.any), milliseconds(r.both), r.refused, r.operations, r.failed, milliseconds(r.slowest), milliseconds(r.restart))
+		milliseconds(r.firstWrite), milliseconds(r.writesOnBoth), r.refused, r.operations, r.failed,
+		milliseconds(r.slowest), milliseconds(r.restart))
 	if r.firstError != "" {
 		text += "\n          first failure: " + r.firstError
 	}
@@ -89,7 +91,7 @@ func (r round) String() string {
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// measureRound kills the leader once and brings it back.
+// measureRound kills the leader once and restarts it.
 func measureRound(ctx context.Context, o options, c *lab.Cluster) (r round, err error) {
 	if err := c.AwaitReady(ctx); err != nil {
 		return r, err
@@ -103,10 +105,10 @@ func measureRound(ctx context.Context, o options, c *lab.Cluster) (r round, err 
 	if err != nil {
 		return r, err
 	}
-	if err = pause(ctx, o.lead); err == nil {
+	if err = pause(ctx, o.loadBefore); err == nil {
 		if err = c.Kill(leader); err == nil {
 			if err = r.awaitWrites(ctx, c, survivors); err == nil {
-				err = pause(ctx, o.trail)
+				err = pause(ctx, o.loadAfter)
 			}
 		}
 	}
@@ -129,12 +131,12 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// summary adds the rounds up.
+// summary formats the statistics over all rounds.
 func summary(all []round) string {
 	var one, both, restarts []time.Duration
 	operations, failed := 0, 0
 	for _, r := range all {
-		one, both, restarts = append(one, r.any), append(both, r.both), append(restarts, r.restart)
+		one, both, restarts = append(one, r.firstWrite), append(both, r.writesOnBoth), append(restarts, r.restart)
 		operations, failed = operations+r.operations, failed+r.failed
 	}
 	return fmt.Sprintf("next write on a survivor    %v\nnext write on each          %v\nrestart until it serves     %v\ncrypto operations on survivors: %d, failed %d\n",

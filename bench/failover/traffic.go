@@ -13,27 +13,27 @@ import (
 )
 
 const (
-	requestLimit = 10 * time.Second
-	retryAfter   = 10 * time.Millisecond // between two attempts to write
-	writeLimit   = 30 * time.Second      // for writes to work again
+	requestTimeout = 10 * time.Second
+	retryAfter     = 10 * time.Millisecond // pause between two write attempts
+	writeTimeout   = 30 * time.Second      // time allowed for writes to work again
 )
 
-// crypto is the load on the survivors.
-type crypto struct {
+// cryptoLoad is the encrypt and decrypt traffic on the survivors.
+type cryptoLoad struct {
 	stopping atomic.Bool
 	wg       sync.WaitGroup
 
 	mu sync.Mutex
-	r  round // guarded by mu: operations, failed, firstError, slowest
+	r  round // guarded by mu; only operations, failed, firstError and slowest are used
 }
 
-// startCrypto makes a key and lets connections to every survivor encrypt and decrypt with it.
-func startCrypto(ctx context.Context, c *lab.Cluster, survivors []lab.Node, connections int) (*crypto, error) {
+// startCrypto creates a key, and starts connections to every survivor that encrypt and decrypt with it.
+func startCrypto(ctx context.Context, c *lab.Cluster, survivors []lab.Node, connections int) (*cryptoLoad, error) {
 	key, err := c.CreateKey(ctx, survivors[0])
 	if err != nil {
 		return nil, err
 	}
-	load := &crypto{}
+	load := &cryptoLoad{}
 	for _, node := range survivors {
 		_, encrypt, err := lab.NewRequest(node.URL+"/v1/keys/"+key+"/encrypt", `{"plaintext":"aGVsbG8="}`, c.Root().Header())
 		if err != nil {
@@ -50,15 +50,15 @@ func startCrypto(ctx context.Context, c *lab.Cluster, survivors []lab.Node, conn
 	return load, nil
 }
 
-// run alternates encrypting and decrypting until told to stop; a connection that breaks ends it.
-func (l *crypto) run(node lab.Node, encrypt lab.Request, root lab.Credential) error {
+// run alternates between encrypting and decrypting until the load is stopped or the connection breaks.
+func (l *cryptoLoad) run(node lab.Node, encrypt lab.Request, root lab.Credential) error {
 	conn, err := lab.Dial(node.Address())
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 	for !l.stopping.Load() {
-		body, err := l.one(conn, encrypt)
+		body, err := l.do(conn, encrypt)
 		if err != nil {
 			return err
 		}
@@ -75,17 +75,17 @@ func (l *crypto) run(node lab.Node, encrypt lab.Request, root lab.Credential) er
 		if err != nil {
 			return err
 		}
-		if _, err := l.one(conn, decrypt); err != nil {
+		if _, err := l.do(conn, decrypt); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// one does one operation and counts it; body is nil when it was refused.
-func (l *crypto) one(conn *lab.Conn, r lab.Request) (body []byte, err error) {
+// do performs one operation and counts it. body is nil if the operation was refused.
+func (l *cryptoLoad) do(conn *lab.Conn, r lab.Request) (body []byte, err error) {
 	start := time.Now()
-	status, body, err := conn.Do(r, requestLimit)
+	status, body, err := conn.Do(r, requestTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ func (l *crypto) one(conn *lab.Conn, r lab.Request) (body []byte, err error) {
 	return body, nil
 }
 
-func (l *crypto) count(took time.Duration, err error) {
+func (l *cryptoLoad) count(took time.Duration, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.r.operations++
@@ -109,16 +109,16 @@ func (l *crypto) count(took time.Duration, err error) {
 	}
 }
 
-// stop ends the load and writes what it counted into r.
-func (l *crypto) stop(r *round) {
+// stop ends the load and copies its counters into r.
+func (l *cryptoLoad) stop(r *round) {
 	l.stopping.Store(true)
 	l.wg.Wait()
 	r.operations, r.failed, r.firstError, r.slowest = l.r.operations, l.r.failed, l.r.firstError, l.r.slowest
 }
 
-// awaitWrites tries to create keys on every survivor until each has made one.
+// awaitWrites tries to create a key on every survivor until each has succeeded.
 func (r *round) awaitWrites(ctx context.Context, c *lab.Cluster, survivors []lab.Node) error {
-	ctx, cancel := context.WithTimeout(ctx, writeLimit)
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	killed := time.Now()
 	var refused atomic.Int64
@@ -143,12 +143,12 @@ func (r *round) awaitWrites(ctx context.Context, c *lab.Cluster, survivors []lab
 	wg.Wait()
 	for _, err := range errs {
 		if err != nil {
-			return fmt.Errorf("no write in %v: %w", writeLimit, err)
+			return fmt.Errorf("no write in %v: %w", writeTimeout, err)
 		}
 	}
-	r.any, r.both, r.refused = took[0], took[0], int(refused.Load())
+	r.firstWrite, r.writesOnBoth, r.refused = took[0], took[0], int(refused.Load())
 	for _, t := range took {
-		r.any, r.both = min(r.any, t), max(r.both, t)
+		r.firstWrite, r.writesOnBoth = min(r.firstWrite, t), max(r.writesOnBoth, t)
 	}
 	return nil
 }

@@ -1,9 +1,8 @@
-// Command floor is the least that an encrypt request can cost with net/http and gorilla/mux, the
-// yardstick of bench/compare: it parses JSON, derives a per-message key, seals, appends an audit line
-// and answers, but authenticates, authorizes and replicates nothing. /echo only reads and answers.
+// Command floor is the baseline for bench/compare: a minimal encrypt server on net/http and gorilla/mux. It parses
+// JSON, derives a per-message key, encrypts, appends an audit line and responds. It does no authentication,
+// authorization or replication. /echo only returns the request body.
 //
-// What a request does here is fixed: a ratio may change because Lockstep changed, never because the
-// floor did.
+// The work per request must not change here, so that a change in the ratio always comes from Lockstep.
 package main
 
 import (

@@ -20,43 +20,43 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
-const callLimit = 10 * time.Second
+const callTimeout = 10 * time.Second
 
 // Node is one server process of a cluster.
 type Node struct {
 	URL string
-	PID int // 0 while it does not run
+	PID int // 0 while the node is not running
 }
 
 // Address returns the node's host:port.
 func (n Node) Address() string { return strings.TrimPrefix(n.URL, "http://") }
 
-// Cluster is a running cluster as its env file describes it. It is used by one goroutine at a time.
+// Cluster is a running cluster, as described by its env file. It is not safe for concurrent use.
 type Cluster struct {
 	Nodes []Node
 
 	env      map[string]string
 	envFile  string
-	dev      *launch.Process   // nil when another process runs the cluster
-	servers  []*launch.Process // the nodes after LoseDisks or Move
-	hosts    []Host            // of the nodes after Move
+	dev      *launch.Process   // nil if another process runs the cluster
+	servers  []*launch.Process // the node processes, after LoseDisks or Move
+	hosts    []Host            // the nodes' hosts, after Move
 	client   http.Client
-	program  string // lockstep
-	kept     string // the data folder
+	program  string // path of the lockstep binary
+	dataDir  string // the data directory
 	basePort int
 }
 
-// DevOptions say how to start a cluster.
+// DevOptions configures StartDev.
 type DevOptions struct {
-	Dir      string // holds the lockstep program; gets the data
+	Dir      string // contains the lockstep binary and receives the data
 	BasePort int
-	Kept     string   // data folder that outlives the cluster; default a folder in Dir
+	Kept     string   // data directory that outlives the cluster; default is a directory in Dir
 	Nodes    int      // default 3
-	Replicas int      // further nodes, without a vote
-	Env      []string // NAME=value, of the nodes beside this process's environment
+	Replicas int      // additional nodes without a vote
+	Env      []string // NAME=value entries added to this process's environment for the nodes
 }
 
-// StartDev starts a cluster, which is ready once its env file is there.
+// StartDev starts a cluster, and waits for its env file, which shows that it is ready.
 func StartDev(ctx context.Context, o DevOptions) (*Cluster, error) {
 	if o.Kept == "" {
 		o.Kept = filepath.Join(o.Dir, "data")
@@ -64,16 +64,18 @@ func StartDev(ctx context.Context, o DevOptions) (*Cluster, error) {
 	if o.Nodes == 0 {
 		o.Nodes = 3
 	}
-	c := &Cluster{envFile: filepath.Join(o.Dir, "dev.env"), program: filepath.Join(o.Dir, "lockstep"), kept: o.Kept, basePort: o.BasePort}
-	err := os.RemoveAll(c.envFile) // that of an earlier cluster
+	c := &Cluster{envFile: filepath.Join(o.Dir, "dev.env"), program: filepath.Join(o.Dir, "lockstep"), dataDir: o.Kept,
+		basePort: o.BasePort}
+	err := os.RemoveAll(c.envFile) // Remove the env file of an earlier cluster.
 	if err != nil {
 		return nil, err
 	}
-	c.dev, err = launch.Start(command(ctx, o.Env, c.program, "dev", "--base-port", strconv.Itoa(o.BasePort), "--data", o.Kept, "--env-file", c.envFile, "--nodes", strconv.Itoa(o.Nodes), "--replicas", strconv.Itoa(o.Replicas)))
+	c.dev, err = launch.Start(command(ctx, o.Env, c.program, "dev", "--base-port", strconv.Itoa(o.BasePort), "--data",
+		o.Kept, "--env-file", c.envFile, "--nodes", strconv.Itoa(o.Nodes), "--replicas", strconv.Itoa(o.Replicas)))
 	if err != nil {
 		return nil, err
 	}
-	err = c.dev.Await(ctx, startLimit, func() bool {
+	err = c.dev.Await(ctx, startTimeout, func() bool {
 		_, err := os.Stat(c.envFile)
 		return err == nil
 	})
@@ -87,40 +89,44 @@ func StartDev(ctx context.Context, o DevOptions) (*Cluster, error) {
 	return c, nil
 }
 
-// Serve starts the only node again with settings, LOCKSTEP_NAME=value, which 'lockstep dev' does not hand to its nodes.
+// Serve restarts the cluster's only node with extra settings of the form LOCKSTEP_NAME=value, which 'lockstep dev' does
+// not pass on to its nodes.
 func (c *Cluster) Serve(ctx context.Context, settings ...string) error {
 	if len(c.Nodes) != 1 || c.dev == nil {
 		return errors.New("only a cluster of one node that was started here is started again")
 	}
 	Stop(c.dev)
 	var err error
-	if c.dev, err = launch.Start(command(ctx, settings, c.program, "server", "--config", filepath.Join(c.kept, "node-0", "config.yaml"))); err != nil {
+	if c.dev, err = launch.Start(command(ctx, settings, c.program, "server", "--config",
+		filepath.Join(c.dataDir, "node-0", "config.yaml"))); err != nil {
 		return err
 	}
 	c.Nodes[0].PID = c.dev.PID()
-	err = c.dev.Await(ctx, startLimit, func() bool { return c.Command(ctx, "operator", "unseal") == nil })
+	err = c.dev.Await(ctx, startTimeout, func() bool { return c.Command(ctx, "operator", "unseal") == nil })
 	if err != nil {
 		return err
 	}
 	return c.AwaitReady(ctx)
 }
 
-// LoseDisks ends a cluster that StartDev started, and starts its nodes again with empty data directories. It returns once one of them leads.
+// LoseDisks stops a cluster that StartDev started, and restarts its nodes with empty data directories. It returns once
+// a node is the leader.
 func (c *Cluster) LoseDisks(ctx context.Context) error {
 	Stop(c.dev)
 	c.dev = nil
 	for i := range c.Nodes {
-		dir := filepath.Join(c.kept, fmt.Sprint("node-", i))
+		dir := filepath.Join(c.dataDir, fmt.Sprint("node-", i))
 		if err := os.RemoveAll(filepath.Join(dir, "data")); err != nil {
 			return err
 		}
-		p, err := launch.Start(command(ctx, nil, c.program, "server", "--log-level", "error", "--config", filepath.Join(dir, "config.yaml")))
+		p, err := launch.Start(command(ctx, nil, c.program, "server", "--log-level", "error", "--config",
+			filepath.Join(dir, "config.yaml")))
 		if err != nil {
 			return err
 		}
 		c.servers, c.Nodes[i].PID = append(c.servers, p), p.PID()
 	}
-	return c.servers[0].Await(ctx, startLimit, func() bool {
+	return c.servers[0].Await(ctx, startTimeout, func() bool {
 		return slices.ContainsFunc(c.Nodes, func(n Node) bool {
 			h, err := c.Health(ctx, n)
 			return err == nil && h.Leader
@@ -128,7 +134,7 @@ func (c *Cluster) LoseDisks(ctx context.Context) error {
 	})
 }
 
-// Command runs the command line against a cluster that StartDev started, as root, with the key shares on standard input.
+// Command runs the lockstep CLI as root against a cluster that StartDev started, with the key shares on standard input.
 func (c *Cluster) Command(ctx context.Context, args ...string) error {
 	cmd := exec.CommandContext(ctx, c.program, args...)
 	for name, value := range c.env {
@@ -141,13 +147,13 @@ func (c *Cluster) Command(ctx context.Context, args ...string) error {
 	return nil
 }
 
-// OpenDev returns the running cluster whose env file is given.
+// OpenDev returns the running cluster that envFile describes.
 func OpenDev(envFile string) (*Cluster, error) {
 	c := &Cluster{envFile: envFile}
 	return c, c.Reload()
 }
 
-// Reload reads the env file again, which changes when a node was restarted.
+// Reload reads the env file again. The file changes whenever a node is restarted.
 func (c *Cluster) Reload() error {
 	text, err := os.ReadFile(c.envFile)
 	if err != nil {
@@ -182,7 +188,8 @@ func parseEnv(text string) map[string]string {
 
 // Close stops the cluster if StartDev started it.
 func (c *Cluster) Close() {
-	for _, p := range slices.Backward(c.servers) { // voters last: a node that stops still has something to write
+	// Stop the voters last, because a stopping node still has data to write.
+	for _, p := range slices.Backward(c.servers) {
 		Stop(p)
 	}
 	if c.dev != nil {
@@ -201,7 +208,7 @@ func (c *Cluster) Root() Credential {
 // Shares returns the key shares of the env file.
 func (c *Cluster) Shares() []string { return strings.Split(c.env["LOCKSTEP_UNSEAL_SHARES"], ",") }
 
-// Health is what a node says of itself.
+// Health is the response of a node's health endpoint.
 type Health struct {
 	Leader       bool   `json:"leader"`
 	Initialized  bool   `json:"initialized"`
@@ -212,7 +219,7 @@ type Health struct {
 	AppliedIndex uint64 `json:"applied_index"`
 }
 
-// Health asks a node; one that answers that it does not serve is no error.
+// Health returns a node's health. A response that says that the node does not serve is not an error.
 func (c *Cluster) Health(ctx context.Context, n Node) (Health, error) {
 	var h Health
 	err := c.Call(ctx, http.MethodGet, n.URL+"/v1/sys/health", "", &h)
@@ -223,7 +230,7 @@ func (c *Cluster) Health(ctx context.Context, n Node) (Health, error) {
 	return h, err
 }
 
-// Ready reports whether every node serves crypto and takes writes.
+// Ready reports whether every node serves crypto and accepts writes.
 func (c *Cluster) Ready(ctx context.Context) bool {
 	for _, n := range c.Nodes {
 		if h, err := c.Health(ctx, n); err != nil || !h.Serves || !h.Writes {
@@ -233,9 +240,9 @@ func (c *Cluster) Ready(ctx context.Context) bool {
 	return true
 }
 
-// AwaitReady polls until Ready or for a minute.
+// AwaitReady polls until Ready is true, for at most a minute.
 func (c *Cluster) AwaitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	poll := time.NewTicker(pollEvery)
 	defer poll.Stop()
@@ -249,7 +256,7 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 	return nil
 }
 
-// Leader returns the position of the node that leads; one that does not serve is an error.
+// Leader returns the index of the leader in c.Nodes. It returns an error if any node does not serve.
 func (c *Cluster) Leader(ctx context.Context) (int, error) {
 	leader := -1
 	for i, n := range c.Nodes {
@@ -270,16 +277,16 @@ func (c *Cluster) Leader(ctx context.Context) (int, error) {
 	return leader, nil
 }
 
-// Others returns the nodes but the one at position i.
+// Others returns all nodes except node i.
 func (c *Cluster) Others(i int) []Node {
 	others := append([]Node{}, c.Nodes[:i]...)
 	return append(others, c.Nodes[i+1:]...)
 }
 
-// Kill ends node i as a crash would.
+// Kill kills node i with SIGKILL, to simulate a crash.
 func (c *Cluster) Kill(i int) error { return syscall.Kill(c.Nodes[i].PID, syscall.SIGKILL) }
 
-// Restart starts a node that was killed; it is unsealed and serves when Restart returns.
+// Restart restarts a killed node. The node is unsealed and serving when Restart returns.
 func (c *Cluster) Restart(ctx context.Context, i int) error {
 	if c.hosts != nil {
 		if err := c.startOnHost(ctx, i); err != nil {
@@ -294,7 +301,7 @@ func (c *Cluster) Restart(ctx context.Context, i int) error {
 	return c.Reload()
 }
 
-// Refused is an answer that is not 2xx.
+// Refused is the error for a response whose status is not 2xx.
 type Refused struct {
 	What   string
 	Status int
@@ -306,9 +313,9 @@ func (e *Refused) Error() string {
 	return fmt.Sprintf("%s: %d: %s", e.What, e.Status, bytes.TrimSpace(e.Body))
 }
 
-// Call makes one request as root and decodes the answer.
+// Call makes one request as root and decodes the response.
 func (c *Cluster) Call(ctx context.Context, method, url, body string, answer any) error {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {
@@ -330,7 +337,7 @@ func (c *Cluster) Call(ctx context.Context, method, url, body string, answer any
 	return json.Unmarshal(text, answer)
 }
 
-// CreateKey makes a key through a node and returns its id.
+// CreateKey creates a key through a node and returns its id.
 func (c *Cluster) CreateKey(ctx context.Context, through Node) (string, error) {
 	var created struct {
 		Key struct {
@@ -341,8 +348,8 @@ func (c *Cluster) CreateKey(ctx context.Context, through Node) (string, error) {
 	return created.Key.ID, err
 }
 
-// CreateAccount makes an account and returns the access key of its root: the number of keys in one
-// account is limited.
+// CreateAccount creates an account and returns the access key of its root. Benchmarks need several accounts, because
+// the number of keys per account is limited.
 func (c *Cluster) CreateAccount(ctx context.Context) (Credential, error) {
 	var created struct {
 		ID     string `json:"access_key_id"`

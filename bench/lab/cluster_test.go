@@ -43,7 +43,7 @@ while :; do sleep 0.05; done`)
 	if _, err := os.Stat(filepath.Join(data, "end")); err != nil {
 		t.Errorf("it was not asked to stop: %v", err)
 	}
-	c.Close() // of what has ended
+	c.Close() // The cluster has already stopped.
 }
 
 func TestStartDevThatEnds(t *testing.T) {

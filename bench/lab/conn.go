@@ -18,12 +18,12 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 )
 
-const dialLimit = 10 * time.Second
+const dialTimeout = 10 * time.Second
 
-// Request is an HTTP/1.1 request as it goes over the wire.
+// Request is an HTTP/1.1 request in wire format.
 type Request []byte
 
-// NewRequest renders a POST of a JSON body. headers are whole lines without their end.
+// NewRequest formats a POST with a JSON body. headers are complete header lines without the line ending.
 func NewRequest(target, body string, headers ...string) (address string, r Request, err error) {
 	u, err := url.Parse(target)
 	if err != nil {
@@ -39,13 +39,13 @@ func NewRequest(target, body string, headers ...string) (address string, r Reque
 	return u.Host, Request(head + "\r\n" + body), nil
 }
 
-// Header renders the access key as a line for NewRequest.
+// Header formats the access key as an Authorization header line for NewRequest.
 func (c Credential) Header() string {
 	return "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte(c.ID+":"+c.Secret))
 }
 
-// Sign signs a POST of a JSON body, as it is now, and renders the headers as lines for NewRequest. operation is what
-// X-Amz-Target names, "" for none.
+// Sign signs a POST with a JSON body at the current time, and returns the header lines for NewRequest. operation is the
+// value of X-Amz-Target, or "" to omit that header.
 func (c Credential) Sign(target, operation, body string) ([]string, error) {
 	q, err := http.NewRequest(http.MethodPost, target, strings.NewReader(body))
 	if err != nil {
@@ -65,7 +65,7 @@ func (c Credential) Sign(target, operation, body string) ([]string, error) {
 	return append(lines, "X-Amz-Date: "+q.Header.Get("X-Amz-Date"), "Authorization: "+q.Header.Get("Authorization")), nil
 }
 
-// Conn is one keep-alive connection. Raw connections keep the generator cheap, since it shares the
+// Conn is one keep-alive connection. The load generator uses raw connections to stay cheap, because it shares the
 // machine with the servers.
 type Conn struct {
 	conn net.Conn
@@ -74,14 +74,14 @@ type Conn struct {
 
 // Dial connects to a host:port.
 func Dial(address string) (*Conn, error) {
-	conn, err := net.DialTimeout("tcp", address, dialLimit)
+	conn, err := net.DialTimeout("tcp", address, dialTimeout)
 	if err != nil {
 		return nil, err
 	}
 	return &Conn{conn, bufio.NewReader(conn)}, nil
 }
 
-// Do sends one request and reads its answer whole, all within limit.
+// Do sends one request and reads the whole response, within the time limit.
 func (c *Conn) Do(r Request, limit time.Duration) (status int, body []byte, err error) {
 	if err := c.conn.SetDeadline(time.Now().Add(limit)); err != nil {
 		return 0, nil, err

@@ -1,6 +1,7 @@
-// Package lab is what the measuring programs share: building and starting programs, a cluster of
-// 'lockstep dev', a cheap closed-loop load generator, readings of /proc and of the disk, and figures.
+// Package lab holds the code that the benchmarks share: building and starting programs, a 'lockstep dev' cluster, a
+// cheap closed-loop load generator, readings from /proc and the disk, and statistics.
 //
-// It promises that what it started has ended when Close returns, and that a failed request is counted, never dropped. The invariant that
-// matters most: nothing here makes a measured server look faster; a latency runs from the first byte sent to the last byte of the answer.
+// Every process that it starts has ended when Close returns. A failed request is always counted, never dropped. Nothing
+// here may make a server look faster than it is, so a latency runs from the first byte sent to the last byte of the
+// response.
 package lab

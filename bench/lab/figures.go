@@ -16,7 +16,7 @@ type Summary struct {
 	P50, P99, Max time.Duration
 }
 
-// Summarize sorts all.
+// Summarize returns the summary of all. It sorts all in place.
 func Summarize(all []time.Duration) Summary {
 	if len(all) == 0 {
 		return Summary{}
@@ -25,31 +25,33 @@ func Summarize(all []time.Duration) Summary {
 	return Summary{len(all), percentile(all, 50), percentile(all, 99), all[len(all)-1]}
 }
 
-// String renders milliseconds.
+// String formats the summary in milliseconds.
 func (s Summary) String() string {
 	return fmt.Sprintf("p50 %7.2f ms  p99 %7.2f ms  max %7.2f ms  (%d)", milliseconds(s.P50), milliseconds(s.P99), milliseconds(s.Max), s.N)
 }
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// percentile returns the smallest value of ascending that p percent of them do not exceed.
+// percentile returns the smallest value in ascending that at least p percent of the values do not exceed.
 func percentile(ascending []time.Duration, p int) time.Duration {
 	return ascending[max(0, (len(ascending)*p+99)/100-1)]
 }
 
-// Median returns the middle of at least one value, the mean of the two middle ones when even.
+// Median returns the median of values, which must not be empty. For an even count it returns the mean of the two middle
+// values.
 func Median(values []float64) float64 {
 	s := slices.Sorted(slices.Values(values))
 	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
 }
 
-// Environment describes what figures are measured on.
+// Environment describes the Go version and the machine on which the benchmark runs.
 func Environment() string {
-	return fmt.Sprintf("%s, %d CPUs (%s), %s/%s", runtime.Version(), runtime.NumCPU(), processor(), runtime.GOOS, runtime.GOARCH)
+	return fmt.Sprintf("%s, %d CPUs (%s), %s/%s", runtime.Version(), runtime.NumCPU(), cpuModel(), runtime.GOOS,
+		runtime.GOARCH)
 }
 
-// Fsync measures the disk under dir: n times, a page of one file is written again and made durable
-// by fdatasync(2), which is what bbolt does twice for each of its transactions.
+// Fsync measures the disk under dir. It rewrites one page of a file and calls fdatasync(2), n times. bbolt does the
+// same twice for each transaction.
 func Fsync(dir string, n int) (_ Summary, err error) {
 	f, err := os.CreateTemp(dir, "fsync-*")
 	if err != nil {

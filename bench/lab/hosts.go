@@ -15,15 +15,16 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
-// Host is a place with a network of its own.
+// Host is an environment with its own network, in which a node can run.
 type Host struct {
 	IP    string
 	Start func(*exec.Cmd) error
 	Dial  func(ctx context.Context, address string) (net.Conn, error)
 }
 
-// Move stops a cluster that StartDev started, and starts each node again on a host. The nodes reach each other by the hosts' addresses. A node's
-// API stays on the loopback of its host, where Call finds it; Command and Load do not.
+// Move stops a cluster that StartDev started, and restarts each node on a host. The nodes reach each other at the
+// hosts' addresses. A node's API stays on the loopback interface of its host, which Call can reach, but Command and
+// Load cannot.
 func (c *Cluster) Move(ctx context.Context, hosts []Host) error {
 	Stop(c.dev)
 	c.dev, c.hosts = nil, hosts
@@ -34,9 +35,9 @@ func (c *Cluster) Move(ctx context.Context, hosts []Host) error {
 		moves = append(moves, "127.0.0.1"+peerPort, h.IP+peerPort)
 	}
 	for i := range c.Nodes {
-		text, err := os.ReadFile(c.config(i))
+		text, err := os.ReadFile(c.configPath(i))
 		if err == nil {
-			err = os.WriteFile(c.config(i), []byte(strings.NewReplacer(moves...).Replace(string(text))), 0o600)
+			err = os.WriteFile(c.configPath(i), []byte(strings.NewReplacer(moves...).Replace(string(text))), 0o600)
 		}
 		if err == nil {
 			err = c.startOnHost(ctx, i)
@@ -63,17 +64,17 @@ func (c *Cluster) dialOnHost(nodes []Node) func(context.Context, string, string)
 	}
 }
 
-func (c *Cluster) config(i int) string {
-	return filepath.Join(c.kept, fmt.Sprint("node-", i), "config.yaml")
+func (c *Cluster) configPath(i int) string {
+	return filepath.Join(c.dataDir, fmt.Sprint("node-", i), "config.yaml")
 }
 
 func (c *Cluster) startOnHost(ctx context.Context, i int) error {
-	log, err := os.Create(filepath.Join(filepath.Dir(c.config(i)), "server.log"))
+	log, err := os.Create(filepath.Join(filepath.Dir(c.configPath(i)), "server.log"))
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	cmd := command(ctx, nil, c.program, "server", "--config", c.config(i))
+	cmd := command(ctx, nil, c.program, "server", "--config", c.configPath(i))
 	cmd.Stderr = log
 	if err := c.hosts[i].Start(cmd); err != nil {
 		return err
@@ -83,12 +84,12 @@ func (c *Cluster) startOnHost(ctx context.Context, i int) error {
 	return nil
 }
 
-// unseal gives shares to a node on a host until it serves.
+// unseal submits shares to a node on a host until the node serves.
 func (c *Cluster) unseal(ctx context.Context, i int) error {
 	n := c.Nodes[i]
 	p := c.servers[slices.IndexFunc(c.servers, func(p *launch.Process) bool { return p.PID() == n.PID })]
 	var last error
-	err := p.Await(ctx, startLimit, func() bool {
+	err := p.Await(ctx, startTimeout, func() bool {
 		var h Health
 		if h, last = c.Health(ctx, n); h.Sealed && h.Initialized {
 			for _, share := range c.Shares() {

@@ -6,21 +6,22 @@ import (
 	"net/http"
 )
 
-// CreationBytes is what a new key takes in a log entry that it shares, by TestBytesInTheLog of service.
+// CreationBytes is the size of one key creation in a shared log entry, as measured by TestBytesInTheLog in package
+// service.
 const CreationBytes = 556
 
-// keysAnAccount stays under the limit of keys in one account.
-const keysAnAccount = 50_000
+// keysPerAccount is below the limit of keys in one account.
+const keysPerAccount = 50_000
 
-// CreateKeys makes keys through a node. They carry no idempotency key, so that the transactions are
-// remembered for two minutes only.
+// CreateKeys creates keys through a node. The requests carry no idempotency key, so that the cluster remembers the
+// transactions for only two minutes.
 func (c *Cluster) CreateKeys(ctx context.Context, through Node, keys int) error {
 	for keys > 0 {
 		account, err := c.CreateAccount(ctx)
 		if err != nil {
 			return err
 		}
-		l := Load{Status: http.StatusCreated, Connections: 64, Limit: min(keys, keysAnAccount)}
+		l := Load{Status: http.StatusCreated, Connections: 64, Limit: min(keys, keysPerAccount)}
 		l.Address, l.Request, err = NewRequest(through.URL+"/v1/keys", `{"description":"bench"}`, account.Header())
 		if err != nil {
 			return err

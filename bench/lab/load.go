@@ -9,57 +9,58 @@ import (
 	"time"
 )
 
-// Load is a closed loop: every connection sends its next request when the last was answered.
+// Load describes a closed-loop load: each connection sends its next request when it has the response to the previous
+// one.
 type Load struct {
 	Address     string
 	Request     Request
-	Status      int // of a success
+	Status      int // HTTP status that counts as success
 	Connections int
 	WarmUp      time.Duration
 	Duration    time.Duration
-	Limit       int   // of requests, all measured; then WarmUp and Duration do not count
-	PIDs        []int // of processes whose CPU time is read
+	Limit       int   // number of requests, all of them measured; if set, WarmUp and Duration are ignored
+	PIDs        []int // processes whose CPU time is measured
 
-	// Vary, when set, changes a connection's own copy of the request before each sending; n counts
-	// the requests of all connections.
+	// Vary, if set, modifies a connection's own copy of the request before each send. n counts the requests of all
+	// connections.
 	Vary func(r Request, n uint64)
 }
 
-// Result is what a Load measured; latencies and CPU times are microseconds.
+// Result holds the measurements of a Load. Latencies and CPU times are in microseconds.
 type Result struct {
-	Requests   int             `json:"requests"` // answered with success within the measurement
-	Sent       int             `json:"sent"`     // all, warm-up included
+	Requests   int             `json:"requests"` // successful requests during the measurement
+	Sent       int             `json:"sent"`     // all requests, including the warm-up
 	Failed     int             `json:"failed"`
-	Refused    map[int]int     `json:"refused,omitempty"` // by status, warm-up included
+	Refused    map[int]int     `json:"refused,omitempty"` // count by status, including the warm-up
 	Seconds    float64         `json:"seconds"`
 	PerSecond  float64         `json:"requests_per_second"`
 	P50        float64         `json:"p50_us"`
 	P99        float64         `json:"p99_us"`
-	CPU        float64         `json:"server_cpu_us_per_request,omitempty"` // of all PIDs
-	CPUOf      map[int]float64 `json:"cpu_of,omitempty"`                    // the same by PID
+	CPU        float64         `json:"server_cpu_us_per_request,omitempty"` // sum over all PIDs
+	CPUOf      map[int]float64 `json:"cpu_of,omitempty"`                    // CPU time per request, by PID
 	FirstError string          `json:"first_error,omitempty"`
 }
 
-// The phases of a run, in order.
+// These are the phases of a run, in order.
 const (
 	phaseWarmUp int32 = iota
 	phaseMeasure
 	phaseStop
 )
 
-// worker is one connection. Its fields are owned by its goroutine until that has ended.
+// worker drives one connection. Its goroutine owns the fields until it exits.
 type worker struct {
 	sent      int
-	latencies []time.Duration // of successes within the measurement
+	latencies []time.Duration // latencies of successful requests during the measurement
 	refused   map[int]int
 	failed    int
 	err       error // the first failure
 }
 
-// requestLimit is how long a connection waits for an answer.
-const requestLimit = 10 * time.Second
+// requestTimeout is how long a connection waits for a response.
+const requestTimeout = 10 * time.Second
 
-// Run runs the load. An answer of another status, and a broken connection, count as failed.
+// Run runs the load. A response with a status other than l.Status, or a broken connection, counts as a failure.
 func (l Load) Run() (*Result, error) {
 	if l.Connections < 1 {
 		return nil, errors.New("a load has at least 1 connection")
@@ -114,7 +115,7 @@ func cpuTimes(pids []int) ([]time.Duration, error) {
 	return times, nil
 }
 
-// run sends requests until the phase says stop or the connection breaks.
+// run sends requests until the phase is phaseStop or the connection breaks.
 func (w *worker) run(l *Load, phase *atomic.Int32, count *atomic.Uint64) {
 	conn, err := Dial(l.Address)
 	if err != nil {
@@ -133,7 +134,7 @@ func (w *worker) run(l *Load, phase *atomic.Int32, count *atomic.Uint64) {
 		}
 		w.sent++
 		start := time.Now()
-		status, body, err := conn.Do(request, requestLimit)
+		status, body, err := conn.Do(request, requestTimeout)
 		took := time.Since(start)
 		if err != nil {
 			w.fail(err)
@@ -160,7 +161,7 @@ func (w *worker) fail(err error) {
 	}
 }
 
-// summarize adds the workers up.
+// summarize combines the workers' results.
 func summarize(workers []worker, took time.Duration) *Result {
 	r := &Result{Seconds: took.Seconds()}
 	var all []time.Duration

@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// Main is the main function of a measuring program: run works in a new directory under parent ("" for the system's), which is
-// gone when the program ends. An interrupt cancels ctx.
+// Main is the main function of a benchmark. It calls run with a new directory under parent ("" for the system's
+// temporary directory), and removes the directory afterwards. An interrupt cancels ctx.
 func Main(name, parent string, run func(ctx context.Context, dir string) error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// tick is the unit of CPU times in /proc: USER_HZ, which is 100 on every Linux that Go runs on.
-const tick = time.Second / 100
+// clockTick is the unit of CPU times in /proc, 1/USER_HZ. USER_HZ is 100 on every Linux that Go runs on.
+const clockTick = time.Second / 100
 
 // CPUTime returns the user and system time that all threads of a process have spent.
 func CPUTime(pid int) (time.Duration, error) {
@@ -21,10 +21,10 @@ func CPUTime(pid int) (time.Duration, error) {
 	return parseStat(stat)
 }
 
-// parseStat reads utime and stime, fields 14 and 15 of proc_pid_stat(5). The command name, field 2,
-// stands in parentheses and may hold blanks and parentheses of its own.
+// parseStat returns the sum of utime and stime, fields 14 and 15 of proc_pid_stat(5). The command name, field 2, is in
+// parentheses and may itself contain spaces and parentheses.
 func parseStat(stat []byte) (time.Duration, error) {
-	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:]) // from field 3 on
+	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:]) // starts at field 3
 	if len(fields) < 13 {
 		return 0, fmt.Errorf("/proc stat has %d fields after the name", len(fields))
 	}
@@ -34,18 +34,18 @@ func parseStat(stat []byte) (time.Duration, error) {
 		if err != nil {
 			return 0, fmt.Errorf("/proc stat: %w", err)
 		}
-		sum += time.Duration(ticks) * tick
+		sum += time.Duration(ticks) * clockTick
 	}
 	return sum, nil
 }
 
-// Memory is what a process has resident, in bytes.
+// Memory is the resident memory of a process, in bytes.
 type Memory struct {
 	Anonymous int64 // heap and stacks
-	Files     int64 // mapped files, which the kernel may drop: the log's among them
+	Files     int64 // mapped files, including the Raft log; the kernel may drop these pages
 }
 
-// MemoryOf reads a process's memory.
+// MemoryOf returns the resident memory of a process.
 func MemoryOf(pid int) (Memory, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
@@ -75,8 +75,8 @@ func parseStatus(status string) (m Memory, err error) {
 	return m, nil
 }
 
-// processor names the machine's CPU.
-func processor() string {
+// cpuModel returns the model name of the machine's CPU.
+func cpuModel() string {
 	info, _ := os.ReadFile("/proc/cpuinfo")
 	for line := range strings.Lines(string(info)) {
 		if name, value, _ := strings.Cut(line, ":"); strings.TrimSpace(name) == "model name" {

@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	startLimit = time.Minute      // for a server to answer
-	stopLimit  = 15 * time.Second // for a program to heed an interrupt
-	pollEvery  = 50 * time.Millisecond
+	startTimeout = time.Minute      // time allowed for a server to respond
+	stopTimeout  = 15 * time.Second // time allowed for a program to exit after an interrupt
+	pollEvery    = 50 * time.Millisecond
 )
 
 // command returns a command that writes its errors where this process does. Canceling ctx stops it as Stop does.
 func command(ctx context.Context, env []string, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Env, cmd.Stderr, cmd.WaitDelay = append(os.Environ(), env...), os.Stderr, stopLimit
+	cmd.Env, cmd.Stderr, cmd.WaitDelay = append(os.Environ(), env...), os.Stderr, stopTimeout
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	return cmd
 }
@@ -27,11 +27,11 @@ func command(ctx context.Context, env []string, name string, args ...string) *ex
 // Stop interrupts a process and waits for its end. The process has printed its own errors.
 func Stop(p *launch.Process) {
 	p.Signal(os.Interrupt)
-	_ = p.WaitOrKill(stopLimit)
+	_ = p.WaitOrKill(stopTimeout)
 }
 
-// StartListener starts a program that serves on the address given by its flag -listen, a free one,
-// and returns once it accepts connections.
+// StartListener starts a server program with a free address as its -listen flag, and returns once the program accepts
+// connections.
 func StartListener(ctx context.Context, name string) (p *launch.Process, address string, err error) {
 	if address, err = freeAddress(); err != nil {
 		return nil, "", err
@@ -39,7 +39,7 @@ func StartListener(ctx context.Context, name string) (p *launch.Process, address
 	if p, err = launch.Start(command(ctx, nil, name, "-listen", address)); err != nil {
 		return nil, "", err
 	}
-	err = p.Await(ctx, startLimit, func() bool {
+	err = p.Await(ctx, startTimeout, func() bool {
 		conn, err := net.Dial("tcp", address)
 		if err != nil {
 			return false
@@ -54,7 +54,7 @@ func StartListener(ctx context.Context, name string) (p *launch.Process, address
 	return p, address, nil
 }
 
-// freeAddress returns a loopback address nobody listens on at the moment.
+// freeAddress returns a loopback address that is currently unused.
 func freeAddress() (string, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -1,12 +1,12 @@
-// Command load sends one HTTP request over and over on keep-alive connections and prints, as one
-// JSON line, how many were answered, how fast, and what CPU time the server process spent on each.
+// Command load repeats one HTTP request on keep-alive connections. It prints one JSON line with the number of
+// responses, their latency, and the server's CPU time per request.
 //
-// It is a closed loop: every connection sends its next request when the last was answered. An answer
-// of another status than -status makes the measurement worthless: it is reported and the exit status is 1.
+// The load is a closed loop: each connection sends its next request when it has the response to the previous one. A
+// response with a status other than -status invalidates the measurement. It is reported, and the exit status is 1.
 //
-// With -basic, LOCKSTEP_ACCESS_KEY_ID and LOCKSTEP_SECRET_ACCESS_KEY go into an Authorization header; with -sigv4 they sign
-// the request, once: a server takes the signature for 5 minutes. The command line, which other users can read, never
-// carries them.
+// With -basic, LOCKSTEP_ACCESS_KEY_ID and LOCKSTEP_SECRET_ACCESS_KEY go into an Authorization header. With -sigv4 they
+// sign the request once, and a server accepts that signature for 5 minutes. The credentials are never passed on the
+// command line, which other users can read.
 package main
 
 import (

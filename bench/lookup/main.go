@@ -1,9 +1,11 @@
-// Command lookup measures how long the first page of a search in an audit trail takes on one node.
+// Command lookup measures how long the first page of an audit search takes on one node.
 //
-// It makes a trail as a node writes and rotates it, has package audit/index make its index, and searches for values that many, few and no
-// records have: each filter alone, and in combinations. The longest searches are combinations whose parts many records have, but none has
-// all. Every search runs several times; printed are the median, the longest, and the processor time at the median. With -cold each search
-// that is shown runs once more after the page cache was dropped, which needs root on Linux.
+// It writes and rotates a trail as a node would, and indexes it with package audit/index. It then searches for values
+// that many, few or no records have, with each filter alone and in combinations. The slowest searches combine filters
+// that each match many records, but together match none.
+//
+// Every search runs several times. The command prints the median time, the longest time, and the median CPU time. With
+// -cold, each printed search runs once more after the page cache is dropped, which needs root on Linux.
 //
 //	go run ./bench/lookup -records 1000000
 //	go run ./bench/lookup -records 10000000 -dir /var/tmp -cold
@@ -51,7 +53,7 @@ func main() {
 	lab.Main("lookup", o.dir, func(ctx context.Context, dir string) error { return run(ctx, dir, o) })
 }
 
-// run makes the trail, measures and prints. What it made is gone when it returns.
+// run writes the trail in dir, measures the searches and prints the results.
 func run(ctx context.Context, dir string, o options) error {
 	if o.records < 1 || o.repeat < 1 || o.fileSize < 1<<20 {
 		return errors.New("-records and -repeat are at least 1, -file-size is at least 1 MiB")
@@ -65,20 +67,20 @@ func run(ctx context.Context, dir string, o options) error {
 	}
 	fmt.Printf("%d records, %.2f GB in %d files, %.0f B a record, made in %.1f s\n", o.records, float64(size)/1e9, files, float64(size)/float64(o.records), time.Since(start).Seconds())
 
-	x, err := build(ctx, path, o.records)
+	x, err := buildIndex(ctx, path, o.records)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, x.Close()) }()
-	if err := searches(ctx, x, o, "alone", single()); err != nil {
+	if err := measureSearches(ctx, x, o, "alone", singleFilterQueries()); err != nil {
 		return err
 	}
-	return searches(ctx, x, o, "combined", combinations(o.combined))
+	return measureSearches(ctx, x, o, "combined", combinations(o.combined))
 }
 
-// build makes the index and tells what it costs.
-func build(ctx context.Context, path string, records int) (*index.Index, error) {
-	before := heap()
+// buildIndex builds the index and prints its cost.
+func buildIndex(ctx context.Context, path string, records int) (*index.Index, error) {
+	before := liveHeapBytes()
 	start, spent := time.Now(), cpuTime()
 	x := index.Open(index.Options{Path: path})
 	stats, err := x.Stats(ctx)
@@ -97,7 +99,8 @@ func build(ctx context.Context, path string, records int) (*index.Index, error) 
 		}
 	}
 	fmt.Printf("index: made in %.1f s, %.2f us of CPU a record, %.1f B a record on disk, %.2f B a record in memory beside %.1f MB\n",
-		took.Seconds(), cpu.Seconds()*1e6/float64(records), float64(size)/float64(records), max(0, heap()-before-fixed)/float64(records), fixed/1e6)
+		took.Seconds(), cpu.Seconds()*1e6/float64(records), float64(size)/float64(records),
+		max(0, liveHeapBytes()-before-fixedIndexMemory)/float64(records), fixedIndexMemory/1e6)
 	start = time.Now()
 	if err := x.Close(); err != nil {
 		return nil, err
@@ -110,38 +113,40 @@ func build(ctx context.Context, path string, records int) (*index.Index, error) 
 	return x, nil
 }
 
-// fixed is what an index has in memory whatever the size of the trail: a block that is read, a chunk that is filled.
-const fixed = 1<<20 + 16*4096*4
+// fixedIndexMemory is the memory that an index needs regardless of the trail's size: one read buffer and one chunk
+// being filled.
+const fixedIndexMemory = 1<<20 + 16*4096*4
 
-// heap reads the live heap.
-func heap() float64 {
+// liveHeapBytes returns the size of the live heap.
+func liveHeapBytes() float64 {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return float64(m.HeapAlloc)
 }
 
-// question is a search with a name.
-type question struct {
+// namedQuery is a search query with a name for the output.
+type namedQuery struct {
 	name  string
 	query index.Query
 }
 
-// searches measures questions and prints a row for each, or of many the distribution and the longest.
-func searches(ctx context.Context, x *index.Index, o options, title string, questions []question) error {
+// measureSearches measures the queries and prints a row for each. For combinations it prints only the slowest. It ends
+// with the distribution over all queries.
+func measureSearches(ctx context.Context, x *index.Index, o options, title string, questions []namedQuery) error {
 	type result struct {
-		question
+		namedQuery
 		hits          int
 		median, worst time.Duration
-		cpu           time.Duration // at the median
+		cpu           time.Duration // median CPU time
 		cold          time.Duration
 	}
 	var all []result
 	for _, q := range questions {
 		q.query.Limit, q.query.Bytes, q.query.All = pageSize, 2<<20, q.query.Visible == ""
-		r := result{question: q}
+		r := result{namedQuery: q}
 		var took, cpu []time.Duration
-		for range o.repeat + 1 { // the first one warms
+		for range o.repeat + 1 { // The first run is a warm-up.
 			start, spent := time.Now(), cpuTime()
 			page, err := x.Search(ctx, q.query)
 			if err != nil {
@@ -191,7 +196,7 @@ func searches(ctx context.Context, x *index.Index, o options, title string, ques
 	return nil
 }
 
-// cpuTime is what this process has had of the processors: on a machine that does other things too it tells more than a clock.
+// cpuTime returns the CPU time that this process has used. On a busy machine it is more meaningful than wall time.
 func cpuTime() time.Duration {
 	var u syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
@@ -200,14 +205,14 @@ func cpuTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// dropCache makes the kernel forget the files.
+// dropCache drops the kernel's page cache.
 func dropCache() error {
 	syscall.Sync()
 	return os.WriteFile("/proc/sys/vm/drop_caches", []byte("3"), 0)
 }
 
-// values are what filters ask for: what many records have, few, and none.
-var values = map[string][3]string{
+// filterValues lists three values for each filter, which many, few and no records have.
+var filterValues = map[string][3]string{
 	"principal": {principal(0), principal(principals - 1), principal(principals)},
 	"key":       {key(0), key(keys - 1), key(keys)},
 	"event":     {"Decrypt", "ScheduleKeyDeletion", "DeriveSharedSecret"},
@@ -216,9 +221,9 @@ var values = map[string][3]string{
 	"account":   {account(0), account(accounts - 1), "999999999999"},
 }
 
-var kinds = [3]string{"many", "few", "none"}
+var valueKinds = [3]string{"many", "few", "none"}
 
-func set(q *index.Query, filter, value string) {
+func setFilter(q *index.Query, filter, value string) {
 	switch filter {
 	case "principal":
 		q.Principal = value
@@ -231,56 +236,59 @@ func set(q *index.Query, filter, value string) {
 	case "error":
 		q.Error = value
 	case "account":
-		q.Visible = value // as a tenant asks
+		q.Visible = value // Search as a tenant would.
 	}
 }
 
-// single is every filter alone.
-func single() []question {
-	all := []question{{name: "nothing"}, {"request id, none", index.Query{RequestID: "none"}}, {"event id, none", index.Query{EventID: "none"}},
+// singleFilterQueries returns queries that use each filter alone.
+func singleFilterQueries() []namedQuery {
+	all := []namedQuery{{name: "nothing"}, {"request id, none", index.Query{RequestID: "none"}},
+		{"event id, none", index.Query{EventID: "none"}},
 		{"event id, the first of all", index.Query{EventID: eventID(0)}}, {"request id, the first of all", index.Query{RequestID: requestID(0)}},
 		{"time, the oldest hour", index.Query{From: epoch.UnixMilli(), To: epoch.Add(time.Hour).UnixMilli()}}}
 	for _, filter := range []string{"principal", "key", "event", "source", "error", "account"} {
-		for i, value := range values[filter] {
-			q := question{name: filter + ", " + kinds[i]}
-			set(&q.query, filter, value)
+		for i, value := range filterValues[filter] {
+			q := namedQuery{name: filter + ", " + valueKinds[i]}
+			setFilter(&q.query, filter, value)
 			all = append(all, q)
 		}
 	}
 	return all
 }
 
-// combinations are ones that many records have in part and none has whole, then random ones.
-func combinations(n int) []question {
-	many := func(but string, filters ...string) question {
-		var q question
+// combinations returns n queries. The first few combine filters that each match many records but together match none.
+// The rest are random.
+func combinations(n int) []namedQuery {
+	many := func(but string, filters ...string) namedQuery {
+		var q namedQuery
 		for _, f := range filters {
-			set(&q.query, f, values[f][0])
+			setFilter(&q.query, f, filterValues[f][0])
 		}
-		if but == "key" { // its principals are others
+		if but == "key" { // The chosen principal never uses this key.
 			q.query.Key = key(1)
 		}
 		q.name = strings.Join(filters, " + ") + ", each many, together none"
 		return q
 	}
-	all := []question{many("key", "principal", "key"), many("key", "principal", "key", "account"), many("key", "principal", "key", "event", "source", "account"),
+	all := []namedQuery{many("key", "principal", "key"), many("key", "principal", "key", "account"),
+		many("key", "principal", "key", "event", "source", "account"),
 		many("key", "principal", "key", "event", "source", "error", "account")}
 	random := rand.New(rand.NewPCG(1, 2))
 	for len(all) < n {
-		var q question
+		var q namedQuery
 		var parts []string
 		for _, filter := range []string{"principal", "key", "event", "source", "error", "account"} {
 			if random.IntN(2) == 0 {
 				continue
 			}
-			i := random.IntN(8) // mostly what many have: those search longest
+			i := random.IntN(8) // Prefer common values, because they make the slowest searches.
 			i = max(0, i-5)
-			value := values[filter][i]
+			value := filterValues[filter][i]
 			if i == 0 && filter == "key" {
 				value = key(random.IntN(4))
 			}
-			set(&q.query, filter, value)
-			parts = append(parts, filter+" "+kinds[i])
+			setFilter(&q.query, filter, value)
+			parts = append(parts, filter+" "+valueKinds[i])
 		}
 		if random.IntN(4) == 0 {
 			b := random.IntN(2) == 0

@@ -14,8 +14,9 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// The trail: 30 days of a cluster with these many of each. Principals use keys of their account, one call in 50 a key of another
-// one; and of the keys of their account only those whose number divided by 20 has the same remainder by 3 as theirs.
+// The trail covers 30 days of a cluster with these numbers of principals, keys, sources and accounts. A principal uses
+// keys of its own account, except for one call in 50. Within the account, it uses only the keys whose number divided by
+// 20 has the same remainder modulo 3 as its own number divided by 20.
 const (
 	principals = 1200
 	keys       = 5000
@@ -48,20 +49,20 @@ func eventID(i int) string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
-// skewed picks a number below n, small ones far more often, the last one hardly ever.
+// skewed returns a random number below n, with a strong bias towards small numbers.
 func skewed(r *rand.Rand, n int) int {
 	f := r.Float64()
 	return int(f * f * f * f * float64(n))
 }
 
-// operation is how often one is called, of 1000.
+// operations lists the operations in the trail, with their frequency per 1000 calls.
 var operations = []struct {
 	name     string
 	often    int
 	readOnly bool
 }{{"Decrypt", 600, true}, {"GenerateDataKey", 250, true}, {"Encrypt", 100, true}, {"DescribeKey", 30, true}, {"ReEncrypt", 15, true}, {"CreateGrant", 4, false}, {"ScheduleKeyDeletion", 1, false}}
 
-// record makes the i-th of n records.
+// record generates record i of n.
 func record(r *rand.Rand, i, n int) audit.Record {
 	k := skewed(r, keys)
 	who := 3*accounts*skewed(r, principals/(3*accounts)) + k%(3*accounts)
@@ -91,7 +92,7 @@ func record(r *rand.Rand, i, n int) audit.Record {
 	return rec
 }
 
-// writeTrail writes n records as a node does, and returns how many files and bytes they are.
+// writeTrail writes n records as a node does, and returns the number of files and bytes written.
 func writeTrail(ctx context.Context, path string, n int, fileSize int64) (files int, size int64, err error) {
 	random := rand.New(rand.NewPCG(3, 4))
 	var file *os.File
@@ -114,7 +115,8 @@ func writeTrail(ctx context.Context, path string, n int, fileSize int64) (files 
 			files, written = files+1, 0
 		}
 		rec := record(random, i, n)
-		line = bytes.TrimSuffix(rec.AppendJSON(line[:0]), []byte("}}")) // the object that has the link is open
+		// Leave the object open that will hold the link.
+		line = bytes.TrimSuffix(rec.AppendJSON(line[:0]), []byte("}}"))
 		line, prev = chain.AppendLink(line, 0, uint64(i+1), prev)
 		line = append(line, '\n')
 		if _, err := out.Write(line); err != nil {

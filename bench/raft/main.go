@@ -1,12 +1,12 @@
-// Command raft measures what hashicorp/raft and raft-boltdb alone replicate per second on this
-// machine: the floor under bench/create.
+// Command raft measures how many commands per second hashicorp/raft and raft-boltdb alone replicate on this machine. It
+// is the baseline for bench/create.
 //
-// Three nodes run in this one process, over plain TCP on loopback, with logs of their own in one
-// folder and the settings of server/cluster. Clients, in a closed loop, each have a command of the
-// size of a key creation replicated; commands that wait at the same time share a log entry, as
-// Lockstep packs them. What Lockstep adds and this does not have: HTTP, authentication and
-// authorization, sealing, forwarding from a follower, TLS between the nodes, checksums, an applied
-// state, audit records, and two more processes.
+// Three nodes run in this process, over plain TCP on loopback, with separate logs in one directory and the settings of
+// server/cluster. Clients in a closed loop each replicate a command of the size of a key creation. Commands that wait
+// at the same time share a log entry, as they do in Lockstep.
+//
+// Unlike Lockstep, this benchmark has no HTTP, authentication, authorization, encryption, forwarding from a follower,
+// TLS between the nodes, checksums, applied state or audit records, and it runs in one process instead of three.
 package main
 
 import (
@@ -29,15 +29,15 @@ import (
 	"github.com/lockstep-kms/lockstep/bench/lab"
 )
 
-// The settings of server/cluster.
+// These are the settings of server/cluster.
 const (
-	electionTimeout  = 350 * time.Millisecond
-	leaderLease      = 300 * time.Millisecond
-	commitTimeout    = 5 * time.Millisecond
-	entriesPerAppend = 64
-	cachedEntries    = 256
-	entryBytes       = 256 << 10
-	maxFlights       = 8
+	electionTimeout   = 350 * time.Millisecond
+	leaderLease       = 300 * time.Millisecond
+	commitTimeout     = 5 * time.Millisecond
+	entriesPerAppend  = 64
+	cachedEntries     = 256
+	entryBytes        = 256 << 10
+	maxPendingEntries = 8
 )
 
 // options are the command's flags.
@@ -49,13 +49,13 @@ type options struct {
 	duration time.Duration
 }
 
-// result is what is printed; latencies are microseconds.
+// result is the output of the command. Latencies are in microseconds.
 type result struct {
 	PerSecond float64 `json:"per_second"`
 	P50       float64 `json:"p50_us"`
 	P99       float64 `json:"p99_us"`
 	PerEntry  float64 `json:"commands_per_entry"`
-	FsyncP50  float64 `json:"fsync_p50_us"` // of the disk, before the load
+	FsyncP50  float64 `json:"fsync_p50_us"` // disk latency, measured before the load
 	FsyncP99  float64 `json:"fsync_p99_us"`
 }
 
@@ -102,7 +102,7 @@ func run(o options) (_ *result, err error) {
 
 func microseconds(d time.Duration) float64 { return float64(d) / float64(time.Microsecond) }
 
-// startCluster starts three nodes and returns the one that leads.
+// startCluster starts three nodes and returns the leader.
 func startCluster(dir string) (leader *raft.Raft, stop func() error, err error) {
 	var stops []func() error
 	stopAll := func() (err error) {
@@ -162,9 +162,9 @@ func startNode(dir, id string) (_ *raft.Raft, _ raft.ServerAddress, stop func() 
 	c.LocalID = raft.ServerID(id)
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = electionTimeout, electionTimeout, leaderLease
 	c.CommitTimeout, c.MaxAppendEntries = commitTimeout, entriesPerAppend
-	c.SnapshotThreshold = 1 << 40 // never during a run
+	c.SnapshotThreshold = 1 << 40 // No snapshot is taken during a run.
 	c.Logger, c.NoLegacyTelemetry = logger, true
-	node, err := raft.NewRaft(c, &machine{}, cache, store, raft.NewInmemSnapshotStore(), transport)
+	node, err := raft.NewRaft(c, &noopFSM{}, cache, store, raft.NewInmemSnapshotStore(), transport)
 	if err != nil {
 		return nil, "", nil, errors.Join(err, transport.Close(), store.Close())
 	}
@@ -173,36 +173,36 @@ func startNode(dir, id string) (_ *raft.Raft, _ raft.ServerAddress, stop func() 
 	}, nil
 }
 
-// machine applies nothing.
-type machine struct{}
+// noopFSM is a raft.FSM that does nothing.
+type noopFSM struct{}
 
 // Apply implements raft.FSM.
-func (*machine) Apply(*raft.Log) any { return nil }
+func (*noopFSM) Apply(*raft.Log) any { return nil }
 
 // Snapshot implements raft.FSM.
-func (*machine) Snapshot() (raft.FSMSnapshot, error) { return nil, errors.New("no snapshots") }
+func (*noopFSM) Snapshot() (raft.FSMSnapshot, error) { return nil, errors.New("no snapshots") }
 
 // Restore implements raft.FSM.
-func (*machine) Restore(io.ReadCloser) error { return errors.New("no snapshots") }
+func (*noopFSM) Restore(io.ReadCloser) error { return errors.New("no snapshots") }
 
-// command is one client's, waiting to be packed.
+// command is a client's command that is waiting to be packed into a log entry.
 type command struct {
 	data []byte
-	done chan error // buffered 1
+	done chan error // has capacity 1
 }
 
-// flight is an entry given to Raft and what is in it.
-type flight struct {
+// pendingEntry is a log entry that was submitted to Raft, with the commands in it.
+type pendingEntry struct {
 	future raft.ApplyFuture
 	batch  []*command
 }
 
-// measure lets the clients run.
+// measure runs the clients and returns the measurements.
 func measure(node *raft.Raft, o options) (*result, error) {
-	waiting, flights := make(chan *command, o.clients), make(chan flight, maxFlights)
+	waiting, flights := make(chan *command, o.clients), make(chan pendingEntry, maxPendingEntries)
 	var entries, measuring, stopping atomic.Int64
 	go pack(node, waiting, flights, &entries)
-	go settle(flights)
+	go deliverResults(flights)
 	latencies, errs := make([][]time.Duration, o.clients), make([]error, o.clients)
 	var clients sync.WaitGroup
 	for i := range o.clients {
@@ -229,7 +229,7 @@ func measure(node *raft.Raft, o options) (*result, error) {
 	close(waiting)
 	for _, err := range errs {
 		if err != nil {
-			return nil, err // the first says enough
+			return nil, err // The first error is enough.
 		}
 	}
 	var all []time.Duration
@@ -241,8 +241,8 @@ func measure(node *raft.Raft, o options) (*result, error) {
 		PerEntry: float64(s.N) / float64(max(written, 1))}, nil
 }
 
-// pack gives what waits to Raft, many commands an entry.
-func pack(node *raft.Raft, waiting <-chan *command, flights chan<- flight, entries *atomic.Int64) {
+// pack submits the waiting commands to Raft, with many commands in each entry.
+func pack(node *raft.Raft, waiting <-chan *command, flights chan<- pendingEntry, entries *atomic.Int64) {
 	defer close(flights)
 	for first := range waiting {
 		batch, data := []*command{first}, append([]byte{}, first.data...)
@@ -262,12 +262,12 @@ func pack(node *raft.Raft, waiting <-chan *command, flights chan<- flight, entri
 			}
 		}
 		entries.Add(1)
-		flights <- flight{node.Apply(data, time.Second), batch}
+		flights <- pendingEntry{node.Apply(data, time.Second), batch}
 	}
 }
 
-// settle tells the clients, in order.
-func settle(flights <-chan flight) {
+// deliverResults waits for each entry in order, and sends its result to the clients.
+func deliverResults(flights <-chan pendingEntry) {
 	for f := range flights {
 		err := f.future.Error()
 		for _, c := range f.batch {

@@ -1,5 +1,5 @@
-// Command replicas measures what more nodes cost: clusters of three voters and ever more replicas, each node in a network namespace
-// of its own. It needs root on Linux, iproute2 and nftables.
+// Command replicas measures the cost of additional nodes. It runs clusters of three voters and a growing number of
+// replicas, with each node in its own network namespace. It needs root on Linux, iproute2 and nftables.
 //
 //	go run ./bench/replicas
 //	go run ./bench/replicas -nodes 3 -idle 1m
@@ -26,9 +26,9 @@ import (
 )
 
 const (
-	changes = 200    // for each figure
-	clients = 32     // that make keys while a replica joins
-	keys    = 70_000 // before that: more than the log keeps, so that the replica needs a snapshot
+	changes = 200    // changes per measurement
+	clients = 32     // clients that create keys while a replica joins
+	keys    = 70_000 // keys created before the join; more than the log keeps, so the replica needs a snapshot
 )
 
 func main() {
@@ -55,10 +55,10 @@ func main() {
 	})
 }
 
-// subject is a cluster that is measured.
-type subject struct {
+// measuredCluster is the cluster under measurement.
+type measuredCluster struct {
 	*lab.Cluster
-	leader, last lab.Node // last does not lead
+	leader, last lab.Node // last is not the leader
 }
 
 func measure(ctx context.Context, o lab.DevOptions, idle time.Duration) error {
@@ -83,13 +83,13 @@ func measure(ctx context.Context, o lab.DevOptions, idle time.Duration) error {
 	if err != nil {
 		return err
 	}
-	s := subject{c, c.Nodes[at], c.Others(at)[len(c.Nodes)-2]}
+	s := measuredCluster{c, c.Nodes[at], c.Others(at)[len(c.Nodes)-2]}
 	for _, way := range []struct {
 		name   string
 		change func(context.Context) error
-	}{{"acknowledged", s.create("none")}, {"seen everywhere", s.spread}, {"wait=all", s.create("all")}} {
+	}{{"acknowledged", s.create("none")}, {"seen everywhere", s.changeEverywhere}, {"wait=all", s.create("all")}} {
 		var took []time.Duration
-		leader, last, err := s.cost(func() (err error) {
+		leader, last, err := s.cpuCost(func() (err error) {
 			for len(took) < changes && err == nil {
 				begun := time.Now()
 				err = way.change(ctx)
@@ -102,7 +102,7 @@ func measure(ctx context.Context, o lab.DevOptions, idle time.Duration) error {
 		}
 		fmt.Printf("  a change, %-16s %v; CPU of the leader %v, of another node %v\n", way.name, lab.Summarize(took), leader/changes, last/changes)
 	}
-	leader, last, err := s.cost(func() error { return pause(ctx, idle) })
+	leader, last, err := s.cpuCost(func() error { return pause(ctx, idle) })
 	if err != nil {
 		return err
 	}
@@ -116,8 +116,8 @@ func measure(ctx context.Context, o lab.DevOptions, idle time.Duration) error {
 	return s.join(ctx, o.Kept)
 }
 
-// cost returns the processor time that the leader and the last node spend while f runs.
-func (s subject) cost(f func() error) (leader, last time.Duration, err error) {
+// cpuCost returns the CPU time that the leader and the last node use while f runs.
+func (s measuredCluster) cpuCost(f func() error) (leader, last time.Duration, err error) {
 	read := func(n lab.Node) time.Duration {
 		spent, e := lab.CPUTime(n.PID)
 		err = errors.Join(err, e)
@@ -131,14 +131,14 @@ func (s subject) cost(f func() error) (leader, last time.Duration, err error) {
 	return leader, last, err
 }
 
-func (s subject) create(wait string) func(context.Context) error {
+func (s measuredCluster) create(wait string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		return s.Call(ctx, http.MethodPost, s.leader.URL+"/v1/keys?wait="+wait, "{}", new(struct{}))
 	}
 }
 
-// spread makes a change and asks one node after the other until it has applied it.
-func (s subject) spread(ctx context.Context) error {
+// changeEverywhere makes a change and polls each node in turn until it has applied the change.
+func (s measuredCluster) changeEverywhere(ctx context.Context) error {
 	if err := s.create("none")(ctx); err != nil {
 		return err
 	}
@@ -153,9 +153,9 @@ func (s subject) spread(ctx context.Context) error {
 	return err
 }
 
-// join empties the last replica and times its return while clients make keys as fast as they can.
-func (s subject) join(ctx context.Context, kept string) error {
-	const contact = 6 * time.Second // the leader lets nobody replace a node that it has heard of lately
+// join wipes the last replica and measures how long it takes to rejoin while clients create keys at full speed.
+func (s measuredCluster) join(ctx context.Context, kept string) error {
+	const contact = 6 * time.Second // The leader refuses to replace a node that it has heard from recently.
 	fmt.Printf("  before a replica joins: %s\n", s.load(ctx, func(made int64) bool { return made < keys }))
 	i := len(s.Nodes) - 1
 	if err := errors.Join(s.Kill(i), pause(ctx, contact), os.RemoveAll(filepath.Join(kept, fmt.Sprint("node-", i), "data"))); err != nil {
@@ -176,8 +176,8 @@ func (s subject) join(ctx context.Context, kept string) error {
 	return nil
 }
 
-// load has all clients make keys for as long as more says, and tells how that went.
-func (s subject) load(ctx context.Context, more func(made int64) bool) string {
+// load makes all clients create keys for as long as more returns true, and returns a summary.
+func (s measuredCluster) load(ctx context.Context, more func(made int64) bool) string {
 	var all, failed atomic.Int64
 	var first error
 	var running sync.WaitGroup

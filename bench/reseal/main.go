@@ -1,7 +1,8 @@
-// Command reseal measures what sealing every record anew after a rekey does to those who encrypt.
+// Command reseal measures how re-encrypting every record after a rekey affects the latency of encrypt requests.
 //
-// It makes keys in a cluster of 'lockstep dev', lets connections encrypt through a follower, and reads their p99 in rounds: for as long as
-// records are being sealed anew after a rekey, and then while nothing else runs.
+// It creates keys in a 'lockstep dev' cluster and sends encrypt requests through a follower. It measures their p99
+// latency in rounds, first while records are being re-encrypted after a rekey, and then while the cluster is otherwise
+// idle.
 //
 //	go run ./bench/reseal
 //	go run ./bench/reseal -keys 500000
@@ -40,7 +41,8 @@ func main() {
 	lab.Main("reseal", "", func(ctx context.Context, dir string) error { return run(ctx, dir, o) })
 }
 
-// run builds, starts, measures and prints. What it started has ended when it returns.
+// run builds the programs, starts them, measures and prints the results. It stops everything that it started before it
+// returns.
 func run(ctx context.Context, dir string, o options) error {
 	if err := launch.Build(ctx, dir, "cmd/lockstep"); err != nil {
 		return err
@@ -64,8 +66,8 @@ func run(ctx context.Context, dir string, o options) error {
 	return measure(ctx, o, c, through)
 }
 
-// left returns how many records are still to be sealed anew.
-func left(ctx context.Context, c *lab.Cluster) (int, error) {
+// recordsLeft returns the number of records that still have to be re-encrypted.
+func recordsLeft(ctx context.Context, c *lab.Cluster) (int, error) {
 	var status struct {
 		OldKeys struct {
 			Records int `json:"records"`
@@ -78,7 +80,7 @@ func left(ctx context.Context, c *lab.Cluster) (int, error) {
 // rekey replaces the cluster's keys.
 func rekey(ctx context.Context, c *lab.Cluster) error {
 	shares := func(all []string) string {
-		text, _ := json.Marshal(all) // strings can be
+		text, _ := json.Marshal(all) // Marshalling strings cannot fail.
 		return string(text)
 	}
 	var made struct {
@@ -113,7 +115,7 @@ func measure(ctx context.Context, o options, c *lab.Cluster, through lab.Node) e
 	if err := rekey(ctx, c); err != nil {
 		return err
 	}
-	all, err := left(ctx, c)
+	all, err := recordsLeft(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -123,11 +125,11 @@ func measure(ctx context.Context, o options, c *lab.Cluster, through lab.Node) e
 		if err != nil {
 			return err
 		}
-		now, err := left(ctx, c)
+		now, err := recordsLeft(ctx, c)
 		if err != nil {
 			return err
 		}
-		if now < before && before < all && now > 0 { // it ran for the whole round
+		if now < before && before < all && now > 0 { // Re-encryption ran for the whole round.
 			if busy = append(busy, p99); len(busy)%20 == 0 {
 				fmt.Printf("%d of %d records left; p99 so far %.2f ms\n", now, all, lab.Median(busy))
 			}
@@ -138,7 +140,9 @@ func measure(ctx context.Context, o options, c *lab.Cluster, through lab.Node) e
 		before = now
 	}
 	took := time.Since(began)
-	for range o.quiet { // not before the rekey: nodes that have just made the keys are slower, which would flatter the ratio
+	// Measure the baseline after the rekey. Nodes that have just created the keys are slower, which would make the
+	// ratio look too good.
+	for range o.quiet {
 		p99, err := round()
 		if err != nil {
 			return err

@@ -1,5 +1,6 @@
-// Command restore measures the loss of every disk. It makes keys in a cluster of 'lockstep dev', saves a backup, starts the nodes again with
-// empty data directories, and restores with the commands of the manual. It ends when every node has decrypted a ciphertext from before.
+// Command restore measures recovery from the loss of every disk. It creates keys in a 'lockstep dev' cluster, saves a
+// backup, restarts the nodes with empty data directories, and restores the backup with the commands from the manual. It
+// ends when every node has decrypted a ciphertext from before the loss.
 //
 //	go run ./bench/restore
 //	go run ./bench/restore -keys 1000000
@@ -25,7 +26,8 @@ func main() {
 	lab.Main("restore", "", func(ctx context.Context, dir string) error { return run(ctx, dir, *keys, *basePort) })
 }
 
-// run builds, starts, measures and prints. What it started has ended when it returns.
+// run builds the programs, starts them, measures and prints the results. It stops everything that it started before it
+// returns.
 func run(ctx context.Context, dir string, keys, basePort int) error {
 	if err := launch.Build(ctx, dir, "cmd/lockstep"); err != nil {
 		return err
@@ -58,7 +60,8 @@ func run(ctx context.Context, dir string, keys, basePort int) error {
 		if err := step.do(); err != nil {
 			return fmt.Errorf("%s: %w", step.name, err)
 		}
-		fmt.Printf("  %-22s %7.1f s, then %5d MB in the largest node\n", step.name, time.Since(start).Seconds(), largest(c)/1e6)
+		fmt.Printf("  %-22s %7.1f s, then %5d MB in the largest node\n", step.name, time.Since(start).Seconds(),
+			maxNodeMemory(c)/1e6)
 	}
 	info, err := os.Stat(file)
 	if err == nil {
@@ -67,8 +70,8 @@ func run(ctx context.Context, dir string, keys, basePort int) error {
 	return err
 }
 
-// largest returns the resident, anonymous memory of the node that has most.
-func largest(c *lab.Cluster) (bytes int64) {
+// maxNodeMemory returns the highest resident anonymous memory of any node.
+func maxNodeMemory(c *lab.Cluster) (bytes int64) {
 	for _, n := range c.Nodes {
 		if m, err := lab.MemoryOf(n.PID); err == nil {
 			bytes = max(bytes, m.Anonymous)

@@ -1,12 +1,13 @@
-// Command scale measures what keys that nobody uses cost a node: memory, and time until a node that
-// was killed serves again.
+// Command scale measures what unused keys cost a node, in memory and in the time that a killed node needs to serve
+// again.
 //
-// For every number of keys it starts a new cluster of 'lockstep dev' and makes the keys. At once it kills a follower and starts it again, several
-// times: that is the worst moment, since the snapshot also has the transactions of the last two minutes. With -settle 0 it ends there.
+// For each key count, it starts a new 'lockstep dev' cluster and creates the keys. It then immediately kills and
+// restarts a follower several times. This is the worst case, because the snapshot also holds the transactions of the
+// last two minutes. With -settle 0, the command stops there.
 //
-// Otherwise it waits until those are forgotten and the runtime has collected garbage and returned pages, and reads the memory of the other
-// follower: resident anonymous memory, which holds what the garbage collector keeps for itself, and the live heap, which the runtime of the
-// nodes prints (GODEBUG=gctrace=1).
+// Otherwise it waits until those transactions have expired and the runtime has collected garbage and released pages. It
+// then reads the other follower's memory: the resident anonymous memory, which includes the garbage collector's
+// reserve, and the live heap, which the node's runtime prints (GODEBUG=gctrace=1).
 //
 //	go run ./bench/scale
 //	go run ./bench/scale -keys 1000000 -settle 0 -restarts 3
@@ -46,7 +47,8 @@ func main() {
 	lab.Main("scale", "", func(ctx context.Context, dir string) error { return run(ctx, dir, o) })
 }
 
-// run builds, starts, measures and prints. What it started has ended when it returns.
+// run builds the programs, starts them, measures and prints the results. It stops everything that it started before it
+// returns.
 func run(ctx context.Context, dir string, o options) error {
 	if err := launch.Build(ctx, dir, "cmd/lockstep"); err != nil {
 		return err
@@ -64,11 +66,11 @@ func run(ctx context.Context, dir string, o options) error {
 	return nil
 }
 
-// measureSize measures one number of keys in a cluster of its own.
+// measureSize runs the measurements for one key count, in a new cluster.
 func measureSize(ctx context.Context, o options, dir string, keys int) error {
 	data := filepath.Join(dir, fmt.Sprint("data-", keys))
 	c, err := lab.StartDev(ctx, lab.DevOptions{Dir: dir, BasePort: o.basePort, Kept: data,
-		Env: []string{"GODEBUG=gctrace=1"}}) // the nodes log it
+		Env: []string{"GODEBUG=gctrace=1"}}) // The trace goes to the nodes' logs.
 	if err != nil {
 		return err
 	}
@@ -77,13 +79,14 @@ func measureSize(ctx context.Context, o options, dir string, keys int) error {
 	if err != nil {
 		return err
 	}
-	n, restarted := subject{c, (leader + 1) % len(c.Nodes), data}, subject{c, (leader + 2) % len(c.Nodes), data}
+	n, restarted := measuredNode{c, (leader + 1) % len(c.Nodes), data}, measuredNode{c, (leader + 2) % len(c.Nodes),
+		data}
 	before, err := n.memory()
 	if err != nil {
 		return err
 	}
 	start := time.Now()
-	if err := c.CreateKeys(ctx, c.Nodes[n.at], keys); err != nil {
+	if err := c.CreateKeys(ctx, c.Nodes[n.index], keys); err != nil {
 		return err
 	}
 	created := time.Now()
@@ -91,9 +94,9 @@ func measureSize(ctx context.Context, o options, dir string, keys int) error {
 	row := func(what string, before, after int64) {
 		fmt.Printf("  %-21s %7.1f MiB: %6d bytes a key\n", what, mib(after), (after-before)/int64(keys))
 	}
-	row("log file", 0, n.largest("*.db"))
-	row("snapshot", 0, n.largest("snapshots/*.snap"))
-	if err := restarted.restarts(ctx, o.restarts); err != nil {
+	row("log file", 0, n.largestFile("*.db"))
+	row("snapshot", 0, n.largestFile("snapshots/*.snap"))
+	if err := restarted.measureRestarts(ctx, o.restarts); err != nil {
 		return err
 	}
 	for made := 0; made < o.changes; {
@@ -102,15 +105,15 @@ func measureSize(ctx context.Context, o options, dir string, keys int) error {
 			return err
 		}
 		made, created = made+portion, time.Now()
-		fmt.Printf("after %d changes the log file has %.1f MiB\n", made, mib(n.largest("*.db")))
-		if err := restarted.restarts(ctx, 1); err != nil {
+		fmt.Printf("after %d changes the log file has %.1f MiB\n", made, mib(n.largestFile("*.db")))
+		if err := restarted.measureRestarts(ctx, 1); err != nil {
 			return err
 		}
 	}
 	if o.settle == 0 {
 		return nil
 	}
-	if err := n.forget(ctx, keys+o.changes, created); err != nil {
+	if err := n.expireTxns(ctx, keys+o.changes, created); err != nil {
 		return err
 	}
 	if err := pause(ctx, o.settle); err != nil {

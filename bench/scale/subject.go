@@ -16,20 +16,20 @@ import (
 	"github.com/lockstep-kms/lockstep/bench/lab"
 )
 
-// remembered is how long an applied transaction is remembered, and a little.
-const remembered = 125 * time.Second
+// txnRetention is slightly longer than a node remembers an applied transaction.
+const txnRetention = 125 * time.Second
 
-// subject is the node that is measured.
-type subject struct {
+// measuredNode is the node under measurement.
+type measuredNode struct {
 	cluster *lab.Cluster
-	at      int
-	data    string // of the whole cluster
+	index   int
+	data    string // data directory of the whole cluster
 }
 
-// reading is a node's memory, in bytes.
-type reading struct {
+// memoryUsage is a node's memory use, in bytes.
+type memoryUsage struct {
 	lab.Memory
-	heap int64 // live after the last garbage collection
+	heap int64 // live heap after the last garbage collection
 }
 
 func pause(ctx context.Context, d time.Duration) error {
@@ -41,12 +41,12 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-func (s subject) path(name string) string {
-	return filepath.Join(s.data, fmt.Sprint("node-", s.at), name)
+func (s measuredNode) path(name string) string {
+	return filepath.Join(s.data, fmt.Sprint("node-", s.index), name)
 }
 
-func (s subject) memory() (r reading, err error) {
-	if r.Memory, err = lab.MemoryOf(s.cluster.Nodes[s.at].PID); err != nil {
+func (s measuredNode) memory() (r memoryUsage, err error) {
+	if r.Memory, err = lab.MemoryOf(s.cluster.Nodes[s.index].PID); err != nil {
 		return r, err
 	}
 	text, err := os.ReadFile(s.path("server.log"))
@@ -56,8 +56,8 @@ func (s subject) memory() (r reading, err error) {
 	return r, err
 }
 
-// largest returns the size of the largest of Raft's files that match a pattern; 0: there is none.
-func (s subject) largest(pattern string) (size int64) {
+// largestFile returns the size of the largest Raft file that matches pattern, or 0 if no file matches.
+func (s measuredNode) largestFile(pattern string) (size int64) {
 	files, _ := filepath.Glob(s.path("data/raft/" + pattern))
 	for _, file := range files {
 		if info, err := os.Stat(file); err == nil {
@@ -67,12 +67,12 @@ func (s subject) largest(pattern string) (size int64) {
 	return size
 }
 
-// collection matches the heap sizes of a gctrace line: at the start, at the end, and what is live.
-var collection = regexp.MustCompile(`(?m)^gc \d+ @.* \d+->\d+->(\d+) MB`)
+// gcTraceLine matches a gctrace line. Of its three heap sizes (start, end and live), it captures the live size.
+var gcTraceLine = regexp.MustCompile(`(?m)^gc \d+ @.* \d+->\d+->(\d+) MB`)
 
-// liveHeap finds the last collection in a node's log.
+// liveHeap returns the live heap size from the last garbage collection in a node's log.
 func liveHeap(log []byte) (int64, error) {
-	found := collection.FindAllSubmatch(log, -1)
+	found := gcTraceLine.FindAllSubmatch(log, -1)
 	if len(found) == 0 {
 		return 0, errors.New("the node's log tells no garbage collection")
 	}
@@ -80,25 +80,26 @@ func liveHeap(log []byte) (int64, error) {
 	return mb << 20, err
 }
 
-// forgottenAtOnce is how many creations a later command forgets at most.
-const forgottenAtOnce = 4096
+// txnsExpiredPerCommand is the most transactions that one later command expires.
+const txnsExpiredPerCommand = 4096
 
-// forget waits until the creations are no longer remembered, which later commands notice, each a part of them.
-func (s subject) forget(ctx context.Context, keys int, created time.Time) error {
-	if err := pause(ctx, remembered-time.Since(created)); err != nil {
+// expireTxns waits until the key creations are old enough to expire. It then issues enough commands to expire them all,
+// because each command expires only some.
+func (s measuredNode) expireTxns(ctx context.Context, keys int, created time.Time) error {
+	if err := pause(ctx, txnRetention-time.Since(created)); err != nil {
 		return err
 	}
-	for range keys/forgottenAtOnce + 4 {
-		if _, err := s.cluster.CreateKey(ctx, s.cluster.Nodes[s.at]); err != nil {
+	for range keys/txnsExpiredPerCommand + 4 {
+		if _, err := s.cluster.CreateKey(ctx, s.cluster.Nodes[s.index]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// change makes a key and changes it n times, one after the other.
-func (s subject) change(ctx context.Context, n int) error {
-	through := s.cluster.Nodes[s.at]
+// change creates a key and updates it n times in sequence.
+func (s measuredNode) change(ctx context.Context, n int) error {
+	through := s.cluster.Nodes[s.index]
 	key, err := s.cluster.CreateKey(ctx, through)
 	for i := 0; i < n && err == nil; i++ {
 		err = s.cluster.Call(ctx, http.MethodPost, through.URL+"/v1/keys/"+key+"/update-key-description", fmt.Sprintf(`{"description":"%d"}`, i), new(struct{}))
@@ -106,17 +107,17 @@ func (s subject) change(ctx context.Context, n int) error {
 	return err
 }
 
-// restarts kills the node and starts it again, n times.
-func (s subject) restarts(ctx context.Context, n int) error {
+// measureRestarts kills and restarts the node n times, and prints the timings.
+func (s measuredNode) measureRestarts(ctx context.Context, n int) error {
 	var answering, serving, busy []time.Duration
 	for range n {
 		if err := s.cluster.AwaitReady(ctx); err != nil {
 			return err
 		}
-		if err := s.cluster.Kill(s.at); err != nil {
+		if err := s.cluster.Kill(s.index); err != nil {
 			return err
 		}
-		if err := s.gone(ctx); err != nil {
+		if err := s.waitGone(ctx); err != nil {
 			return err
 		}
 		start := time.Now()
@@ -125,12 +126,12 @@ func (s subject) restarts(ctx context.Context, n int) error {
 			for !accepts(address) && pause(ctx, 2*time.Millisecond) == nil {
 			}
 			up <- time.Since(start)
-		}(s.cluster.Nodes[s.at].Address())
-		if err := s.cluster.Restart(ctx, s.at); err != nil {
+		}(s.cluster.Nodes[s.index].Address())
+		if err := s.cluster.Restart(ctx, s.index); err != nil {
 			return err
 		}
 		serving, answering = append(serving, time.Since(start)), append(answering, <-up)
-		cpu, err := lab.CPUTime(s.cluster.Nodes[s.at].PID)
+		cpu, err := lab.CPUTime(s.cluster.Nodes[s.index].PID)
 		if err != nil {
 			return err
 		}
@@ -141,9 +142,9 @@ func (s subject) restarts(ctx context.Context, n int) error {
 	return nil
 }
 
-// gone waits until the killed node's port is free and dev has noticed.
-func (s subject) gone(ctx context.Context) error {
-	for accepts(s.cluster.Nodes[s.at].Address()) {
+// waitGone waits until the killed node's port is free and 'lockstep dev' has noticed the exit.
+func (s measuredNode) waitGone(ctx context.Context) error {
+	for accepts(s.cluster.Nodes[s.index].Address()) {
 		if err := pause(ctx, 10*time.Millisecond); err != nil {
 			return err
 		}

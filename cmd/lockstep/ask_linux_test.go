@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// terminal returns a terminal at which somebody types that.
+// terminal returns a terminal on which the given text is typed.
 func terminal(t *testing.T, typed string) *os.File {
 	t.Helper()
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
@@ -40,7 +40,7 @@ func terminal(t *testing.T, typed string) *os.File {
 	return screen
 }
 
-// A person at a terminal is told what the cluster can bear without a node, and asked, before its vote is taken.
+// Before a node loses its vote, a user at a terminal is shown the remaining fault tolerance and asked to confirm.
 func TestTakingAVoteIsAskedFor(t *testing.T) {
 	three := &kms.MembersAnswer{Members: []kms.Member{{Name: "node-0", Voter: true, Healthy: true}, {Name: "node-1", Voter: true, Healthy: true}, {Name: "node-2", Voter: true, Healthy: true}}}
 	for _, verb := range []string{"remove", "demote"} {

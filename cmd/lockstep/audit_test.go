@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// eventPages are pages of a search: n records each, the last one without a marker.
+// eventPages returns pages of search results with the given sizes. The last page has no marker.
 func eventPages(silent int, sizes ...int) (pages []any) {
 	for i, n := range sizes {
 		a := &kms.LookupEventsAnswer{Events: []json.RawMessage{}, SilentNodes: silent}
@@ -23,7 +23,7 @@ func eventPages(silent int, sizes ...int) (pages []any) {
 	return pages
 }
 
-// A search goes on until it has what was asked for, though pages are short or empty, and says which records may be missing.
+// A search continues past short or empty pages until it has enough records, and reports which records may be missing.
 func TestAuditSearchPages(t *testing.T) {
 	for _, c := range []struct {
 		args          []string
@@ -56,7 +56,7 @@ func TestAuditSearchPages(t *testing.T) {
 	}
 }
 
-// An id is looked for as that of a record, and then as that of a request.
+// An id is looked up first as an event id and then as a request id.
 func TestAuditShow(t *testing.T) {
 	n := &node{pages: map[*kms.Operation][]any{kms.OpLookupEvents: append(eventPages(0, 0), eventPages(0, 2)...)}}
 	code, stdout, _ := lockstep(t, serve(t, n), "", "audit", "show", "request-1")
@@ -78,7 +78,7 @@ func TestAuditReport(t *testing.T) {
 	}
 }
 
-// Who called from another account is told by that and the principal id.
+// A caller from another account is identified by its account and principal id.
 func TestAuditReportsOtherAccounts(t *testing.T) {
 	foreign := json.RawMessage(`{"eventTime":"2026-01-02T03:04:05.678Z","eventName":"Decrypt","userIdentity":{"type":"AWSAccount","principalId":"AIDAX","accountId":"222222222222"}}`)
 	n := &node{pages: map[*kms.Operation][]any{kms.OpLookupEvents: {&kms.LookupEventsAnswer{Events: []json.RawMessage{foreign}}}}}
@@ -87,7 +87,7 @@ func TestAuditReportsOtherAccounts(t *testing.T) {
 	}
 }
 
-// A tail that is refused ends; it does not ask again.
+// A tail that is refused exits without retrying.
 func TestAuditTailRefused(t *testing.T) {
 	n := &node{refuse: map[*kms.Operation]error{kms.OpLookupEvents: kms.Errorf(kms.CodeAccessDenied, "You may not.")}}
 	if code, _, stderr := lockstep(t, serve(t, n), "", "audit", "tail"); code != 1 || !strings.Contains(stderr, "access_denied") || len(n.calls) != 1 {

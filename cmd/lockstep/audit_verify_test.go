@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// auditSigner is an unsealed node.
+// auditSigner signs checkpoints as an unsealed node does.
 type auditSigner struct{ key ed25519.PrivateKey }
 
 func (s auditSigner) Sign(seq uint64, hash chain.Hash, at time.Time) (chain.Head, ed25519.PublicKey, []byte) {
@@ -23,7 +23,7 @@ func (s auditSigner) Sign(seq uint64, hash chain.Hash, at time.Time) (chain.Head
 	return h, s.key.Public().(ed25519.PublicKey), h.Sign(s.key)
 }
 
-// writeTrail writes the trail of a node that stopped, in several files, and a checkpoint.
+// writeTrail writes the trail of a stopped node, in several files, and a checkpoint.
 func writeTrail(t *testing.T) (dir, checkpoint string) {
 	t.Helper()
 	dir, checkpoint = t.TempDir(), filepath.Join(t.TempDir(), "checkpoint.json")
@@ -106,7 +106,7 @@ func TestAuditVerify(t *testing.T) {
 		t.Errorf("%v %s", err, stdout)
 	}
 
-	// Somebody compresses the first file, then changes a record of it.
+	// Compress the first file, and later change one of its records.
 	compress := func(content []byte) {
 		t.Helper()
 		var b bytes.Buffer
@@ -122,7 +122,7 @@ func TestAuditVerify(t *testing.T) {
 		t.Fatal(err)
 	}
 	compress(first)
-	verify(0, "", "--checkpoint", checkpoint, dir) // both are there, as when a node dies while it compresses
+	verify(0, "", "--checkpoint", checkpoint, dir) // Both files exist, as when a node dies during compression.
 	archive := t.TempDir()
 	if err := os.CopyFS(archive, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
@@ -136,7 +136,8 @@ func TestAuditVerify(t *testing.T) {
 		t.Fatal(err)
 	}
 	verify(0, "", "--checkpoint", checkpoint, dir)
-	verify(0, "", append([]string{"--checkpoint", checkpoint, active}, files...)...) // whose first one was listed before it was compressed
+	// The first of these files was listed before it was compressed.
+	verify(0, "", append([]string{"--checkpoint", checkpoint, active}, files...)...)
 	compress(bytes.Replace(first, []byte("Encrypt"), []byte("Decrypt"), 1))
 	stdout, stderr = verify(1, "", dir)
 	has(stdout, "NOT WHOLE", "fault: "+files[0]+".gz:2: record 2 (", "it was altered")

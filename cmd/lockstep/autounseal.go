@@ -51,7 +51,7 @@ func autoUnsealRows(w io.Writer, s *ceremony.AutoUnsealAnswer) {
 }
 
 func (a commands) autoUnsealAdd() *cobra.Command {
-	g := &collecting{commands: a}
+	g := &shareCollector{commands: a}
 	cmd := &cobra.Command{
 		Use: "add [SHARE...]", Short: "Enable auto-unseal with the provider configured on the first node", Args: someShares,
 		Long: `Enables auto-unseal with the provider (auto_unseal) of the node at the first address. This requires a
@@ -71,7 +71,7 @@ users of this machine can see while the command runs.`,
 			return cli.Call(cmd.Context(), a.App, c, (*client.Client).AddAutoUnseal, &r, autoUnsealRows)
 		},
 	}
-	return g.flags(cli.Calls(a.WriteFlags(cmd), "AddAutoUnseal", "SealStatus"))
+	return g.addFlags(cli.Calls(a.WriteFlags(cmd), "AddAutoUnseal", "SealStatus"))
 }
 
 func (a commands) autoUnsealRemove() *cobra.Command {
@@ -82,7 +82,8 @@ func (a commands) autoUnsealRemove() *cobra.Command {
 backups and copies of data directories. If it may have leaked, run 'lockstep operator rekey'.`,
 		Example: "  lockstep operator auto-unseal remove file:0f8a4c2be1d36975",
 	}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpRemoveAutoUnseal, (*client.Client).RemoveAutoUnseal), &r, cli.Into(&r.Name), autoUnsealRows)
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRemoveAutoUnseal, (*client.Client).RemoveAutoUnseal), &r,
+		cli.Into(&r.Name), autoUnsealRows)
 }
 
 func (a commands) autoUnsealKeyFile() *cobra.Command {

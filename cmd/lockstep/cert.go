@@ -22,7 +22,7 @@ type certOptions struct {
 
 func (o *certOptions) validity() (transport.Validity, error) {
 	if o.days < 0 || o.days > 36525 {
-		return transport.Validity{}, cli.Misuse("--days is between 1 and 36525")
+		return transport.Validity{}, cli.UsageErrorf("--days is between 1 and 36525")
 	}
 	return transport.Validity{For: time.Duration(o.days) * 24 * time.Hour}, nil
 }
@@ -60,7 +60,7 @@ and new CA certificates, for nodes to trust until you have renewed every certifi
 			if err := ca.Save(o.out); err != nil {
 				return err
 			}
-			written(cmd, filepath.Join(o.out, transport.CACertFile), filepath.Join(o.out, transport.CAKeyFile))
+			printWritten(cmd, filepath.Join(o.out, transport.CACertFile), filepath.Join(o.out, transport.CAKeyFile))
 			if before == "" {
 				return nil
 			}
@@ -68,7 +68,7 @@ and new CA certificates, for nodes to trust until you have renewed every certifi
 			if err := cli.WriteFile(both, append(ca.CertPEM(), old...), 0o644); err != nil {
 				return err
 			}
-			written(cmd, both)
+			printWritten(cmd, both)
 			return nil
 		},
 	}
@@ -104,22 +104,23 @@ func certServer() *cobra.Command {
 		"  lockstep cert server node-0-api --host kms0.example.com --host 127.0.0.1 --ca certs --out certs", true,
 		func(ca *transport.CA, _ string, o *certOptions, v transport.Validity) (*transport.Pair, error) {
 			if len(o.hosts) == 0 {
-				return nil, cli.Misuse("--host is missing: clients check the name they dial")
+				return nil, cli.UsageErrorf("--host is missing: clients check the name they dial")
 			}
 			return ca.IssueServer(o.hosts, v)
 		})
 }
 
-type issue func(ca *transport.CA, name string, o *certOptions, v transport.Validity) (*transport.Pair, error)
+type issueFunc func(ca *transport.CA, name string, o *certOptions, v transport.Validity) (*transport.Pair, error)
 
-// certLeaf is a command that writes NAME.pem and NAME-key.pem.
-func certLeaf(use, short, example string, hosts bool, make issue) *cobra.Command {
+// certLeaf returns a command that issues a certificate and writes NAME.pem and NAME-key.pem.
+func certLeaf(use, short, example string, hosts bool, make issueFunc) *cobra.Command {
 	var o certOptions
 	cmd := &cobra.Command{
 		Use: use, Short: short, Example: example, Args: cli.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !transport.ValidName(args[0]) {
-				return cli.Misuse("%q is no name: use 1 to 63 of a-z 0-9 - . beginning and ending with a letter or digit", args[0])
+				return cli.UsageErrorf("%q is no name: use 1 to 63 of a-z 0-9 - . beginning and ending with a "+
+					"letter or digit", args[0])
 			}
 			v, err := o.validity()
 			if err != nil {
@@ -140,7 +141,7 @@ func certLeaf(use, short, example string, hosts bool, make issue) *cobra.Command
 			if err := pair.Save(certFile, keyFile); err != nil {
 				return err
 			}
-			written(cmd, certFile, keyFile)
+			printWritten(cmd, certFile, keyFile)
 			return nil
 		},
 	}
@@ -154,7 +155,7 @@ func certLeaf(use, short, example string, hosts bool, make issue) *cobra.Command
 	return cmd
 }
 
-func written(cmd *cobra.Command, files ...string) {
+func printWritten(cmd *cobra.Command, files ...string) {
 	for _, f := range files {
 		fmt.Fprintln(cmd.OutOrStdout(), "wrote", f)
 	}

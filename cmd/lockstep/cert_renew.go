@@ -37,7 +37,8 @@ see 'lockstep cert ca --beside'.`,
 				return err
 			}
 			renewed := make([][]byte, len(files))
-			for i, file := range files { // all or none
+			// Renew all certificates before writing any, so that an error leaves the files unchanged.
+			for i, file := range files {
 				c, err := renew(ca, file, v)
 				if err != nil {
 					return fmt.Errorf("%s: %w", file, err)
@@ -70,8 +71,8 @@ func renew(ca *transport.CA, file string, v transport.Validity) (*x509.Certifica
 	return ca.Renew(old, v)
 }
 
-// readCertificate reads the first certificate of a file, which is that of its owner. A file with a key in it is not for this command: the
-// key would go with the old certificate.
+// readCertificate returns the first certificate in a file, which is the leaf. It rejects a file that also contains a
+// key, because renewal would move the key away with the old certificate.
 func readCertificate(file string) (first *x509.Certificate, err error) {
 	content, err := text.ReadPEM(file)
 	if err != nil {
@@ -93,7 +94,7 @@ func readCertificate(file string) (first *x509.Certificate, err error) {
 	return first, nil
 }
 
-// replaceFile keeps what was in a file beside it.
+// replaceFile replaces a file's content and keeps the previous content in FILE.old.
 func replaceFile(file string, content []byte) error {
 	old, err := os.ReadFile(file)
 	if err != nil {

@@ -42,24 +42,24 @@ const testEvent = `{"eventTime":"2026-01-02T03:04:05.678Z","eventID":"event-1","
 
 var testTime = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// node is a service and a system node that answer canned things and keep what they were asked.
+// node is a fake service and system node that returns canned responses and records its calls.
 type node struct {
 	mu       sync.Mutex
 	calls    []*gate.Call // guarded by mu
 	awaiting []string
 	refuse   map[*kms.Operation]error
-	answers  map[*kms.Operation]any   // when set, instead of the usual answer
-	pages    map[*kms.Operation][]any // when set, one after the other instead of the usual answer
+	answers  map[*kms.Operation]any   // if set, replaces the default response
+	pages    map[*kms.Operation][]any // if set, returned in order instead of the default response
 
 	sealed   bool
-	need     int      // shares that unseal
-	shares   []string // submitted
-	given    []string // submitted, refused duplicates as well
+	need     int      // number of shares needed to unseal
+	shares   []string // the submitted shares
+	given    []string // the submitted shares, including refused duplicates
 	init     *sys.InitRequest
-	forming  []sys.Health // answered first, one after the other
-	early    []error      // Init answers these first
+	forming  []sys.Health // Health returns these first, in order.
+	early    []error      // Init returns these errors first.
 	canceled string
-	members  *kms.MembersAnswer // when set, the answer to ReadMembers
+	members  *kms.MembersAnswer // if set, the response to ReadMembers
 }
 
 func (n *node) Do(_ context.Context, c *gate.Call) (*gate.Result, error) {
@@ -88,7 +88,7 @@ func (n *node) Do(_ context.Context, c *gate.Call) (*gate.Result, error) {
 	return &gate.Result{Answer: wipeable(answer), Epoch: 1, Index: 1, Awaiting: n.awaiting}, nil
 }
 
-// wipeable copies an answer with its secrets, which the door wipes.
+// wipeable copies a response and its secrets, because the door wipes them.
 func wipeable(answer any) any {
 	from := reflect.Indirect(reflect.ValueOf(answer))
 	if from.Kind() != reflect.Struct {
@@ -119,7 +119,7 @@ var (
 	account = kms.AccountEntry{AccountID: "111122223333", Name: "shop", CreatedAt: testTime}
 )
 
-// answers are what the canned service says to each operation.
+// answers holds the fake service's response to each operation.
 var answers = map[*kms.Operation]any{
 	kms.OpCreateKey: keyAnswer, kms.OpDescribeKey: keyAnswer, kms.OpEnableKey: keyAnswer, kms.OpDisableKey: keyAnswer,
 	kms.OpListKeys:                        &kms.ListKeysAnswer{Keys: []kms.KeyEntry{{KeyID: testKey, ARN: testARN}}, NextMarker: "more"},
@@ -284,7 +284,7 @@ func handler(n sys.Node, s rest.Service) http.Handler {
 	return d.Handler(r)
 }
 
-// serve returns the environment of a client of n.
+// serve starts a server for n and returns the environment for its clients.
 func serve(t *testing.T, n *node) map[string]string {
 	t.Helper()
 	s := httptest.NewServer(handler(n, n))
@@ -327,7 +327,7 @@ func TestKeyCreateWithAlias(t *testing.T) {
 	}
 }
 
-// TestKeyListShowsWhatIsKnown lists keys for who may describe them and for who may not.
+// TestKeyListShowsWhatIsKnown lists keys for callers with and without permission to describe them.
 func TestKeyListShowsWhatIsKnown(t *testing.T) {
 	n := &node{}
 	env := serve(t, n)
@@ -391,8 +391,8 @@ func TestInit(t *testing.T) {
 	}
 }
 
-// TestInitWaitsForTheCluster asks nodes that have just been started: Docker takes a connection and closes it, the node has found no
-// other one, there is no leader.
+// TestInitWaitsForTheCluster runs init against nodes that have just started: Docker accepts a connection and closes it,
+// the node has found no peers, or there is no leader.
 func TestInitWaitsForTheCluster(t *testing.T) {
 	n := &node{
 		forming: []sys.Health{{Warning: "1 of 3 nodes were found"}, {}, {LeaderName: "node-1"}, {LeaderName: "node-1"}},
@@ -420,7 +420,8 @@ func TestInitWaitsForTheCluster(t *testing.T) {
 	}
 }
 
-// TestInitIsSentOnce loses the answer of an init, which may have made the keys.
+// TestInitIsSentOnce drops the response to an init request. The request may have created the keys, so it must not be
+// retried.
 func TestInitIsSentOnce(t *testing.T) {
 	n := &node{forming: []sys.Health{{LeaderName: "node-1"}}}
 	inits := 0
@@ -455,7 +456,7 @@ func TestUnseal(t *testing.T) {
 	}
 }
 
-// TestUnsealCluster gives a whole threshold whatever the addressed node has or is.
+// TestUnsealCluster checks that a full threshold of shares is submitted, whatever the state of the addressed node.
 func TestUnsealCluster(t *testing.T) {
 	sealed := &kms.MembersAnswer{Members: []kms.Member{{Name: "node-0"}, {Name: "node-2", Sealed: true}}}
 	tests := map[string]struct {
@@ -529,8 +530,7 @@ func TestHealthAndStatus(t *testing.T) {
 	}
 }
 
-// The certificates that 'cert' makes are what TLS, the client and the sealed members list need.
-// TestFailuresNameTheRemedy reaches nodes that are down, sealed, behind an unknown CA or spoken to in the wrong protocol.
+// TestFailuresNameTheRemedy calls nodes that are down, are sealed, use an unknown CA or expect a different protocol.
 func TestFailuresNameTheRemedy(t *testing.T) {
 	sealed := serve(t, &node{refuse: map[*kms.Operation]error{kms.OpListKeys: kms.Errorf(kms.CodeSealed, "This node is sealed; unseal it.")}})["LOCKSTEP_ADDR"]
 	plain := serve(t, &node{})["LOCKSTEP_ADDR"]
@@ -610,7 +610,7 @@ func TestTLSWithOurCertificates(t *testing.T) {
 	}
 }
 
-// TestCertRenew renews files in their places, all or none, and makes a CA beside another.
+// TestCertRenew renews files in place, either all or none, and creates a CA next to an existing CA.
 func TestCertRenew(t *testing.T) {
 	dir := t.TempDir()
 	run := func(want int, args ...string) string {
@@ -670,7 +670,8 @@ func TestCertRenew(t *testing.T) {
 	}
 }
 
-// TestReplace replaces a node by one that serves already. A name that no node has is told, whether NEW is there or not.
+// TestReplace replaces a node with a node that is already serving. An unknown node name is reported, whether or not NEW
+// exists.
 func TestReplace(t *testing.T) {
 	n := &node{members: &kms.MembersAnswer{Members: []kms.Member{{Name: "node-0", Voter: true, Healthy: true}, {Name: "node-1", Voter: true, Healthy: true}}}}
 	env := serve(t, n)
@@ -680,7 +681,7 @@ func TestReplace(t *testing.T) {
 			t.Errorf("a mistyped name, by %s: %d %q %q", next, code, stdout, stderr)
 		}
 	}
-	if len(n.calls) != 2 { // which read the members
+	if len(n.calls) != 2 { // Both calls only read the members.
 		t.Errorf("a mistyped name led to %d calls", len(n.calls))
 	}
 	if code, stdout, stderr := lockstep(t, env, "", "operator", "replace", "node-0", "node-1"); code != 0 || stdout != "node-1 has the place of node-0.\n" {

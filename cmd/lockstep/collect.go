@@ -18,22 +18,22 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 )
 
-// collectHelp ends the help of every ceremony.
+// collectHelp is appended to the help text of every ceremony command.
 const collectHelp = `
 
 With --collect each holder runs the same command with their own share, at any
 node. The last share completes the ceremony, and its holder gets the result.`
 
-// collecting is how a command gets the key shares of its ceremony: all at once, or with --collect one by one.
-type collecting struct {
+// shareCollector obtains the key shares for a ceremony command: all at once, or one at a time with --collect.
+type shareCollector struct {
 	commands
 	collect, preview bool
-	yes              *bool // the command's --yes, if it has one
-	ticket           bool  // the shares were collected
+	yes              *bool // the command's --yes flag; nil if it has none
+	hasTicket        bool  // whether the collection is complete and has produced a ticket
 }
 
-// flags gives a ceremony's command the flags and the help of collecting. Call it after cli.Calls.
-func (g *collecting) flags(cmd *cobra.Command) *cobra.Command {
+// addFlags adds the --collect and --preview flags and their help text to a ceremony command. Call it after cli.Calls.
+func (g *shareCollector) addFlags(cmd *cobra.Command) *cobra.Command {
 	cmd.Long += collectHelp
 	cmd.Flags().BoolVar(&g.collect, "collect", false, "submit your share alone; the last one completes the ceremony")
 	cmd.Flags().BoolVar(&g.preview, "preview", false, "show the terms of --collect, and do not count your share")
@@ -45,7 +45,7 @@ func (g *collecting) flags(cmd *cobra.Command) *cobra.Command {
 		switch {
 		case errors.Is(err, errCollecting):
 			return nil
-		case err != nil && g.ticket && kms.CodeOf(err) != kms.CodeNotFound:
+		case err != nil && g.hasTicket && kms.CodeOf(err) != kms.CodeNotFound:
 			return fmt.Errorf("%w. The shares are kept for an hour: any holder can run the command again", err)
 		}
 		return err
@@ -53,12 +53,13 @@ func (g *collecting) flags(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// errCollecting ends a command, successfully, whose ceremony waits for more shares.
+// errCollecting makes a command exit successfully while its ceremony is still waiting for more shares.
 var errCollecting = errors.New("more shares are needed")
 
-// shares returns the key shares for a ceremony's request. need tells how many to prompt for without --collect. With it,
-// the result is the ticket that stands for a threshold, or errCollecting once the progress is printed.
-func (g *collecting) shares(ctx context.Context, c *client.Client, args []string, q ceremony.CollectRequest,
+// shares returns the key shares for a ceremony's request. Without --collect, it prompts for as many shares as need
+// returns. With --collect, it submits one share and returns the ticket that stands for a full threshold. If more shares
+// are still needed, it prints the progress and returns errCollecting.
+func (g *shareCollector) shares(ctx context.Context, c *client.Client, args []string, q ceremony.CollectRequest,
 	need func() (int, error)) (shares []kms.SensitiveString, err error) {
 	if !g.collect {
 		n, err := need()
@@ -67,7 +68,7 @@ func (g *collecting) shares(ctx context.Context, c *client.Client, args []string
 		}
 		return g.keyShares(args, n)
 	}
-	if _, _, err := g.WriteOptions(); err != nil { // before the share counts
+	if _, _, err := g.WriteOptions(); err != nil { // Validate the options before the share is submitted.
 		return nil, err
 	}
 	if q.KeyShares, err = g.keyShares(args, 1); err != nil {
@@ -93,12 +94,12 @@ func (g *collecting) shares(ctx context.Context, c *client.Client, args []string
 	if !asks {
 		g.showTerms(answer)
 	}
-	g.ticket = true
+	g.hasTicket = true
 	return []kms.SensitiveString{answer.Ticket}, nil
 }
 
-// backupShares is shares for a ceremony that opens a backup with need of its key shares.
-func (g *collecting) backupShares(ctx context.Context, c *client.Client, args []string, q ceremony.CollectRequest,
+// backupShares is like shares, but for a ceremony that opens the backup f, which takes need of its own key shares.
+func (g *shareCollector) backupShares(ctx context.Context, c *client.Client, args []string, q ceremony.CollectRequest,
 	f *archive.File, need int) (shares []kms.SensitiveString, err error) {
 	if q.Proof = f.Proof; g.collect {
 		if q.SealConfig, err = f.SealRecord(); err != nil {
@@ -108,7 +109,7 @@ func (g *collecting) backupShares(ctx context.Context, c *client.Client, args []
 	return g.shares(ctx, c, args, q, func() (int, error) { return need, nil })
 }
 
-// threshold is the need of a ceremony that takes the cluster's present shares.
+// threshold returns the need function for a ceremony that uses the cluster's current shares.
 func threshold(ctx context.Context, c *client.Client) func() (int, error) {
 	return func() (int, error) {
 		now, err := c.SealStatus(ctx)
@@ -120,7 +121,8 @@ func threshold(ctx context.Context, c *client.Client) func() (int, error) {
 }
 
 // agree shows a person at a terminal what the share would count for, and returns the terms that they agreed to.
-func (g *collecting) agree(ctx context.Context, c *client.Client, q ceremony.CollectRequest) ([]ceremony.Term, error) {
+func (g *shareCollector) agree(ctx context.Context, c *client.Client, q ceremony.CollectRequest) (
+	[]ceremony.Term, error) {
 	q.Preview = true
 	answer, err := c.CollectKeyShares(ctx, q)
 	if err != nil {
@@ -138,18 +140,19 @@ func (g *collecting) agree(ctx context.Context, c *client.Client, q ceremony.Col
 	return answer.Terms, nil
 }
 
-// showTerms writes to standard error, since standard output is for the result of the ceremony.
-func (g *collecting) showTerms(answer *ceremony.CollectAnswer) {
+// showTerms prints the terms of a ceremony to standard error, because standard output is reserved for the ceremony's
+// result.
+func (g *shareCollector) showTerms(answer *ceremony.CollectAnswer) {
 	w := tabwriter.NewWriter(g.Err, 0, 0, 2, ' ', 0)
 	collectionRows(w, &answer.Collection)
 	if answer.Warning != "" {
 		cli.Row(w, "WARNING", answer.Warning)
 	}
-	_ = w.Flush() // Nothing can be told if standard error fails.
+	_ = w.Flush() // If standard error fails, there is nowhere to report it.
 	fmt.Fprintln(g.Err)
 }
 
-func (g *collecting) progressRows(w io.Writer, answer *ceremony.CollectAnswer) {
+func (g *shareCollector) progressRows(w io.Writer, answer *ceremony.CollectAnswer) {
 	collectionRows(w, &answer.Collection)
 	if answer.ID != "" {
 		cli.Row(w, "COLLECTION ID", answer.ID)
@@ -171,7 +174,7 @@ func collectionRows(w io.Writer, c *ceremony.Collection) {
 	}
 	cli.Row(w, "PROGRESS", fmt.Sprintf("%d of %d shares", c.Progress, c.Threshold))
 	if c.ExpiresAt != nil {
-		cli.Pairs(w, "SUBMITTED", "share "+numbers(c.Submitted), "HELD BY", c.Node, "EXPIRES", *c.ExpiresAt)
+		cli.Pairs(w, "SUBMITTED", "share "+formatNumbers(c.Submitted), "HELD BY", c.Node, "EXPIRES", *c.ExpiresAt)
 	}
 }
 

@@ -36,7 +36,7 @@ var (
 	attachedAnswer = &kms.ListAttachedPoliciesAnswer{AttachedPolicies: []kms.AttachedPolicy{{PolicyName: "use-app", PolicyARN: policyARN}}}
 )
 
-// identityAnswers are what the canned service says about identities; to the others it answers nothing.
+// identityAnswers holds the fake service's responses to IAM operations. Operations that are not listed return nothing.
 var identityAnswers = map[*kms.Operation]any{
 	kms.OpCreateAccountAlias: &kms.Empty{}, kms.OpDeleteAccountAlias: &kms.Empty{},
 	kms.OpListAccountAliases: &kms.ListAccountAliasesAnswer{AccountAliases: []string{"shop"}},
@@ -75,7 +75,7 @@ var identityAnswers = map[*kms.Operation]any{
 	kms.OpAssumeRole:              sessionAnswer, kms.OpAssumeRoleWithWebIdentity: sessionAnswer,
 }
 
-// identityCommands are those of users, groups, roles and access keys.
+// identityCommands returns the tests for users, groups, roles and access keys.
 func identityCommands() map[string]commandTest {
 	ann := &kms.IdentityRequest{Name: "ann"}
 	tests := map[string]commandTest{
@@ -126,7 +126,7 @@ func identityCommands() map[string]commandTest {
 	return tests
 }
 
-// policyOperations are the operations on the policies of each kind of identity, as addPolicyTests wants them.
+// policyOperations lists the policy operations for each kind of identity, in the order that addPolicyTests expects.
 var policyOperations = map[string][9]*kms.Operation{
 	"user": {kms.OpPutUserPolicy, kms.OpGetUserPolicy, kms.OpListUserPolicies, kms.OpDeleteUserPolicy, kms.OpAttachUserPolicy, kms.OpDetachUserPolicy,
 		kms.OpListAttachedUserPolicies, kms.OpPutUserPermissionsBoundary, kms.OpDeleteUserPermissionsBoundary},
@@ -158,7 +158,7 @@ func addPolicyTests(tests map[string]commandTest, noun string, ops [9]*kms.Opera
 	}
 }
 
-// policyCommands are those of managed policies and of questions about policies.
+// policyCommands returns the tests for managed policies and policy queries.
 func policyCommands() map[string]commandTest {
 	policy := &kms.PolicyRequest{PolicyARN: policyARN}
 	version := &kms.PolicyVersionRequest{PolicyARN: policyARN, VersionID: "v1"}
@@ -188,7 +188,7 @@ func policyCommands() map[string]commandTest {
 	}
 }
 
-// sessionCommands are those of providers and sessions.
+// sessionCommands returns the tests for providers and sessions.
 func sessionCommands() map[string]commandTest {
 	office := &kms.ProviderRequest{Provider: "office"}
 	issuer := &kms.ProviderRequest{Provider: "issuer.example/realm"}
@@ -230,7 +230,7 @@ func sessionCommands() map[string]commandTest {
 	}
 }
 
-// What is exported can be evaluated, whatever a node answers.
+// The exported variables are safe for a shell to evaluate, whatever the node returns.
 func TestAssumeRoleExports(t *testing.T) {
 	env := serve(t, &node{})
 	code, stdout, _ := lockstep(t, env, "", "assume-role", shopARN, "--session-name", "s", "--export")
@@ -246,7 +246,7 @@ export AWS_SESSION_TOKEN='tok'\''en'
 	}
 }
 
-// A session token replaces the access key, which of a session is no identity by itself.
+// A session token replaces the access key, because a session's access key alone does not identify the caller.
 func TestSessionTokenIsTheIdentity(t *testing.T) {
 	n := &node{}
 	env := serve(t, n)
@@ -256,7 +256,7 @@ func TestSessionTokenIsTheIdentity(t *testing.T) {
 	}
 }
 
-// A question has been answered when the answer is no.
+// The command succeeds even if the decision is a denial.
 func TestPolicyExplainDenied(t *testing.T) {
 	n := &node{answers: map[*kms.Operation]any{kms.OpSimulatePrincipalPolicy: &kms.SimulateAnswer{Verdict: kms.Verdict{
 		Decision: "explicitDeny", Reason: "The key policy denies it.", Source: "key policy", StatementID: "NoOne", PrincipalARN: annARN, Action: "kms:Encrypt"}}}}
@@ -272,7 +272,7 @@ func TestPolicyExplainDenied(t *testing.T) {
 	}
 }
 
-// All of a key's pages are one answer, and so are the principals of other accounts.
+// All pages for a key are merged into one result, including the principals of other accounts.
 func TestWhoCanReadsEveryPage(t *testing.T) {
 	n := &node{pages: map[*kms.Operation][]any{kms.OpWhoCan: {
 		&kms.WhoCanAnswer{Allowed: []kms.Verdict{allowedVerdict}, Others: []string{"other-1"}, NextMarker: "m"},
@@ -345,7 +345,7 @@ func TestIdentityMisuse(t *testing.T) {
 	}
 }
 
-// The positions are those of the file, whatever stands in it.
+// Reported positions refer to the file, whatever it contains.
 func TestPolicyLint(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) string {

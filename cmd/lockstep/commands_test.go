@@ -16,14 +16,14 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// commandTest is a command line, the request that it sends and what it prints. $DIR in the line is a
-// folder with the files of commandFiles.
+// commandTest is a command line, the request that it should send and the output that it should print. $DIR in the line
+// stands for a directory with the files of commandFiles.
 type commandTest struct {
 	args, stdin string
 	op          *kms.Operation
 	request     any
-	table       string // in the output
-	json        string // in the output with -o json
+	table       string // text expected in the output
+	json        string // text expected in the output with -o json
 }
 
 var commandFiles = map[string]string{
@@ -41,7 +41,7 @@ var commandFiles = map[string]string{
 
 func ptr[T any](v T) *T { return &v }
 
-// generalCommands are those of names, encryption, accounts, settings and members.
+// generalCommands returns the tests for names, encryption, accounts, settings and members.
 func generalCommands() map[string]commandTest {
 	n16 := 16
 	return map[string]commandTest{
@@ -120,7 +120,7 @@ func generalCommands() map[string]commandTest {
 	}
 }
 
-// keyCommands are those of keys' lifecycle, policies, tags, rotation, material, regions and grants.
+// keyCommands returns the tests for key lifecycle, policies, tags, rotation, material, regions and grants.
 func keyCommands() map[string]commandTest {
 	const ann = "arn:aws:iam::000000000000:user/ann"
 	return map[string]commandTest{
@@ -174,7 +174,7 @@ func keyCommands() map[string]commandTest {
 	}
 }
 
-// storeCommands are those of key stores outside the cluster, as a release that serves them would answer.
+// storeCommands returns the tests for external key stores, with the responses of a release that supports them.
 func storeCommands() map[string]commandTest {
 	one := &kms.CustomKeyStoreRequest{CustomKeyStoreID: "cks-1"}
 	credential := &kms.XksProxyAuthenticationCredential{AccessKeyID: "XKS", RawSecretAccessKey: "the secret"}
@@ -200,7 +200,7 @@ func storeCommands() map[string]commandTest {
 	}
 }
 
-// useCommands are those of signatures, MACs, key pairs and shared secrets, and the newer flags of encryption.
+// useCommands returns the tests for signatures, MACs, key pairs, shared secrets and the newer encryption flags.
 func useCommands() map[string]commandTest {
 	tokens := []string{"t", "u"}
 	const use = " --grant-token t --grant-token u --dry-run"
@@ -236,14 +236,14 @@ func useCommands() map[string]commandTest {
 	}
 }
 
-// Every command sends what it was told, prints a table and JSON, and ends with 1 when it is refused.
+// Every command sends the expected request, prints a table and JSON, and exits with 1 when it is refused.
 func TestClientCommands(t *testing.T) {
-	// TestSeal, TestTail, snapshot_test.go
+	// These are covered by TestSeal, TestTail and snapshot_test.go.
 	called := map[*kms.Operation]bool{kms.OpSeal: true, kms.OpSaveSnapshot: true, kms.OpStageSnapshot: true,
 		kms.OpRestoreSnapshot: true,
 		kms.OpMergeSnapshot:   true}
 	ran := map[string]bool{"lockstep operator seal": true, "lockstep audit tail": true, "lockstep operator snapshot save": true}
-	ran["lockstep volume open"] = true // volume_linux_test.go
+	ran["lockstep volume open"] = true // covered by volume_linux_test.go
 	root := newRootCommand(cli.SystemStreams())
 	for _, tests := range []map[string]commandTest{generalCommands(), keyCommands(), storeCommands(), useCommands(), identityCommands(), policyCommands(), sessionCommands(), secretCommands()} {
 		for name, tt := range tests {
@@ -255,11 +255,12 @@ func TestClientCommands(t *testing.T) {
 		}
 	}
 	for _, op := range kms.Operations {
-		if !called[op] && op != kms.OpReleaseRestored { // which release calls only on nodes of release 2
+		// The release command calls this operation only on nodes of release 2.
+		if !called[op] && op != kms.OpReleaseRestored {
 			t.Errorf("%s has no row in the tables of commandTest", op.Name)
 		}
 	}
-	leaves(root, func(cmd *cobra.Command) {
+	visitRunnable(root, func(cmd *cobra.Command) {
 		if _, calls := kms.OperationByName(cmd.Annotations[cli.OperationKey]); calls && !ran[cmd.CommandPath()] {
 			t.Errorf("'%s' has no row in the tables of commandTest", cmd.CommandPath())
 		}
@@ -285,7 +286,7 @@ func (tt *commandTest) run(t *testing.T) {
 		t.Errorf("%s %+v", call.Operation.Name, call.Request)
 	}
 	identity := "AKIATEST the-secret"
-	if tt.op == kms.OpAssumeRoleWithWebIdentity { // the token in the request is the identity
+	if tt.op == kms.OpAssumeRoleWithWebIdentity { // The token in the request identifies the caller.
 		identity = " "
 	}
 	if user, secret, _ := (&http.Request{Header: call.Auth.Header}).BasicAuth(); user+" "+secret != identity {

@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// What credential_process of AWS's clients reads: these members and no others, and when to ask again.
+// The output is in the credential_process format of AWS clients: exactly the expected fields, including the expiry.
 func TestCredentialProcess(t *testing.T) {
 	env := serve(t, &node{})
 	for _, args := range []string{
@@ -38,7 +38,7 @@ func TestCredentialProcess(t *testing.T) {
 	}
 }
 
-// A client certificate logs in to the account that the command line names, and needs no name for its session.
+// A client certificate logs in to the account that the command line names, and needs no session name.
 func TestCertificateLogsInToAnAccount(t *testing.T) {
 	dir := t.TempDir()
 	for _, args := range []string{"cert ca", "cert server api --host 127.0.0.1", "cert operator shop"} {
@@ -80,11 +80,11 @@ func TestCertificateLogsInToAnAccount(t *testing.T) {
 			t.Errorf("asked for %+v", q)
 		}
 	}
-	env["LOCKSTEP_ACCESS_KEY_ID"] = "AKIATEST" // which is who calls then
+	env["LOCKSTEP_ACCESS_KEY_ID"] = "AKIATEST" // The access key now identifies the caller.
 	if code, _, stderr := lockstep(t, env, "", "assume-role", shopARN); code != 2 || !strings.Contains(stderr, "--session-name") {
 		t.Errorf("%d %q", code, stderr)
 	}
-	// Of the audit trail --account is a filter, as it was.
+	// For the audit commands, --account remains a filter.
 	env["LOCKSTEP_ACCOUNT"] = "111122223333"
 	if code, _, stderr := lockstep(t, env, "", "audit", "search", "--account", "444455556666"); code != 0 {
 		t.Fatal(stderr)

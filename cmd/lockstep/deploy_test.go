@@ -18,7 +18,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// sample returns a file of deploy/ once the commands of lockstep in its comments have run, in the test's own folder.
+// sample runs the lockstep commands in the comments of a file in deploy/, in the test's own directory, and returns the
+// file.
 func sample(t *testing.T, name string) string {
 	t.Helper()
 	raw, err := os.ReadFile("../../deploy/" + name)
@@ -34,12 +35,15 @@ func sample(t *testing.T, name string) string {
 	return string(raw)
 }
 
-// here moves the places that a sample names into the working directory, where sample made the certificates.
-var here = strings.NewReplacer("/etc/lockstep/ca.pem", "ca/ca.pem", "/etc/lockstep/", "certs/", "/certs/ca.pem", "ca/ca.pem", "/certs/", "certs/", "/var/", "var/")
+// localPaths rewrites the paths in a sample to the working directory, where the sample function created the
+// certificates.
+var localPaths = strings.NewReplacer("/etc/lockstep/ca.pem", "ca/ca.pem", "/etc/lockstep/", "certs/", "/certs/ca.pem",
+	"ca/ca.pem", "/certs/", "certs/", "/var/", "var/")
 
-// TestSampleConfiguration starts with the sample as it is, and holds what it comments out to the defaults and to being everything.
+// TestSampleConfiguration loads the sample unchanged, and checks that its commented-out settings are complete and match
+// the defaults.
 func TestSampleConfiguration(t *testing.T) {
-	text := here.Replace(sample(t, "config.yaml"))
+	text := localPaths.Replace(sample(t, "config.yaml"))
 	load := func(text string) server.Config {
 		t.Helper()
 		if err := os.WriteFile("config.yaml", []byte(text), 0o600); err != nil {
@@ -62,7 +66,7 @@ func TestSampleConfiguration(t *testing.T) {
 	if err := yaml.Unmarshal([]byte(all), &tree); err != nil {
 		t.Fatal(err)
 	}
-	named := map[string]bool{"dev": true} // for 'lockstep dev' alone
+	named := map[string]bool{"dev": true} // used only by 'lockstep dev'
 	for name, value := range tree {
 		named[name] = true
 		if group, ok := value.(map[string]any); ok {
@@ -78,7 +82,7 @@ func TestSampleConfiguration(t *testing.T) {
 	}
 }
 
-// TestSystemdUnit holds the unit to the sample configuration beside it, and to systemd where that is installed.
+// TestSystemdUnit checks the unit against the sample configuration, and with systemd if that is installed.
 func TestSystemdUnit(t *testing.T) {
 	raw, err := os.ReadFile("../../deploy/lockstep.service")
 	if err != nil {
@@ -116,7 +120,8 @@ func TestSystemdUnit(t *testing.T) {
 	if err := os.WriteFile(file, bytes.ReplaceAll(raw, []byte(start[0]), []byte("/bin/true")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.CopyFS(file+".d", os.DirFS("../../deploy")); err != nil { // systemd reads the drop-ins among them, *.conf
+	// systemd reads the *.conf files among them as drop-ins.
+	if err := os.CopyFS(file+".d", os.DirFS("../../deploy")); err != nil {
 		t.Fatal(err)
 	}
 	if said, err := exec.Command(analyze, "verify", file).CombinedOutput(); err != nil || len(said) > 0 {
@@ -124,7 +129,7 @@ func TestSystemdUnit(t *testing.T) {
 	}
 }
 
-// resource is what a test needs to know of one.
+// resource holds the fields of a Kubernetes resource that the test needs.
 type resource struct {
 	Kind     string
 	Metadata struct{ Name string }
@@ -160,11 +165,12 @@ type resource struct {
 	}
 }
 
-// TestKubernetesManifest has each pod of the StatefulSet check its settings and certificates, as Kubernetes would start it.
+// TestKubernetesManifest checks the settings and certificates of each pod of the StatefulSet, as Kubernetes would start
+// it.
 func TestKubernetesManifest(t *testing.T) {
 	text := sample(t, "kubernetes.yaml")
 	var set resource
-	services := map[string]map[int]bool{} // the ports that they have
+	services := map[string]map[int]bool{} // the ports of each service
 	for docs := yaml.NewDecoder(strings.NewReader(text)); ; {
 		var r resource
 		if docs.Decode(&r) != nil {
@@ -212,7 +218,7 @@ func TestKubernetesManifest(t *testing.T) {
 			if strings.HasPrefix(value, "/") && !slices.ContainsFunc(mounts, func(dir string) bool { return strings.HasPrefix(value, dir) }) {
 				t.Errorf("%s is on no volume", value)
 			}
-			t.Setenv(e.Name, here.Replace(value))
+			t.Setenv(e.Name, localPaths.Replace(value))
 		}
 		if code, _, stderr := lockstep(t, nil, "", append(container.Args, "--check")...); code != 0 {
 			t.Errorf("%s: %s", name, stderr)

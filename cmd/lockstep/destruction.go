@@ -40,11 +40,11 @@ Older deletions are looked up in the audit trail. Manual backups and disk images
 			}
 			return a.Print(s, func(w io.Writer) {
 				if r.KeyID == "" {
-					deletedKeys(w, s)
+					printDeletedKeys(w, s)
 					return
 				}
 				for i := range s.Keys {
-					deletedKey(w, &s.Keys[i], s.Nodes)
+					printDeletedKey(w, &s.Keys[i], s.Nodes)
 				}
 			})
 		},
@@ -53,8 +53,9 @@ Older deletions are looked up in the audit trail. Manual backups and disk images
 		"Shows where encrypted copies of deleted keys may remain.", cli.Calls(status, kms.OpDestructionStatus.Name))
 }
 
-// deletedKeys lists keys with how many nodes may have something of each, and from when the nodes' copies are.
-func deletedKeys(w io.Writer, s *ceremony.DestructionStatusAnswer) {
+// printDeletedKeys lists deleted keys with the number of nodes that may still have their material, and then the age of
+// each node's copies.
+func printDeletedKeys(w io.Writer, s *ceremony.DestructionStatusAnswer) {
 	unknown := 0
 	for _, n := range s.Nodes {
 		if n.Reason != "" {
@@ -68,7 +69,7 @@ func deletedKeys(w io.Writer, s *ceremony.DestructionStatusAnswer) {
 	}
 	for _, k := range s.Keys {
 		_, id, _ := strings.Cut(k.ARN, ":key/")
-		cli.Row(w, id, k.DeletedAt, leftOn(k, unknown))
+		cli.Row(w, id, k.DeletedAt, describeRemainingCopies(k, unknown))
 	}
 	if s.Others > 0 {
 		fmt.Fprintf(w, "%d more were deleted before these.\n", s.Others)
@@ -90,7 +91,7 @@ func deletedKeys(w io.Writer, s *ceremony.DestructionStatusAnswer) {
 	}
 }
 
-func leftOn(k ceremony.DeletedKey, unknown int) string {
+func describeRemainingCopies(k ceremony.DeletedKey, unknown int) string {
 	if k.InUse {
 		return "all: in use"
 	}
@@ -110,8 +111,9 @@ func leftOn(k ceremony.DeletedKey, unknown int) string {
 	return text
 }
 
-// deletedKey shows one key, the copies of each node, and what ends those from before the deletion.
-func deletedKey(w io.Writer, k *ceremony.DeletedKey, nodes []ceremony.NodeCopies) {
+// printDeletedKey prints one deleted key, the copies on each node, and advice on removing the copies that predate the
+// deletion.
+func printDeletedKey(w io.Writer, k *ceremony.DeletedKey, nodes []ceremony.NodeCopies) {
 	keyring := map[ceremony.KeyringState]string{
 		ceremony.KeyringPresent: "has the keys that sealed it", ceremony.KeyringReplaced: "loses the keys that sealed it", ceremony.KeyringGone: "has lost the keys that sealed it",
 	}[k.Keyring]
@@ -155,15 +157,16 @@ func deletedKey(w io.Writer, k *ceremony.DeletedKey, nodes []ceremony.NodeCopies
 	}
 	ends = append(ends, string(k.Keyring))
 	fmt.Fprintln(w)
-	for _, end := range destructionEnds {
+	for _, end := range destructionAdvice {
 		if slices.Contains(ends, end.what) {
 			fmt.Fprintln(w, end.advice)
 		}
 	}
 }
 
-// destructionEnds says what ends each thing that is left of a deleted key. None of it takes the last copy of anything.
-var destructionEnds = []struct{ what, advice string }{
+// destructionAdvice explains how each kind of remaining copy of a deleted key goes away. None of the advice destroys
+// the last copy of any data.
+var destructionAdvice = []struct{ what, advice string }{
 	{"use", `IN USE: the same multi-Region key lives in another region, with this material.`},
 	{"unknown", `Ask again when every node is up, unsealed and of this release.`},
 	{string(ceremony.CopyLog), `The log moves on with every change. Sooner: a smaller raft.trailing_logs and

@@ -10,9 +10,10 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// This file shows how a backup and the cluster differ, for restore and merge, and asks whether to go on.
+// This file prints the differences between a backup and the cluster, for restore and merge, and asks whether to
+// continue.
 
-// listDifferences writes a heading and a line for each difference. It writes nothing if there is none.
+// listDifferences writes a heading and a line for each difference. It writes nothing if there are no differences.
 func listDifferences(w io.Writer, heading string, all []ceremony.Difference, others int) {
 	if len(all) == 0 {
 		return
@@ -20,7 +21,7 @@ func listDifferences(w io.Writer, heading string, all []ceremony.Difference, oth
 	fmt.Fprintf(w, "\n%s\n", heading)
 	for _, d := range all {
 		name := "  " + d.What + " " + cli.Cell(d.Name)
-		if len(name) > 80 && strings.HasPrefix(d.Name, "arn:") { // An ARN says itself what it names.
+		if len(name) > 80 && strings.HasPrefix(d.Name, "arn:") { // An ARN already shows the kind of resource.
 			name = "  " + cli.Cell(d.Name)
 		}
 		if len(name)+len(d.How) < 80 {
@@ -34,8 +35,8 @@ func listDifferences(w io.Writer, heading string, all []ceremony.Difference, oth
 	}
 }
 
-// summary names the first differences in one line, for an error message.
-func summary(all []ceremony.Difference, others int) string {
+// summarizeDifferences lists the first few differences on one line, for an error message.
+func summarizeDifferences(all []ceremony.Difference, others int) string {
 	const named = 10
 	var words []string
 	for _, d := range all[:min(len(all), named)] {
@@ -47,9 +48,9 @@ func summary(all []ceremony.Difference, others int) string {
 	return strings.Join(words, "; ")
 }
 
-// agreeTo shows the changes on a terminal and asks for a yes. Without a terminal nobody agrees.
+// agreeTo shows the changes on the terminal and asks for confirmation. Without a terminal, it returns false.
 func (a commands) agreeTo(changes func(io.Writer), question string) (bool, error) {
-	if !a.Asks() {
+	if !a.CanAsk() {
 		return false, nil
 	}
 	changes(a.Err)
@@ -57,11 +58,11 @@ func (a commands) agreeTo(changes func(io.Writer), question string) (bool, error
 	return typed == "yes", err
 }
 
-// announceBackup tells a person at a terminal which backup and which shares are meant.
+// announceBackup describes the backup and the key shares it needs, if the command is running on a terminal.
 func (a commands) announceBackup(s *snapshotAnswer) {
-	if a.Asks() {
+	if a.CanAsk() {
 		fmt.Fprintf(a.Err, "%s has the state of %s with %s.\n"+
 			"It opens with %d of the %d key shares that begin with\n%s.\n",
-			s.File, s.At.Format(time.RFC3339), numbered(int(s.Keys), "key"), s.Threshold, s.Shares, s.SharePrefix)
+			s.File, s.At.Format(time.RFC3339), pluralize(int(s.Keys), "key"), s.Threshold, s.Shares, s.SharePrefix)
 	}
 }

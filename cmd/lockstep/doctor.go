@@ -60,7 +60,7 @@ func (a commands) diagnose(ctx context.Context, dir, config, token string) (*sta
 	d := &statuscmd.Diagnosis{Findings: []kms.Finding{}, Hidden: []string{}}
 	switch {
 	case dir != "" && config != "":
-		return nil, cli.Misuse("--config names the data directory: leave out --data-dir")
+		return nil, cli.UsageErrorf("--config names the data directory: leave out --data-dir")
 	case config != "":
 		cfg, err := server.LoadConfig(config, os.LookupEnv, nil)
 		if err != nil {
@@ -73,11 +73,11 @@ func (a commands) diagnose(ctx context.Context, dir, config, token string) (*sta
 	return statuscmd.Diagnose(ctx, a.App, token)
 }
 
-func found(d *statuscmd.Diagnosis, check, text string) {
+func addFinding(d *statuscmd.Diagnosis, check, text string) {
 	d.Findings = append(d.Findings, kms.Finding{Check: check, Text: text, Advice: status.Advice[check]})
 }
 
-// examineData looks at the data directory of a stopped node.
+// examineData checks the data directory of a stopped node.
 func examineData(d *statuscmd.Diagnosis, dir string) error {
 	r, err := offline.Fsck(dir)
 	if err != nil {
@@ -88,12 +88,12 @@ func examineData(d *statuscmd.Diagnosis, dir string) error {
 	}
 	free, size, err := offline.Space(dir)
 	if err == nil && status.LowSpace(float64(free), float64(size)) {
-		found(d, "space", fmt.Sprintf("%.1f GB are free for the data directory", float64(free)/1e9))
+		addFinding(d, "space", fmt.Sprintf("%.1f GB are free for the data directory", float64(free)/1e9))
 	}
 	return err
 }
 
-// examineFiles looks at the files that a stopped node's configuration names: certificates, and the audit trail.
+// examineFiles checks the certificates and the audit trail that a stopped node's configuration refers to.
 func examineFiles(d *statuscmd.Diagnosis, cfg server.Config) error {
 	warnings, err := server.Check(cfg)
 	if err != nil {
@@ -101,9 +101,9 @@ func examineFiles(d *statuscmd.Diagnosis, cfg server.Config) error {
 	}
 	for _, text := range warnings {
 		if strings.Contains(text, "certificate") {
-			found(d, "certificate", text)
+			addFinding(d, "certificate", text)
 		} else {
-			found(d, "config", text)
+			addFinding(d, "config", text)
 		}
 	}
 	if cfg.Audit.File == "" {
@@ -111,7 +111,7 @@ func examineFiles(d *statuscmd.Diagnosis, cfg server.Config) error {
 	}
 	damage, err := auditcmd.Damage(cfg.Audit.File)
 	for _, text := range damage {
-		found(d, "audit_damage", text)
+		addFinding(d, "audit_damage", text)
 	}
 	return err
 }

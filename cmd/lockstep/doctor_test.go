@@ -19,16 +19,16 @@ import (
 
 var quoted = regexp.MustCompile(`'lockstep ([^']+)'`)
 
-// Every command that the doctor tells people to type is one, with those flags and arguments.
+// Every command that the doctor advises exists and accepts the given flags and arguments.
 func TestAdviceCanBeTyped(t *testing.T) {
 	seen, all := 0, maps.Clone(status.Advice)
-	for _, end := range destructionEnds {
+	for _, end := range destructionAdvice {
 		all["destruction, "+end.what] = end.advice
 	}
 	for check, advice := range all {
 		for _, line := range quoted.FindAllStringSubmatch(advice, -1) {
 			seen++
-			if err := typed(line[1], true); err != nil {
+			if err := validateCommandLine(line[1], true); err != nil {
 				t.Errorf("%s: %s: %v", check, line[0], err)
 			}
 		}
@@ -38,7 +38,7 @@ func TestAdviceCanBeTyped(t *testing.T) {
 	}
 }
 
-// Every reason for which a node is not well has an advice.
+// There is advice for every reason that a node can be unhealthy.
 func TestReasonsHaveAdvice(t *testing.T) {
 	page, err := os.ReadFile("../../docs/operations/troubleshooting.md")
 	if err != nil {
@@ -98,7 +98,7 @@ func TestDoctorSaysWhenItCouldNotLook(t *testing.T) {
 	}
 }
 
-// Of five voters one may be dead without a word about the majority.
+// With one of five voters down, there is no warning about the majority.
 func TestDoctorAndStatusThroughOneAddress(t *testing.T) {
 	n := &node{members: &kms.MembersAnswer{}}
 	for _, name := range []string{"node-0", "node-1", "node-2", "node-3", "node-4"} {

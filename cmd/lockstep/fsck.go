@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/offline"
 )
 
-// fsckAnswer is the JSON form of what fsck found.
+// fsckAnswer is the JSON output of fsck.
 type fsckAnswer struct {
 	Sound     bool           `json:"sound"`
 	NodeID    string         `json:"node_id"`
@@ -69,7 +69,7 @@ quarantined: what only one has, and which has the newer ones.`,
 	return cmd
 }
 
-// compareAnswer is the JSON form of how two directories differ.
+// compareAnswer is the JSON output of fsck --compare.
 type compareAnswer struct {
 	LastIndex      uint64               `json:"last_index"`
 	OtherLastIndex uint64               `json:"other_last_index"`

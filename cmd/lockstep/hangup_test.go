@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A hangup reopens the audit file, again and again, and ends nothing.
+// Each SIGHUP reopens the audit file and does not stop the process.
 func TestHangupReopens(t *testing.T) {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)

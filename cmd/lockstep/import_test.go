@@ -25,7 +25,7 @@ import (
 
 var wrappingKey = sync.OnceValues(func() (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, 2048) })
 
-// importer is a node that has a wrapping key.
+// importer returns a fake node and its wrapping key.
 func importer(t *testing.T) (*node, *rsa.PrivateKey) {
 	t.Helper()
 	key, err := wrappingKey()
@@ -40,7 +40,7 @@ func importer(t *testing.T) (*node, *rsa.PrivateKey) {
 		KeyID: testARN, ImportToken: []byte("the token"), PublicKey: spki, ParametersValidTo: testTime}}}, key
 }
 
-// unwrap is what the cluster does with what the command wrapped.
+// unwrap unwraps the command's material as the cluster would.
 func unwrap(t *testing.T, key *rsa.PrivateKey, algorithm kms.WrappingAlgorithm, blob []byte) []byte {
 	t.Helper()
 	h := func() hash.Hash {
@@ -71,7 +71,7 @@ func unwrap(t *testing.T, key *rsa.PrivateKey, algorithm kms.WrappingAlgorithm, 
 	return plain
 }
 
-// Material arrives wrapped as the cluster was told, with the token that belongs to the wrapping key.
+// The material is wrapped with the algorithm that the cluster was told, and is sent with the wrapping key's token.
 func TestImportWrapsHere(t *testing.T) {
 	const material = "0123456789abcdef0123456789abcdef"
 	for _, algorithm := range kms.WrappingAlgorithms {
@@ -97,7 +97,8 @@ func TestImportWrapsHere(t *testing.T) {
 	}
 }
 
-// The default takes material of every kind; a private key arrives as PKCS #8, however its file spells it.
+// The default algorithm accepts every kind of material. A private key is sent as PKCS #8, whatever the format of its
+// file.
 func TestImportReadsPrivateKeys(t *testing.T) {
 	ec, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -158,7 +159,7 @@ func TestImportReadsPrivateKeys(t *testing.T) {
 	}
 }
 
-// What cannot be wrapped is said before it is imported.
+// Material that cannot be wrapped is reported before the import.
 func TestImportRefusesHere(t *testing.T) {
 	n, _ := importer(t)
 	env := serve(t, n)
@@ -189,7 +190,8 @@ func TestImportRefusesHere(t *testing.T) {
 	}
 }
 
-// A duration counts from now on, in days too; the exact time is the clock's, so it is compared with bounds.
+// A duration counts from now and may be given in days. The exact time depends on the clock, so it is compared with
+// bounds.
 func TestImportExpires(t *testing.T) {
 	n, _ := importer(t)
 	env := serve(t, n)
@@ -206,7 +208,7 @@ func TestImportExpires(t *testing.T) {
 	}
 }
 
-// The two steps by hand write and read the bytes themselves; the token is for its owner only.
+// The two manual steps write and read raw bytes. Only its owner can read the token file.
 func TestImportByHand(t *testing.T) {
 	n, key := importer(t)
 	env, dir := serve(t, n), t.TempDir()

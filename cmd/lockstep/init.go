@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	formingWait = 2 * time.Minute        // for a cluster that is being started
-	formingTick = 200 * time.Millisecond // between two looks at it
+	formingWait = 2 * time.Minute        // how long to wait for a new cluster to form
+	formingTick = 200 * time.Millisecond // polling interval during that wait
 )
 
 func (a commands) operatorInit() *cobra.Command {
@@ -72,13 +72,14 @@ its holder can open: 'age --decrypt --identity KEY share.age | lockstep operator
 	return cli.Calls(cmd, "Init")
 }
 
-// initialize waits for the cluster to form and then sends the request, again only when the node has said that nothing was made.
+// initialize waits for the cluster to form and then sends the init request. It resends the request only if the node has
+// reported that no keys were created.
 func (a commands) initialize(ctx context.Context, c *client.Client, r client.InitRequest) (*client.InitAnswer, error) {
 	patience, cancel := context.WithTimeout(ctx, formingWait)
 	defer cancel()
 	told := ""
 	for {
-		missing, err := forming(patience, c)
+		missing, err := formingStatus(patience, c)
 		if err == nil && missing == "" {
 			answer, err := c.Init(ctx, r)
 			switch {
@@ -108,9 +109,9 @@ func (a commands) initialize(ctx context.Context, c *client.Client, r client.Ini
 	}
 }
 
-// forming says what a cluster that is being started lacks before it can be initialized, "" when nothing. The error is one that does
-// not pass by itself.
-func forming(ctx context.Context, c *client.Client) (string, error) {
+// formingStatus returns the reason why a starting cluster cannot be initialized yet, or "" if it is ready. It returns
+// an error only for failures that waiting will not fix.
+func formingStatus(ctx context.Context, c *client.Client) (string, error) {
 	h, err := c.Health(ctx)
 	switch {
 	case err == nil && (h.Initialized || h.LeaderName != ""):
@@ -120,7 +121,7 @@ func forming(ctx context.Context, c *client.Client) (string, error) {
 	case err == nil:
 		return "no leader is elected yet", nil
 	case kms.CodeOf(err).Class() == kms.ClassUnavailable, errors.As(err, new(*net.OpError)), errors.Is(err, io.EOF), errors.Is(err, context.DeadlineExceeded):
-		return err.Error(), nil // Docker takes connections before the node does, and closes them
+		return err.Error(), nil // Docker accepts connections before the node is listening, and then closes them.
 	}
 	return "", err
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func TestAWrongDirectoryNamesWhatToGive(t *testing.T) {
-	_, env := saving(t, 0)
+	_, env := snapshotNode(t, 0)
 	parent := t.TempDir()
 	data := filepath.Join(parent, "data")
 	saved := filepath.Join(data, "before-restore")

@@ -44,7 +44,8 @@ become available immediately, and no node can roll back. The command fails if a 
 or does not answer.`,
 		Example: "  lockstep operator level take",
 	}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpTakeLevel, cli.Bare((*client.Client).TakeLevel)), &kms.Empty{}, cli.Into(), statuscmd.LevelRows)
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpTakeLevel, cli.NoRequest((*client.Client).TakeLevel)),
+		&kms.Empty{}, cli.Into(), statuscmd.LevelRows)
 }
 
 func (a commands) operatorLevelHold() *cobra.Command {
@@ -56,5 +57,6 @@ release. The hold lasts until --off or 'lockstep operator level take'.`,
 		Example: "  lockstep operator level hold\n  lockstep operator level hold --off",
 	}
 	cmd.Flags().BoolVar(&r.Off, "off", false, "let the cluster take the next level by itself again")
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpHoldLevel, (*client.Client).HoldLevel), &r, cli.Into(), statuscmd.LevelRows)
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpHoldLevel, (*client.Client).HoldLevel), &r, cli.Into(),
+		statuscmd.LevelRows)
 }

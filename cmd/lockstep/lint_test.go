@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// The policies that the documentation shows, and those that guides to AWS KMS have for each occasion, are fine: a warning that is none
-// would be the last that anybody reads.
+// Lint must not warn about the policies in our documentation or the common ones in AWS KMS guides. After one false
+// warning, users stop reading warnings.
 func TestPolicyLintIsSilentOnExamples(t *testing.T) {
 	const (
 		root  = `{"AWS":"arn:aws:iam::111122223333:root"}`

@@ -3,8 +3,8 @@
 
 //go:debug fips140=off
 
-// Command lockstep is the whole product in one binary: the node, the operator's tools and a client.
-// Commands are thin: they read flags, call package server or package client, and print.
+// Command lockstep is the whole product in one binary: the node, the operator's tools and a client. Its commands are
+// thin wrappers that read flags, call package server or package client, and print the result.
 package main
 
 import (

@@ -25,7 +25,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "8") // Many of these tests wait. -parallel overrides it.
+	_ = flag.Set("test.parallel", "8") // Many of these tests mostly wait. The -parallel flag overrides this value.
 	debug.SetGCPercent(400)
 	testscript.Main(m, map[string]func(){"lockstep": main})
 }
@@ -35,7 +35,7 @@ func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{Dir: "testdata/script", RequireExplicitExec: true})
 }
 
-// Scripts with a real service behind the doors.
+// These scripts run with a real service behind the doors.
 func TestScriptsWithAService(t *testing.T) {
 	t.Parallel()
 	testscript.Run(t, testscript.Params{Dir: "testdata/service", RequireExplicitExec: true, Setup: func(e *testscript.Env) error {
@@ -49,7 +49,7 @@ func TestScriptsWithAService(t *testing.T) {
 	}})
 }
 
-// lockstep runs one command line and returns the exit status and what it wrote.
+// lockstep runs one command line and returns its exit status and output.
 func lockstep(t *testing.T, env map[string]string, stdin string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
@@ -61,19 +61,19 @@ func lockstep(t *testing.T, env map[string]string, stdin string, args ...string)
 	return code, out.String(), errs.String()
 }
 
-// leaves visits every command that does something.
-func leaves(cmd *cobra.Command, visit func(*cobra.Command)) {
+// visitRunnable calls visit for every command that is not just a group of subcommands.
+func visitRunnable(cmd *cobra.Command, visit func(*cobra.Command)) {
 	if !cmd.HasSubCommands() || cmd.Annotations[cli.OperationKey] != "" {
 		visit(cmd)
 	}
 	for _, child := range cmd.Commands() {
-		leaves(child, visit)
+		visitRunnable(child, visit)
 	}
 }
 
 func TestEveryOperationHasACommand(t *testing.T) {
 	have := map[string]bool{}
-	leaves(newRootCommand(cli.SystemStreams()), func(cmd *cobra.Command) {
+	visitRunnable(newRootCommand(cli.SystemStreams()), func(cmd *cobra.Command) {
 		for name := range strings.FieldsSeq(cmd.Annotations[cli.OperationKey]) {
 			have[name] = true
 		}
@@ -90,18 +90,21 @@ func TestEveryOperationHasACommand(t *testing.T) {
 	}
 }
 
-// local are the commands that ask no node, though those beside them do.
-var local = []string{"lockstep audit verify", "lockstep operator auto-unseal key-file", "lockstep operator fsck", "lockstep operator recover", "lockstep operator snapshot inspect", "lockstep operator snapshot verify", "lockstep policy lint", "lockstep volume close"}
+// offlineCommands lists the commands that contact no node, although their sibling commands do.
+var offlineCommands = []string{"lockstep audit verify", "lockstep operator auto-unseal key-file",
+	"lockstep operator fsck", "lockstep operator recover", "lockstep operator snapshot inspect",
+	"lockstep operator snapshot verify", "lockstep policy lint", "lockstep volume close"}
 
 func TestEveryCommandExplainsItself(t *testing.T) {
-	leaves(newRootCommand(cli.SystemStreams()), func(cmd *cobra.Command) {
+	visitRunnable(newRootCommand(cli.SystemStreams()), func(cmd *cobra.Command) {
 		if cmd.Short == "" || strings.HasSuffix(cmd.Short, ".") {
 			t.Errorf("%s: short help %q", cmd.CommandPath(), cmd.Short)
 		}
 		if cmd.Example == "" && cmd.HasParent() && cmd.Parent().Name() != "completion" && cmd.Name() != "help" && cmd.Parent().Name() != "dev" {
 			t.Errorf("%s has no example", cmd.CommandPath())
 		}
-		if client := cmd.InheritedFlags().Lookup("addr"); client != nil && cmd.Annotations[cli.OperationKey] == "" && !slices.Contains(local, cmd.CommandPath()) {
+		if client := cmd.InheritedFlags().Lookup("addr"); client != nil && cmd.Annotations[cli.OperationKey] == "" &&
+			!slices.Contains(offlineCommands, cmd.CommandPath()) {
 			t.Errorf("%s does not say by cli.Calls what it calls", cmd.CommandPath())
 		}
 		if ops := cmd.Annotations[cli.OperationKey]; ops != "" && cmd.InheritedFlags().Lookup("output") == nil && cmd.Flags().Lookup("output") == nil {
@@ -110,7 +113,7 @@ func TestEveryCommandExplainsItself(t *testing.T) {
 	})
 }
 
-// Who changes a setting of the cluster finds it in the command's help and in the documentation.
+// Every cluster setting is explained in the command's help and in the documentation.
 func TestSettingsOfTheClusterAreExplained(t *testing.T) {
 	_, help, _ := lockstep(t, nil, "", "setting", "--help")
 	page, err := os.ReadFile("../../docs/reference/configuration.md")
@@ -129,13 +132,13 @@ func TestSettingsOfTheClusterAreExplained(t *testing.T) {
 
 // A command that is shown in an example must parse.
 func TestExamplesParse(t *testing.T) {
-	leaves(newRootCommand(cli.SystemStreams()), func(cmd *cobra.Command) {
+	visitRunnable(newRootCommand(cli.SystemStreams()), func(cmd *cobra.Command) {
 		for line := range strings.Lines(cmd.Example) {
 			_, line, found := strings.Cut(strings.TrimSpace(line), "lockstep ")
 			if !found {
 				continue
 			}
-			args := words(line)
+			args := shellWords(line)
 			root := newRootCommand(cli.SystemStreams())
 			found2, rest, err := root.Find(args)
 			if err != nil || !strings.HasPrefix(found2.CommandPath(), cmd.CommandPath()) {
@@ -151,7 +154,7 @@ func TestExamplesParse(t *testing.T) {
 	})
 }
 
-// refusing returns the address of a node that knows nobody.
+// refusing returns the address of a node that rejects every caller as unauthenticated.
 func refusing(t *testing.T) string {
 	return serve(t, &node{refuse: map[*kms.Operation]error{kms.OpListKeys: kms.Errorf(kms.CodeUnauthenticated, "The request is not authenticated.")}})["LOCKSTEP_ADDR"]
 }
@@ -264,7 +267,7 @@ func TestVersionAsJSON(t *testing.T) {
 	}
 }
 
-// Keys of certificates must not be readable for others, whatever the umask.
+// The private keys of certificates must not be readable by others, whatever the umask.
 func TestCertificateFileModes(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "certs")
 	for _, args := range [][]string{
@@ -283,7 +286,7 @@ func TestCertificateFileModes(t *testing.T) {
 	}
 }
 
-// Every command that a runbook of an alert names is there, with its flags.
+// Every command that an alert's runbook names exists and has the flags shown.
 func TestRunbooksNameCommands(t *testing.T) {
 	rules, err := os.ReadFile("../../deploy/prometheus/lockstep.rules.yml")
 	if err != nil {
@@ -294,13 +297,13 @@ func TestRunbooksNameCommands(t *testing.T) {
 		t.Errorf("only %d commands were found", len(lines))
 	}
 	for _, line := range lines {
-		if err := typed(line[1], false); err != nil {
+		if err := validateCommandLine(line[1], false); err != nil {
 			t.Errorf("%q: %v", line[1], err)
 		}
 	}
 }
 
-// The shell offers aliases and ids where a key is wanted, and no keys where something else is.
+// Shell completion offers aliases and ids for key arguments, and offers no keys for other arguments.
 func TestCompletionOffersKeys(t *testing.T) {
 	env := serve(t, &node{})
 	for line, want := range map[string]string{
@@ -326,10 +329,12 @@ func TestCompletionReadsEveryPageOfAliases(t *testing.T) {
 	}
 }
 
-// What answers something answers programs, too. The rows of commandTest have the answers of operations read as JSON.
+// Every command that prints a result can print it as JSON. The commandTest rows check the JSON output of operations.
 func TestEveryAnswerIsJSONForPrograms(t *testing.T) {
-	silent := []string{"lockstep server", "lockstep dev", "lockstep dev restart", "lockstep dev unseal", "lockstep help"} // they run, or write files
-	leaves(newRootCommand(cli.SystemStreams()), func(cmd *cobra.Command) {
+	// These commands run a server or write files.
+	silent := []string{"lockstep server", "lockstep dev", "lockstep dev restart", "lockstep dev unseal",
+		"lockstep help"}
+	visitRunnable(newRootCommand(cli.SystemStreams()), func(cmd *cobra.Command) {
 		path := cmd.CommandPath()
 		if cmd.InheritedFlags().Lookup("output") == nil && cmd.Flags().Lookup("output") == nil &&
 			!slices.Contains(silent, path) && !strings.HasPrefix(path, "lockstep cert ") && !strings.HasPrefix(path, "lockstep completion") {

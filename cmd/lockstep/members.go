@@ -63,7 +63,8 @@ status have the whole command.`,
 		Example: "  lockstep operator allow node-4\n  lockstep operator allow node-4 --key SHA256:9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
 	}
 	cmd.Flags().StringVar(&r.Key, "key", "", "fingerprint of a removed node's certificate key to accept again: SHA256:...")
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpAllowMember, (*client.Client).AllowMember), &r, cli.Into(&r.Name),
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpAllowMember, (*client.Client).AllowMember), &r,
+		cli.Into(&r.Name),
 		cli.Say(func() string { return r.Name + " may join." }))
 }
 
@@ -78,7 +79,8 @@ when the node can no longer serve: immediately if it is reachable, otherwise whe
 The leader first asks the voters that would remain, and refuses unless a majority of them answers.`,
 		Example: "  lockstep operator remove node-4\n  lockstep operator remove node-4 --wait all",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return takeVote(cmd.Context(), a, args[0], "remove", "is removed", yes, (*client.Client).RemoveMember, &kms.RemoveMemberRequest{Name: args[0]})
+			return removeVoter(cmd.Context(), a, args[0], "remove", "is removed", yes, (*client.Client).RemoveMember,
+				&kms.RemoveMemberRequest{Name: args[0]})
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
@@ -92,7 +94,8 @@ func (a commands) operatorPromote() *cobra.Command {
 		Long:    `Makes a demoted node a voter again, as soon as it has caught up. New nodes are promoted automatically.`,
 		Example: "  lockstep operator promote node-4",
 	}
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpPromoteMember, (*client.Client).PromoteMember), &r, cli.Into(&r.Name),
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpPromoteMember, (*client.Client).PromoteMember), &r,
+		cli.Into(&r.Name),
 		cli.Say(func() string { return r.Name + " has a vote as soon as it has caught up." }))
 }
 
@@ -105,7 +108,8 @@ longer wait for its disk. Use this for a node that is distant, slow, or about to
 The command reports how many failures the cluster can then survive, and asks for confirmation on a terminal.`,
 		Example: "  lockstep operator demote node-4",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return takeVote(cmd.Context(), a, args[0], "demote", "has no vote", yes, (*client.Client).DemoteMember, &kms.MemberRequest{Name: args[0]})
+			return removeVoter(cmd.Context(), a, args[0], "demote", "has no vote", yes, (*client.Client).DemoteMember,
+				&kms.MemberRequest{Name: args[0]})
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
@@ -120,7 +124,7 @@ func (a commands) operatorTransferLeader() *cobra.Command {
 removed hands over leadership automatically.`,
 		Example: "  lockstep operator transfer-leader\n  lockstep operator transfer-leader node-2",
 	}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpTransferLeadership, (*client.Client).TransferLeadership), &r,
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpTransferLeadership, (*client.Client).TransferLeadership), &r,
 		func(args []string) error {
 			if len(args) == 1 {
 				r.Name = args[0]
@@ -130,7 +134,7 @@ removed hands over leadership automatically.`,
 		func(w io.Writer, answer *kms.TransferLeadershipAnswer) { cli.Row(w, "LEADER", answer.LeaderName) })
 }
 
-const replaceLook = time.Second // between looks whether the new node is there
+const replacePollInterval = time.Second // interval between checks of whether the new node is ready
 
 func (a commands) operatorReplace() *cobra.Command {
 	var within time.Duration
@@ -142,7 +146,7 @@ where it was. A node whose disk was lost needs none of it: start it with an empt
 		Example: "  lockstep operator replace node-2 node-4",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if args[0] == args[1] {
-				return cli.Misuse("OLD and NEW are the same name")
+				return cli.UsageErrorf("OLD and NEW are the same name")
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), within)
 			defer cancel()
@@ -162,55 +166,57 @@ func (a commands) replace(ctx context.Context, old, next string) error {
 	if err != nil {
 		return err
 	}
-	if !has(answer, old, nil) {
+	if !hasMember(answer, old, nil) {
 		hint := ""
-		if has(answer, next, nil) {
+		if hasMember(answer, next, nil) {
 			hint = fmt.Sprintf(". %s is a member: if an earlier run removed %s, the replacement is complete", next, old)
 		}
 		return fmt.Errorf("there is no node called %s, so nothing was removed; "+
 			"'lockstep operator members' lists the nodes%s", old, hint)
 	}
-	if !has(answer, next, nil) {
+	if !hasMember(answer, next, nil) {
 		if err := c.AllowMember(ctx, &kms.AllowMemberRequest{Name: next}); err != nil {
 			return err
 		}
 		fmt.Fprintf(a.Err, "%s may join: start and unseal it\n", next)
 	}
-	replica := has(answer, old, func(m kms.Member) bool { return m.Replica && !m.Voter }) // only then its successor needs no vote
-	for !has(answer, next, func(m kms.Member) bool { return (m.Voter || replica) && m.Healthy && !m.Sealed }) {
-		if !replica && has(answer, next, func(m kms.Member) bool { return m.Replica }) {
+	// The new node needs no vote only if the old node is a replica.
+	replica := hasMember(answer, old, func(m kms.Member) bool { return m.Replica && !m.Voter })
+	for !hasMember(answer, next, func(m kms.Member) bool { return (m.Voter || replica) && m.Healthy && !m.Sealed }) {
+		if !replica && hasMember(answer, next, func(m kms.Member) bool { return m.Replica }) {
 			return fmt.Errorf("%s is a replica and cannot take over a vote, so %s stays; restart it without the setting replica", next, old)
 		}
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("%s does not vote and serve yet, so %s stays; the same command goes on", next, old)
-		case <-time.After(replaceLook):
+		case <-time.After(replacePollInterval):
 		}
 		if now, err := c.Members(ctx); err == nil {
 			answer = now
 		}
 	}
-	if has(answer, old, nil) {
+	if hasMember(answer, old, nil) {
 		if err := c.RemoveMember(ctx, &kms.RemoveMemberRequest{Name: old}); err != nil {
-			return unconfirmed(err, old)
+			return explainLostResponse(err, old)
 		}
 	}
-	return a.Print(kms.Empty{}, func(w io.Writer) { fmt.Fprintf(w, "%s has the place of %s.\n", next, old) })
+	return a.Print(kms.Empty{}, func(w io.Writer) { fmt.Fprintf(w, "%s has replaced %s.\n", next, old) })
 }
 
-// unconfirmed says of a change whose answer is missing that it may have been made. Other errors stay as they are.
-func unconfirmed(err error, name string) error {
-	if !answerLost(err) {
+// explainLostResponse adds to an error that the change may have been made anyway, if the response was lost. It returns
+// other errors unchanged.
+func explainLostResponse(err error, name string) error {
+	if !responseLost(err) {
 		return err
 	}
 	return fmt.Errorf("%s may have lost its vote all the same: 'lockstep operator members' shows it, and "+
 		"repeating the command is safe: %w", name, err)
 }
 
-// answerLost reports whether some node was sent a request and did not say what became of it.
-func answerLost(err error) bool {
+// responseLost reports whether a request may have reached some node without its outcome being reported.
+func responseLost(err error) bool {
 	if u, ok := errors.AsType[*client.Unanswered](err); ok {
-		return slices.ContainsFunc(u.Unwrap(), answerLost)
+		return slices.ContainsFunc(u.Unwrap(), responseLost)
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return op.Op != "dial"
@@ -219,29 +225,30 @@ func answerLost(err error) bool {
 		errors.As(err, new(*url.Error)) && !errors.As(err, new(*tls.CertificateVerificationError))
 }
 
-// has reports whether there is a member of that name, for whom ok holds.
-func has(a *kms.MembersAnswer, name string, ok func(kms.Member) bool) bool {
+// hasMember reports whether there is a member with that name for which ok returns true. A nil ok accepts any member.
+func hasMember(a *kms.MembersAnswer, name string, ok func(kms.Member) bool) bool {
 	return slices.ContainsFunc(a.Members, func(m kms.Member) bool { return m.Name == name && (ok == nil || ok(m)) })
 }
 
-// takeVote makes a change that leaves the cluster a voter less. It says what the cluster can bear then, and asks a person at a terminal before.
-func takeVote[Request any](ctx context.Context, a commands, name, verb, done string, yes bool,
+// removeVoter makes a change that leaves the cluster with one voter fewer. It prints the resulting fault tolerance and,
+// on a terminal, asks for confirmation first.
+func removeVoter[Request any](ctx context.Context, a commands, name, verb, done string, yes bool,
 	method func(*client.Client, context.Context, *Request, ...client.Option) error, r *Request) error {
 	c, err := a.Connect()
 	if err != nil {
 		return err
 	}
-	bearing := func(without string) string { // a line, or nothing
+	tolerance := func(without string) string { // The function returns one line of text, or "".
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		answer, err := c.Members(ctx)
-		if err != nil { // who may remove members may be forbidden to read them
+		if err != nil { // A caller that may remove members might not be allowed to list them.
 			return ""
 		}
 		return status.FaultTolerance(answer.Members, without).String() + "\n"
 	}
-	if !yes && a.Asks() {
-		without := bearing(name)
+	if !yes && a.CanAsk() {
+		without := tolerance(name)
 		if without != "" {
 			without = "Without " + name + ", " + without
 		}
@@ -253,7 +260,7 @@ func takeVote[Request any](ctx context.Context, a commands, name, verb, done str
 			return errors.New("nothing was changed")
 		}
 	}
-	return unconfirmed(cli.Call(ctx, a.App, c, cli.Silent(method), r, func(w io.Writer, _ *kms.Empty) {
-		fmt.Fprintf(w, "%s %s.\n%s", name, done, bearing(name))
+	return explainLostResponse(cli.Call(ctx, a.App, c, cli.NoResponse(method), r, func(w io.Writer, _ *kms.Empty) {
+		fmt.Fprintf(w, "%s %s.\n%s", name, done, tolerance(name))
 	}), name)
 }

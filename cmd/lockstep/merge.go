@@ -21,7 +21,7 @@ import (
 
 func (a commands) snapshotMerge() *cobra.Command {
 	var r ceremony.MergeSnapshotRequest
-	g := &collecting{commands: a, yes: &r.Yes}
+	g := &shareCollector{commands: a, yes: &r.Yes}
 	cmd := &cobra.Command{
 		Use: "merge FILE [SHARE...]", Short: "Add the keys and secrets of a backup that the cluster lacks",
 		Args: cli.AtLeast("FILE"),
@@ -69,16 +69,16 @@ secret that was destroyed on purpose comes back only if you name it.`,
 	f.StringArrayVar(&r.Secrets, "secret", nil, "merge only the secret of this `NAME` or ARN; repeatable")
 	f.BoolVar(&r.DryRun, "dry-run", false, "list what would be added, and change nothing")
 	f.BoolVar(&r.Yes, "yes", false, "do not ask for confirmation")
-	return g.flags(cli.Calls(cmd, "StageSnapshot", "MergeSnapshot"))
+	return g.addFlags(cli.Calls(cmd, "StageSnapshot", "MergeSnapshot"))
 }
 
-// openToMerge opens a backup, or makes a temporary one of a stopped node's data directory.
+// openToMerge opens a backup or, if directory is true, makes a temporary backup of a stopped node's data directory.
 func (a commands) openToMerge(ctx context.Context, at string, directory bool) (
 	*archive.File, *snapshotAnswer, func() error, error) {
 	if !directory {
 		return a.openSnapshot(ctx, at, true)
 	}
-	c, err := readWritten(at, func(w io.Writer) error { return offline.Backup(at, w) })
+	c, err := spoolWritten(at, func(w io.Writer) error { return offline.Backup(at, w) })
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -89,30 +89,31 @@ func (a commands) openToMerge(ctx context.Context, at string, directory bool) (
 	return f, s, c.Close, nil
 }
 
-// readWritten keeps the backup that write produces, as readPipe keeps that of a pipe.
-func readWritten(name string, write func(io.Writer) error) (store.Content, error) {
+// spoolWritten spools the backup that write produces, in the same way as readPipe spools a pipe.
+func spoolWritten(name string, write func(io.Writer) error) (store.Content, error) {
 	r, w := io.Pipe()
 	defer r.Close()
 	go func() { w.CloseWithError(write(w)) }()
 	return readPipe(r, name)
 }
 
-// isPreviousState reports whether a path has the name of a state that a restore saved on a node.
+// isPreviousState reports whether a path has the file name of a state that a node saved before a restore.
 func isPreviousState(at string) bool {
 	_, named := archive.ParsePreviousName(filepath.Base(at))
 	return named
 }
 
-// fetchPrevious gets such a state from its node, so that the path that a restore printed works on any machine.
+// fetchPrevious downloads a state that was saved before a restore from its node, so that the path printed by the
+// restore works on any machine.
 func (a commands) fetchPrevious(ctx context.Context, at string) (store.Content, error) {
 	c, err := a.Connect()
 	if err != nil {
 		return nil, err
 	}
-	return readWritten(at, func(w io.Writer) error { return c.SavePreviousState(ctx, at, w) })
+	return spoolWritten(at, func(w io.Writer) error { return c.SavePreviousState(ctx, at, w) })
 }
 
-// merge stages a backup and has the cluster merge it, once a person has agreed.
+// merge stages a backup and, once the user has confirmed, asks the cluster to merge it.
 func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, r *ceremony.MergeSnapshotRequest) (
 	answer *ceremony.MergeSnapshotAnswer, err error) {
 	if r.Stage, r.Parts, err = a.stage(ctx, c, f, ""); err != nil {
@@ -131,12 +132,12 @@ func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, 
 			r.Agreed = answer.List
 			continue
 		}
-		r.DryRun = true // A dry run forgets what was staged.
+		r.DryRun = true // A dry run makes the cluster discard the staged backup.
 		_, dropped := c.MergeSnapshot(ctx, r, client.WaitAll(0))
 		if err == nil {
 			err = fmt.Errorf("nothing was changed: the merge would add this (%s); "+
 				"--dry-run lists it, --yes agrees to it",
-				summary(answer.Added, answer.OthersAdded))
+				summarizeDifferences(answer.Added, answer.OthersAdded))
 		}
 		return nil, errors.Join(err, dropped)
 	}
@@ -157,7 +158,7 @@ func mergedRows(w io.Writer, answer *ceremony.MergeSnapshotAnswer) {
 	}
 	cli.Pairs(w, "CLUSTER", answer.ClusterID, "STATE OF", answer.At.Format(time.RFC3339), "RESULT", result)
 	if answer.Unreadable > 0 {
-		cli.Row(w, "DAMAGED", numbered(answer.Unreadable, "record")+" of the backup cannot be opened")
+		cli.Row(w, "DAMAGED", pluralize(answer.Unreadable, "record")+" of the backup cannot be opened")
 	}
 	mergeDifferences(w, answer, added)
 	fmt.Fprint(w, "\nUsers, roles, policies, settings and aliases of existing keys are not merged.\n")

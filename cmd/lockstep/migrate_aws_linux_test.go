@@ -7,7 +7,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// awsAndHere returns shells in one directory for two clusters. The first stands in for AWS, whose protocol it speaks.
+// awsAndHere returns shells for two clusters, in the same directory. The first cluster stands in for AWS, since it
+// speaks the same protocol.
 func awsAndHere(t *testing.T) (aws, here *shell) {
 	start := func(account string) (*testcluster.Cluster, *shell) {
 		c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(_ int, c *server.Config) {

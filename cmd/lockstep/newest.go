@@ -15,41 +15,43 @@ import (
 
 var errNoScheduled = errors.New("has no backup that a node made by schedule")
 
-// compared is how many of a history's last backups are opened to find the one with the latest state.
-const compared = 16
+// maxCompared is the number of a history's recent backups that are opened to find the latest state.
+const maxCompared = 16
 
-// history is the scheduled backups of one cluster in one epoch, the latest date first.
+// history lists the scheduled backups of one cluster in one epoch, latest date first.
 type history []archive.Name
 
-// last returns the latest backup that is not dated in the future, if there is one, and else the earliest.
+// last returns the latest backup that is not dated in the future. If all are, it returns the earliest.
 func (h history) last(now time.Time) archive.Name {
-	if i := slices.IndexFunc(h, func(n archive.Name) bool { return !n.Future(now) }); i >= 0 {
+	if i := slices.IndexFunc(h, func(n archive.Name) bool { return !n.IsFuture(now) }); i >= 0 {
 		return h[i]
 	}
 	return h[len(h)-1]
 }
 
-// follows reports whether h took over from another history of its cluster: it is a later epoch, and the other made no
-// backup after h began. Otherwise both ran at the same time, as a rehearsal does beside production.
+// follows reports whether h took over from another history of the same cluster. That is the case if h has a later epoch
+// and the other history made no backup after h began. Otherwise both ran at the same time, like a rehearsal alongside
+// production.
 func (h history) follows(other history, now time.Time) bool {
 	first := h[len(h)-1]
 	began := first.Made
-	if at := first.Began(); !at.IsZero() && at.Before(began) {
+	if at := first.EpochStart(); !at.IsZero() && at.Before(began) {
 		began = at
 	}
-	return first.Epoch > other[0].Epoch && !first.Future(now) && !other.last(now).Made.After(began)
+	return first.Epoch > other[0].Epoch && !first.IsFuture(now) && !other.last(now).Made.After(began)
 }
 
-// newest returns the backup with the latest state. Dates come from clocks, which may have been wrong, so the index in
-// the manifest decides. A last backup that cannot be read is returned all the same, so that its damage is reported.
-func (h history) newest(ctx context.Context, p store.Place, now time.Time) archive.Name {
+// newest returns the backup with the latest state. It compares the indexes in the manifests, because the dates come
+// from clocks that may have been wrong. If the last backup cannot be read, newest returns it anyway so that the damage
+// is reported.
+func (h history) newest(ctx context.Context, p store.Store, now time.Time) archive.Name {
 	newest := h.last(now)
 	best, err := backup.ReadManifest(ctx, p, newest)
 	if err != nil {
 		return newest
 	}
 	at := slices.Index(h, newest)
-	for _, n := range slices.Concat(h[at+1:min(len(h), at+compared)], h[:min(at, compared)]) {
+	for _, n := range slices.Concat(h[at+1:min(len(h), at+maxCompared)], h[:min(at, maxCompared)]) {
 		if m, err := backup.ReadManifest(ctx, p, n); err == nil && m.Epoch == best.Epoch && m.Index > best.Index {
 			newest, best = n, m
 		}
@@ -57,7 +59,7 @@ func (h history) newest(ctx context.Context, p store.Place, now time.Time) archi
 	return newest
 }
 
-// historiesIn returns the histories that have scheduled backups among files, the highest epoch of a cluster first.
+// historiesIn groups the scheduled backups among files into histories. Within a cluster, the highest epoch comes first.
 func historiesIn(files []store.File) (all []history) {
 	var names []archive.Name
 	for _, f := range files {
@@ -67,7 +69,7 @@ func historiesIn(files []store.File) (all []history) {
 	}
 	slices.SortFunc(names, func(a, b archive.Name) int { return b.Compare(a) })
 	for _, n := range names {
-		if len(all) == 0 || !all[len(all)-1][0].Same(n) {
+		if len(all) == 0 || !all[len(all)-1][0].SameHistory(n) {
 			all = append(all, nil)
 		}
 		all[len(all)-1] = append(all[len(all)-1], n)
@@ -75,9 +77,10 @@ func historiesIn(files []store.File) (all []history) {
 	return all
 }
 
-// newestIn returns the newest scheduled backup in a place, and notes on what it passed over. Where clusters or
-// histories compete it chooses none.
-func newestIn(ctx context.Context, p store.Place, at string, now time.Time) (n archive.Name, notes []string, err error) {
+// newestIn returns the newest scheduled backup in a store, with notes about the backups that it skipped. It returns an
+// error if the store has competing clusters or histories.
+func newestIn(ctx context.Context, p store.Store, at string, now time.Time) (
+	n archive.Name, notes []string, err error) {
 	files, err := p.List(ctx)
 	if err != nil {
 		return n, nil, err
@@ -87,7 +90,7 @@ func newestIn(ctx context.Context, p store.Place, at string, now time.Time) (n a
 		return n, nil, fmt.Errorf("%s %w: %s", at, errNoScheduled, giveInstead(at, files))
 	}
 	var rivals []string
-	var latest history // of the cluster that h belongs to
+	var latest history // the latest history of h's cluster
 	for _, h := range all {
 		if latest == nil || latest[0].Cluster != h[0].Cluster {
 			latest = h

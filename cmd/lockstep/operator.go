@@ -19,7 +19,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// stillSealedWait is how long unseal looks for nodes that stay sealed; the relay needs a second or two.
+// stillSealedWait is how long the unseal command waits before it reports nodes as still sealed. The relay needs a
+// second or two.
 const stillSealedWait = 5 * time.Second
 
 func (a commands) operator() *cobra.Command {
@@ -80,7 +81,7 @@ identity the command then names the nodes that are still sealed after a few seco
 	return cli.Calls(cmd, "Unseal")
 }
 
-// whenSlow tells people at a terminal what they are waiting for, unless done is called within a few seconds.
+// whenSlow prints text on the terminal to explain a wait, unless done is called within a few seconds.
 func (a commands) whenSlow(text string) (done func()) {
 	if _, ok := a.terminal(); !ok {
 		return func() {}
@@ -94,14 +95,14 @@ func (a commands) whenSlow(text string) (done func()) {
 	}
 }
 
-// unsealResult is what unseal shows.
+// unsealResult is the output of the unseal command.
 type unsealResult struct {
 	*client.UnsealAnswer
-	StillSealed []string `json:"still_sealed,omitempty"` // names of nodes; empty when nobody may tell
+	StillSealed []string `json:"still_sealed,omitempty"` // node names; empty if the caller may not list members
 }
 
-// submit gives a node shares until it is unsealed. For the cluster it gives a whole threshold: that
-// this node is unsealed, or has a share already, says nothing of the others.
+// submit sends shares to a node until it is unsealed. With --cluster it always sends a full threshold, because the
+// other nodes may still need shares even if this node is unsealed or already has them.
 func submit(ctx context.Context, c *client.Client, r client.UnsealRequest, shares []kms.SensitiveString) (*client.UnsealAnswer, error) {
 	var answer *client.UnsealAnswer
 	for i, s := range shares {
@@ -120,7 +121,7 @@ func submit(ctx context.Context, c *client.Client, r client.UnsealRequest, share
 	return answer, nil
 }
 
-// stillSealed names the members that do not unseal within a few seconds, as far as the caller may know.
+// stillSealed returns the members that are still sealed after a few seconds, or nil if the caller may not list members.
 func stillSealed(ctx context.Context, c *client.Client) []string {
 	ctx, cancel := context.WithTimeout(ctx, stillSealedWait)
 	defer cancel()
@@ -151,7 +152,8 @@ func stillSealed(ctx context.Context, c *client.Client) []string {
 	}
 }
 
-// shares returns the shares to submit, at least one and each once.
+// shares reads key shares from the arguments, a hidden prompt or standard input. It returns at least one share, without
+// duplicates.
 func (a commands) shares(args []string) ([]kms.SensitiveString, error) {
 	if len(args) > 0 {
 		return sharesIn(strings.Join(args, "\n"))
@@ -185,7 +187,7 @@ func sharesIn(given string) (all []kms.SensitiveString, err error) {
 		all = append(all, kms.SensitiveString(share))
 	}
 	if len(all) == 0 {
-		return nil, cli.Misuse("no share was given")
+		return nil, cli.UsageErrorf("no share was given")
 	}
 	return all, nil
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
-// words splits a command line as a shell does, as far as its first command goes.
-func words(line string) []string {
+// shellWords splits a command line as a shell does, up to the end of its first command.
+func shellWords(line string) []string {
 	var all []string
 	for _, word := range regexp.MustCompile(`(?:'[^']*'|"[^"]*"|[^\s'"|<>;&#)]|\S#)+|[|<>;&#)]`).FindAllString(line, -1) {
 		if strings.ContainsAny(word[:1], "|<>;&#)") {
@@ -32,11 +32,12 @@ func words(line string) []string {
 	return all
 }
 
-// typed says what is wrong with the command line that begins after the word lockstep. One that is only named may lack arguments.
-func typed(line string, whole bool) error {
+// validateCommandLine checks the part of a command line after the word lockstep. Unless whole is set, the command is
+// only mentioned and may lack arguments.
+func validateCommandLine(line string, whole bool) error {
 	root := newRootCommand(cli.SystemStreams())
 	root.InitDefaultCompletionCmd() // as Execute does
-	cmd, rest, err := root.Find(words(line))
+	cmd, rest, err := root.Find(shellWords(line))
 	if err != nil {
 		return err
 	}
@@ -52,7 +53,7 @@ func typed(line string, whole bool) error {
 	return nil
 }
 
-// pages returns every page of the repository by its path from here.
+// pages returns every documentation page of the repository, keyed by relative path.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
 	all := map[string]string{}
@@ -68,7 +69,7 @@ func pages(t *testing.T) map[string]string {
 	return all
 }
 
-// Every link from page to page leads to a file, and to a heading if it names one.
+// Every link between pages leads to an existing file, and to an existing heading if it names one.
 func TestPagesLinkToWhatIsThere(t *testing.T) {
 	all := pages(t)
 	headings := map[string]bool{}
@@ -96,22 +97,23 @@ func TestPagesLinkToWhatIsThere(t *testing.T) {
 	}
 }
 
-// Every command line in a page can be typed.
+// Every command line in a page is valid.
 func TestPagesNameCommands(t *testing.T) {
 	span := regexp.MustCompile("`lockstep ([^`]+)`")
 	line := regexp.MustCompile(`(?m)(?:^|[\s(|"/])lockstep ([a-z].*)$`)
 	seen := 0
 	all := pages(t)
-	delete(all, "../../CHANGELOG.md") // which names what is gone
+	delete(all, "../../CHANGELOG.md") // The changelog names removed commands.
 	for path, text := range all {
 		for i, part := range strings.Split(text, "```") {
-			commands, whole := span, i%2 == 1 // what is not in a block may be named without its arguments
+			commands, whole := span, i%2 == 1 // Outside a code block, a command may be named without its arguments.
 			if whole {
 				commands, part = line, strings.ReplaceAll(part, "\\\n", " ")
 			}
 			for _, found := range commands.FindAllStringSubmatch(part, -1) {
 				seen++
-				if err := typed(strings.NewReplacer("[", "", "]", "").Replace(found[1]), whole); err != nil {
+				if err := validateCommandLine(strings.NewReplacer("[", "", "]", "").Replace(found[1]),
+					whole); err != nil {
 					t.Errorf("%s: lockstep %s: %v", path, found[1], err)
 				}
 			}
@@ -122,7 +124,8 @@ func TestPagesNameCommands(t *testing.T) {
 	}
 }
 
-// The versions that docs/integrations/README.md calls tested are those that the tests of integration/clients build with.
+// The versions that docs/integrations/README.md lists as tested match the versions that integration/clients builds
+// with.
 func TestIntegrationsNameTestedVersions(t *testing.T) {
 	var used string
 	for _, file := range []string{"go.mod", "generated/testdata/go.mod", "tools/tools_test.go"} {
@@ -143,9 +146,10 @@ func TestIntegrationsNameTestedVersions(t *testing.T) {
 	}
 }
 
-// What docs/operations/troubleshooting.md quotes is what the product says. "..." in a message stands for what a format fills in.
+// Every message that docs/operations/troubleshooting.md quotes exists in the product. "..." in a message stands for a
+// formatted value.
 func TestTroubleshootingQuotesTheProduct(t *testing.T) {
-	said := append(texts(t), syscall.ECONNREFUSED.Error(), syscall.EADDRINUSE.Error())
+	said := append(sourceStrings(t), syscall.ECONNREFUSED.Error(), syscall.EADDRINUSE.Error())
 	quoted := 0
 	for line := range strings.Lines(pages(t)["../../docs/operations/troubleshooting.md"]) {
 		if !strings.HasPrefix(line, "| `") {
@@ -164,8 +168,9 @@ func TestTroubleshootingQuotesTheProduct(t *testing.T) {
 	}
 }
 
-// texts returns the texts that the product's code has, those of a sum as one, with "..." for what is filled in.
-func texts(t *testing.T) []string {
+// sourceStrings returns the string literals in the product's code. Concatenated strings are joined, and "..." replaces
+// formatted values.
+func sourceStrings(t *testing.T) []string {
 	t.Helper()
 	verb := regexp.MustCompile(`%[-+# 0-9.]*[a-zA-Z]`)
 	var all []string

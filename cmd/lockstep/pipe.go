@@ -17,12 +17,13 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
-// maxPiped bounds a backup in a pipe, so that an endless stream does not fill the disk or the memory.
+// maxPiped limits the size of a piped backup, so that an endless stream does not fill the disk or memory.
 const maxPiped = 8 << 30
 
-// spool holds a backup that passes through a pipe. A backup's manifest is at its end, so it cannot be read as a stream.
+// spool buffers a backup that passes through a pipe. A backup cannot be read as a stream, because its manifest is at
+// the end.
 type spool struct {
-	file   *os.File // nil without a temporary directory, as in the container image
+	file   *os.File // nil if there is no temporary directory, as in the container image
 	memory []byte
 	size   int64
 }
@@ -32,7 +33,9 @@ func newSpool() *spool {
 	if err != nil {
 		return &spool{}
 	}
-	_ = os.Remove(f.Name()) // A killed process leaves no copy. Windows refuses this, and Close removes the file there.
+	// Unlink the file now, so that a killed process leaves no copy. Windows refuses this, so Close removes the file
+	// there.
+	_ = os.Remove(f.Name())
 	return &spool{file: f}
 }
 
@@ -90,14 +93,14 @@ func namesStream(path string, stream any) bool {
 	return err == nil && os.SameFile(named, open)
 }
 
-// readPipe reads a backup from a stream to its end. It stops early at what does not begin as a backup.
+// readPipe spools a backup from a stream. It stops early if the data does not begin like a backup.
 func readPipe(r io.Reader, name string) (store.Content, error) {
 	if isTerminal(r) {
-		return nil, cli.Misuse("%s is a terminal: name a backup, or pipe one in", name)
+		return nil, cli.UsageErrorf("%s is a terminal: name a backup, or pipe one in", name)
 	}
 	s := newSpool()
 	_, err := io.CopyN(s, r, 4096)
-	if err == nil && archive.Begins(s) {
+	if err == nil && archive.HasMagic(s) {
 		_, err = io.Copy(s, r)
 	}
 	if err != nil && err != io.EOF {
@@ -106,7 +109,8 @@ func readPipe(r io.Reader, name string) (store.Content, error) {
 	return s, nil
 }
 
-// readStandardInput reads a backup from standard input. Shares and answers then come from the controlling terminal.
+// readStandardInput reads a backup from standard input. After that, shares and confirmations are read from the
+// controlling terminal.
 func (a commands) readStandardInput() (store.Content, error) {
 	in := a.In
 	c, err := readPipe(in, "standard input")
@@ -126,26 +130,27 @@ func (a commands) readStandardInput() (store.Content, error) {
 	return c, nil
 }
 
-// usedInput stands for a standard input that carried a backup.
+// usedInput replaces standard input after a backup has consumed it.
 type usedInput struct{}
 
 func (usedInput) Read([]byte) (int, error) {
-	return 0, cli.Misuse("standard input carries the backup, and there is no terminal to ask at: " +
+	return 0, cli.UsageErrorf("standard input carries the backup, and there is no terminal to ask at: " +
 		"give the shares as arguments, or the backup as <(COMMAND)")
 }
 
-// toStandardOutput reports whether a backup saved to path goes to standard output. A file with content does not count,
-// because with 'save FILE >> FILE' the backup would be appended to an older one.
+// toStandardOutput reports whether a backup saved to path goes to standard output. A non-empty file does not count,
+// because 'save FILE >> FILE' would append the backup to an older backup.
 func (a commands) toStandardOutput(path string) bool {
 	info, err := os.Stat(path)
 	return path == "-" || namesStream(path, a.Out) && err == nil && (!info.Mode().IsRegular() || info.Size() == 0)
 }
 
-// openPipe opens the stream that path names for writing. It returns nil if path is an ordinary file's name.
+// openPipe opens the stream named by path for writing. It returns nil if path names an ordinary file.
 func (a commands) openPipe(path string) (w io.Writer, done func() error, err error) {
 	if a.toStandardOutput(path) {
 		if isTerminal(a.Out) {
-			return nil, nil, cli.Misuse("a backup is not written to a terminal: name a file, or redirect the output")
+			return nil, nil, cli.UsageErrorf(
+				"a backup is not written to a terminal: name a file, or redirect the output")
 		}
 		return a.Out, func() error { return nil }, nil
 	}
@@ -154,7 +159,7 @@ func (a commands) openPipe(path string) (w io.Writer, done func() error, err err
 	case err != nil:
 		return nil, nil, nil
 	case info.Mode()&fs.ModeDevice != 0:
-		return nil, nil, cli.Misuse("%s is a terminal or another device: name a file, a pipe or a bucket", path)
+		return nil, nil, cli.UsageErrorf("%s is a terminal or another device: name a file, a pipe or a bucket", path)
 	case info.Mode()&fs.ModeNamedPipe != 0, strings.HasPrefix(path, "/dev/fd/") && !info.IsDir() && info.Size() == 0:
 		f, err := os.OpenFile(path, os.O_WRONLY, 0)
 		if err != nil {
@@ -165,7 +170,7 @@ func (a commands) openPipe(path string) (w io.Writer, done func() error, err err
 	return nil, nil, nil
 }
 
-// writePipe is place.Place.Put for a stream. Nothing reaches the stream before check has passed.
+// writePipe is like a backup store's Put, but for a stream. Nothing is written to the stream until check has passed.
 func writePipe(w io.Writer, write func(io.Writer) error, check func(io.ReaderAt, int64) error) error {
 	s := newSpool()
 	defer s.Close()

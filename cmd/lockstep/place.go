@@ -17,8 +17,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
-// openSnapshot opens the backup in a file, a pipe or a bucket, or the newest scheduled one in a directory or under a
-// bucket's prefix. Call it before reading shares or answers, because the backup may take up standard input.
+// openSnapshot opens the backup in a file, a pipe or a bucket. For a directory or a bucket prefix, it opens the newest
+// scheduled backup. Call it before reading shares or confirmations, because the backup may consume standard input.
 func (a commands) openSnapshot(ctx context.Context, at string, verify bool) (
 	f *archive.File, s *snapshotAnswer, closeFile func() error, err error,
 ) {
@@ -32,11 +32,11 @@ func (a commands) openSnapshot(ctx context.Context, at string, verify bool) (
 	return f, s, c.Close, nil
 }
 
-// findSnapshot returns the bytes of the backup that at stands for, and its full name.
+// findSnapshot returns the content and the full name of the backup that the location at refers to.
 func (a commands) findSnapshot(ctx context.Context, at string) (c store.Content, file string, err error) {
 	bucket, err := store.IsBucket(at)
 	if err != nil {
-		return nil, "", cli.WrongUse(err)
+		return nil, "", cli.AsUsageError(err)
 	}
 	if bucket {
 		return a.findInBucket(ctx, at)
@@ -64,7 +64,8 @@ func (a commands) findSnapshot(ctx context.Context, at string) (c store.Content,
 	return c, at, err
 }
 
-// findInBucket takes a URL as a prefix unless it ends like a backup's name, or nothing is found under that prefix.
+// findInBucket finds a backup by its bucket URL. It treats the URL as a prefix, unless the URL ends like a backup's
+// name or the prefix has no scheduled backups.
 func (a commands) findInBucket(ctx context.Context, at string) (c store.Content, file string, err error) {
 	_, name := store.Split(at)
 	if strings.HasSuffix(name, archive.Suffix) {
@@ -98,14 +99,15 @@ func (a commands) openNewest(ctx context.Context, at string) (c store.Content, f
 	if err != nil {
 		return nil, "", err
 	}
-	if len(notes) > 0 && isTerminal(a.Err) { // Scripts expect one line there at most, and only after a failure.
+	// Print notes only to a terminal. Scripts expect at most one line on standard error, and only after a failure.
+	if len(notes) > 0 && isTerminal(a.Err) {
 		fmt.Fprintln(a.Err, strings.Join(notes, "\n"))
 	}
 	c, err = p.Open(ctx, name.String())
 	return c, store.Join(at, name.String()), err
 }
 
-// save writes a verified backup of the cluster to a file, a pipe or a bucket. It replaces nothing.
+// save writes a verified backup of the cluster to a file, a pipe or a bucket. It never overwrites an existing backup.
 func (a commands) save(ctx context.Context, c *client.Client, to string) (s *snapshotAnswer, err error) {
 	write := func(w io.Writer) error { return c.SaveSnapshot(ctx, w) }
 	check := func(r io.ReaderAt, size int64) (err error) {
@@ -122,7 +124,7 @@ func (a commands) save(ctx context.Context, c *client.Client, to string) (s *sna
 		err = errors.Join(writePipe(pipe, write, check), done())
 		return s, err
 	}
-	p, name, err := a.placeFor(ctx, to)
+	p, name, err := a.storeFor(ctx, to)
 	if err != nil {
 		return nil, err
 	}
@@ -132,11 +134,11 @@ func (a commands) save(ctx context.Context, c *client.Client, to string) (s *sna
 	return s, err
 }
 
-// placeFor returns where a new backup goes, and its name there.
-func (a commands) placeFor(ctx context.Context, file string) (p store.Place, name string, err error) {
+// storeFor returns the store for a new backup, and the backup's name in that store.
+func (a commands) storeFor(ctx context.Context, file string) (p store.Store, name string, err error) {
 	bucket, err := store.IsBucket(file)
 	if err != nil {
-		return nil, "", cli.WrongUse(err)
+		return nil, "", cli.AsUsageError(err)
 	}
 	if file == "" {
 		return nil, "", errors.New("an empty FILE names no file: give one, such as manual.backup")
@@ -145,9 +147,10 @@ func (a commands) placeFor(ctx context.Context, file string) (p store.Place, nam
 	info, err := os.Stat(file)
 	folder := name == "" || strings.HasSuffix(file, "/") || err == nil && info.IsDir()
 	if bucket && !folder && !strings.HasSuffix(name, archive.Suffix) {
-		// An object named like a prefix that has backups could not be read again: its URL means the newest of those.
+		// Refuse a name that is also a prefix with backups. Such an object could not be read again, because its URL
+		// would mean the newest backup under the prefix.
 		if p, err := store.At(file, a.Env); err == nil {
-			files, _ := p.List(ctx) // Put reports a store that refuses.
+			files, _ := p.List(ctx) // If the store refuses access, Put reports the error.
 			folder = len(files) > 0
 		}
 	}

@@ -32,8 +32,8 @@ func testBackupBytes(t *testing.T) string {
 
 func TestBackupsThroughStandardStreams(t *testing.T) {
 	whole := testBackupBytes(t)
-	_, env := saving(t, 0)
-	_, cutOff := saving(t, 10)
+	_, env := snapshotNode(t, 0)
+	_, cutOff := snapshotNode(t, 10)
 	for _, tmp := range []string{t.TempDir(), "/missing"} {
 		t.Setenv("TMPDIR", tmp)
 		code, out, summary := lockstep(t, env, "", "operator", "snapshot", "save", "-")
@@ -62,14 +62,15 @@ func TestBackupsThroughNamedPipes(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		return
 	}
-	_, env := saving(t, 0)
+	_, env := snapshotNode(t, 0)
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
 	from, to := fmt.Sprint("/dev/fd/", r.Fd()), fmt.Sprint("/dev/fd/", w.Fd())
-	code, out, problem := lockstep(t, env, "", "operator", "snapshot", "save", to) // It fits the pipe's buffer.
+	// The backup fits in the pipe's buffer.
+	code, out, problem := lockstep(t, env, "", "operator", "snapshot", "save", to)
 	if w.Close(); code != 0 || !strings.Contains(out, "VERIFIED") {
 		t.Fatalf("%d %s %s", code, out, problem)
 	}
@@ -95,7 +96,7 @@ func TestBackupsThroughNamedPipes(t *testing.T) {
 }
 
 func TestSaveToBucket(t *testing.T) {
-	_, env := saving(t, 0)
+	_, env := snapshotNode(t, 0)
 	for _, v := range s3test.Start(t).Env() {
 		name, value, _ := strings.Cut(v, "=")
 		env[name] = value
@@ -156,7 +157,7 @@ func TestNewestOfAPlace(t *testing.T) {
 		epoch   uint64
 		days    int
 		index   uint64
-		named   bool // it is the answer, or the refusal names it
+		named   bool // whether this backup is the result, or is named in the error
 	}
 	for name, tt := range map[string]struct {
 		files   []file

@@ -17,9 +17,9 @@ const recipientHelp = "age or SSH public keys of one holder, or a file of them; 
 
 const maxKeysFile = 1 << 20
 
-// readRecipients replaces each value of --recipient by the keys that it stands for, and returns the holders' names
-// for the output. A private key given by mistake is refused here and never sent. There are as many
-// shares as recipients, unless --shares says otherwise, which the node refuses.
+// readRecipients replaces each --recipient value with the public keys that it refers to, and returns the holders' names
+// for the output. A private key given by mistake is refused here and never sent. Unless --shares is given, the number
+// of shares is set to the number of recipients. The node refuses any other number.
 func readRecipients(cmd *cobra.Command, recipients []string, shares *int, threshold int) (names []string, err error) {
 	if len(recipients) > 0 && !cmd.Flags().Changed("shares") {
 		*shares = len(recipients)
@@ -32,7 +32,8 @@ func readRecipients(cmd *cobra.Command, recipients []string, shares *int, thresh
 		}
 		recipients[i] = keys[0]
 		if len(keys) > 1 {
-			// The comment makes a node of release 2 refuse the request. It would encrypt to the first key alone.
+			// The comment line makes a release 2 node refuse the request. That release would otherwise encrypt to the
+			// first key only.
 			recipients[i], several = "# any of\n"+strings.Join(keys, "\n"), true
 		}
 		names = append(names, strings.Join(keys, " or "))
@@ -49,7 +50,7 @@ func readRecipients(cmd *cobra.Command, recipients []string, shares *int, thresh
 	return names, nil
 }
 
-// recipientKeys returns the keys in the file that value names, or else in value itself.
+// recipientKeys returns the keys in the file that value names or, if there is no such file, the keys in value itself.
 func recipientKeys(number int, value string) ([]string, error) {
 	if _, err := os.Stat(value); err != nil {
 		keys, err := recipient.Lines(value)
@@ -67,7 +68,7 @@ func recipientKeys(number int, value string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer clear(raw) // it may be a private key
+	defer clear(raw) // The file may hold a private key.
 	if len(raw) > maxKeysFile {
 		return nil, fmt.Errorf("%s is too large for a file of public keys", cli.Cell(value))
 	}

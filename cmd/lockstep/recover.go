@@ -13,22 +13,23 @@ import (
 	"github.com/lockstep-kms/lockstep/server/offline"
 )
 
-// recoverAnswer is the JSON form of what recover found in a data directory, and did.
+// recoverAnswer is the JSON output of the recover command for one data directory.
 type recoverAnswer struct {
-	Dir        string     `json:"data_dir"`
-	Name       string     `json:"name"`
-	Epoch      uint64     `json:"epoch"`
-	Term       uint64     `json:"last_term"`
-	Last       uint64     `json:"last_index"`
-	Heard      uint64     `json:"heard_index"` // the newest index that the node has heard of, at least Last
-	Changed    time.Time  `json:"last_change"`
-	Keys       int        `json:"keys"`
-	Without    []string   `json:"without"`               // the voters that are no members any more
-	LeftBehind *time.Time `json:"left_behind,omitempty"` // since when the cluster goes on without this directory, as the node has heard
+	Dir     string    `json:"data_dir"`
+	Name    string    `json:"name"`
+	Epoch   uint64    `json:"epoch"`
+	Term    uint64    `json:"last_term"`
+	Last    uint64    `json:"last_index"`
+	Heard   uint64    `json:"heard_index"` // the highest index that the node has heard of; at least Last
+	Changed time.Time `json:"last_change"`
+	Keys    int       `json:"keys"`
+	Without []string  `json:"without"` // the voters that the recovery drops from the cluster
+	// when the cluster moved on without this directory, if the node has learned of it
+	LeftBehind *time.Time `json:"left_behind,omitempty"`
 	Recovered  bool       `json:"recovered"`
 }
 
-// comparedAnswer is the JSON form of several data directories.
+// comparedAnswer is the JSON output of the recover command for several data directories.
 type comparedAnswer struct {
 	Latest      string          `json:"latest"` // the directory with the latest state
 	Directories []recoverAnswer `json:"directories"`
@@ -65,18 +66,19 @@ to have. The cluster may have gone further without the node hearing of it.`,
 		RunE: func(*cobra.Command, []string) error {
 			switch {
 			case len(dirs) == 0:
-				return cli.Misuse("--data-dir is needed: the data directory of the stopped node")
+				return cli.UsageErrorf("--data-dir is needed: the data directory of the stopped node")
 			case len(dirs) > 1 && !dry:
-				return cli.Misuse("one directory is recovered; --dry-run says which of several has the latest state")
+				return cli.UsageErrorf("one directory is recovered; --dry-run says which of several has the latest " +
+					"state")
 			case len(dirs) > 1:
-				return a.latest(dirs)
+				return a.printLatest(dirs)
 			}
-			answer, err := recoverable(dirs[0])
+			answer, err := inspectDataDir(dirs[0])
 			if err != nil {
 				return err
 			}
 			if !dry {
-				if err := a.agree(answer, yes); err != nil {
+				if err := a.confirmRecovery(answer, yes); err != nil {
 					return err
 				}
 				_, done, err := offline.Recover(dirs[0], true)
@@ -88,8 +90,8 @@ to have. The cluster may have gone further without the node hearing of it.`,
 			return a.Print(answer, func(w io.Writer) {
 				cli.Pairs(w, "NODE", answer.Name, "LAST TERM", fmt.Sprint(answer.Term), "LAST INDEX", fmt.Sprint(answer.Last), "HEARD OF", fmt.Sprint(answer.Heard),
 					"LAST CHANGE", answer.Changed, "KEYS", fmt.Sprint(answer.Keys), "WITHOUT", strings.Join(answer.Without, ", "))
-				cli.Row(w, "LOST", answer.lost())
-				cli.Given(w, "LEFT BEHIND SINCE", answer.LeftBehind)
+				cli.Row(w, "LOST", answer.describeLoss())
+				cli.NonZeroPairs(w, "LEFT BEHIND SINCE", answer.LeftBehind)
 				if answer.Recovered {
 					cli.Row(w, "NEXT", "start and unseal this node, then the others without their old data directories: move those away and keep them")
 					cli.Row(w, "THEN", "lockstep operator snapshot release, for held deletions")
@@ -104,8 +106,8 @@ to have. The cluster may have gone further without the node hearing of it.`,
 	return cmd
 }
 
-// recoverable says what is in a data directory.
-func recoverable(dir string) (recoverAnswer, error) {
+// inspectDataDir describes the state in a data directory without changing it.
+func inspectDataDir(dir string) (recoverAnswer, error) {
 	kept, found, err := offline.Recover(dir, false)
 	if err != nil {
 		return recoverAnswer{}, err
@@ -119,15 +121,16 @@ func recoverable(dir string) (recoverAnswer, error) {
 	return r, nil
 }
 
-// lost says what a recovery from this directory gives up.
-func (r recoverAnswer) lost() string {
+// describeLoss describes the changes that a recovery from this directory would lose.
+func (r recoverAnswer) describeLoss() string {
 	if r.Heard > r.Last {
 		return fmt.Sprintf("the changes after index %d, which reached at least index %d", r.Last, r.Heard)
 	}
 	return fmt.Sprintf("any changes after index %d; this node heard of none", r.Last)
 }
 
-// isLater reports whether r has a later state than s. Logs of one epoch are compared as an election does; of different ones, only the time tells.
+// isLater reports whether r has a later state than s. Logs of the same epoch are compared as in a Raft election. Logs
+// of different epochs can only be compared by time.
 func (r recoverAnswer) isLater(s recoverAnswer) bool {
 	if r.Epoch != s.Epoch {
 		return r.Changed.After(s.Changed)
@@ -135,12 +138,12 @@ func (r recoverAnswer) isLater(s recoverAnswer) bool {
 	return r.Term > s.Term || r.Term == s.Term && r.Last > s.Last
 }
 
-// latest says which of several data directories has the latest state.
-func (a commands) latest(dirs []string) error {
+// printLatest prints which of several data directories has the latest state.
+func (a commands) printLatest(dirs []string) error {
 	var all comparedAnswer
 	best := 0
 	for i, dir := range dirs {
-		r, err := recoverable(dir)
+		r, err := inspectDataDir(dir)
 		if err != nil {
 			return fmt.Errorf("%s: %w", dir, err)
 		}
@@ -160,13 +163,13 @@ func (a commands) latest(dirs []string) error {
 	})
 }
 
-// agree has a person at a terminal type the node's name. A script has said what it wants.
-func (a commands) agree(r recoverAnswer, yes bool) error {
-	if yes || !a.Asks() {
+// confirmRecovery asks the user to confirm by typing the node's name. It does not ask with --yes or without a terminal.
+func (a commands) confirmRecovery(r recoverAnswer, yes bool) error {
+	if yes || !a.CanAsk() {
 		return nil
 	}
 	typed, err := a.Ask(fmt.Sprintf("Node %s becomes a cluster of its own, with %d keys, as of index %d.\nWhat only %s had is lost: %s.\nType %s to go on: ",
-		r.Name, r.Keys, r.Last, strings.Join(r.Without, ", "), r.lost(), r.Name))
+		r.Name, r.Keys, r.Last, strings.Join(r.Without, ", "), r.describeLoss(), r.Name))
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ import (
 )
 
 func (a commands) operatorRekey() *cobra.Command {
-	r, g := ceremony.RekeyRequest{}, &collecting{commands: a}
+	r, g := ceremony.RekeyRequest{}, &shareCollector{commands: a}
 	cmd := &cobra.Command{
 		Use: "rekey [SHARE...]", Short: "Start replacing the key shares", Args: someShares,
 		Long: `Generates new key shares, a new root key and a new keyring key. It needs a threshold of the current shares,
@@ -73,13 +73,13 @@ everything written later.`,
 	f.StringArrayVar(&r.Recipients, "recipient", nil, recipientHelp)
 	f.BoolVar(&r.SharesOnly, "shares-only", false, "keep the root key and the keyring")
 	cmd.AddCommand(a.rekeyStatus(), a.rekeyProve(), a.rekeyFinish(), a.rekeyCancel())
-	return g.flags(cli.Calls(a.WriteFlags(cmd), "Rekey", "SealStatus"))
+	return g.addFlags(cli.Calls(a.WriteFlags(cmd), "Rekey", "SealStatus"))
 }
 
-// ageFile is a file of age in its text form: nothing else is printed as it is.
+// ageFile matches an ASCII-armored age file. Only text that matches is printed without escaping.
 var ageFile = regexp.MustCompile(`\A-----BEGIN AGE ENCRYPTED FILE-----\n(?:[A-Za-z0-9+/=]{1,64}\n)+-----END AGE ENCRYPTED FILE-----\n\z`)
 
-// shareRows shows the shares of an answer, and whom each is encrypted to, if it is.
+// shareRows prints the shares in a response, with the recipient of each encrypted share.
 func shareRows(w io.Writer, shares []kms.SensitiveString, recipients []string) {
 	for i, s := range shares {
 		if i < len(recipients) && ageFile.MatchString(string(s)) {
@@ -90,10 +90,10 @@ func shareRows(w io.Writer, shares []kms.SensitiveString, recipients []string) {
 	}
 }
 
-// someShares are the arguments of a ceremony.
+// someShares validates the arguments of a ceremony command, which are up to 32 shares.
 var someShares = cli.Between(0, 32)
 
-// keyShares returns the shares of a ceremony. From a terminal it asks for as many as are needed.
+// keyShares returns the shares for a ceremony. On a terminal, it prompts until it has need shares.
 func (a commands) keyShares(args []string, need int) ([]kms.SensitiveString, error) {
 	if len(args) > 0 {
 		return a.shares(args)
@@ -118,7 +118,7 @@ func (a commands) keyShares(args []string, need int) ([]kms.SensitiveString, err
 	}
 }
 
-// terminal returns standard input if a person may be at it.
+// terminal returns standard input, and reports whether it is a terminal.
 func (a commands) terminal() (*os.File, bool) {
 	f, ok := a.In.(*os.File)
 	return f, ok && term.IsTerminal(int(f.Fd()))
@@ -141,14 +141,14 @@ func rekeyRows(w io.Writer, s *ceremony.RekeyStatusAnswer) {
 		return
 	}
 	cli.Pairs(w, "REKEY", p.RekeyID, "SINCE", p.CreatedAt, "TO", fmt.Sprintf("any %d of %d shares", p.Threshold, p.Shares), "SHARES ONLY", p.SharesOnly,
-		"PROVEN", numbers(p.Proven), "NOT PROVEN", numbers(p.Missing))
+		"PROVEN", formatNumbers(p.Proven), "NOT PROVEN", formatNumbers(p.Missing))
 	for i, name := range p.Recipients {
 		cli.Row(w, fmt.Sprintf("SHARE %d", i+1), name)
 	}
 }
 
-// numbers are those of shares.
-func numbers(all []int) string {
+// formatNumbers formats share numbers as a comma-separated list.
+func formatNumbers(all []int) string {
 	words := make([]string, len(all))
 	for i, n := range all {
 		words[i] = strconv.Itoa(n)
@@ -205,7 +205,7 @@ The share is read in the same way as for 'lockstep operator rekey', and is not s
 
 func (a commands) rekeyFinish() *cobra.Command {
 	var yes bool
-	g := &collecting{commands: a, yes: &yes}
+	g := &shareCollector{commands: a, yes: &yes}
 	cmd := &cobra.Command{
 		Use: "finish [SHARE...]", Short: "Activate the new key shares and invalidate the old ones", Args: someShares,
 		Long: `Activates the new key shares and invalidates the old ones. It needs a threshold of the new shares, read in the
@@ -241,14 +241,14 @@ keep such copies.`,
 				if err != nil {
 					return err
 				}
-				if err := a.finishWithout(f, s.Pending); err != nil {
+				if err := a.confirmUnproven(f, s.Pending); err != nil {
 					return err
 				}
 			}
 			return cli.Call(cmd.Context(), a.App, c, (*client.Client).RekeyFinish, q, func(w io.Writer, answer *ceremony.RekeyFinishAnswer) {
 				cli.Row(w, "UNSEAL", fmt.Sprintf("any %d of %d shares of the rekey %s", answer.Threshold, answer.Shares, answer.RekeyID))
 				if len(answer.Missing) > 0 {
-					cli.Row(w, "NOT PROVEN", numbers(answer.Missing))
+					cli.Row(w, "NOT PROVEN", formatNumbers(answer.Missing))
 				}
 				if len(answer.Missed) > 0 {
 					cli.Row(w, "TO UNSEAL", strings.Join(answer.Missed, ", "))
@@ -260,15 +260,16 @@ keep such copies.`,
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	return g.flags(cli.Calls(a.WriteFlags(cmd), "RekeyFinish", "RekeyProve", "RekeyStatus"))
+	return g.addFlags(cli.Calls(a.WriteFlags(cmd), "RekeyFinish", "RekeyProve", "RekeyStatus"))
 }
 
-// finishWithout has a person at a terminal agree to go on without shares that nobody has proven.
-func (a commands) finishWithout(f *os.File, p *ceremony.PendingRekey) error {
+// confirmUnproven asks the user to confirm finishing a rekey although some new shares have not been proven.
+func (a commands) confirmUnproven(f *os.File, p *ceremony.PendingRekey) error {
 	if p == nil || len(p.Missing) == 0 {
 		return nil
 	}
-	fmt.Fprintf(a.Err, "Nobody has proven share %s. One that is lost cannot be made again. Type yes to finish all the same: ", numbers(p.Missing))
+	fmt.Fprintf(a.Err, "Nobody has proven share %s. One that is lost cannot be made again. Type yes to finish all "+
+		"the same: ", formatNumbers(p.Missing))
 	typed, err := bufio.NewReader(f).ReadString('\n')
 	if err != nil && typed == "" {
 		return err
@@ -284,7 +285,8 @@ func (a commands) rekeyCancel() *cobra.Command {
 		Long: `Discards the pending key shares, and wipes those that were collected to begin or
 finish a rekey. The current ones stay valid.`,
 		Example: "  lockstep operator rekey cancel"},
-		cli.Answerless(kms.OpRekeyCancel, func(c *client.Client, ctx context.Context, _ *kms.Empty, opts ...client.Option) error {
+		cli.NewEmptyOperation(kms.OpRekeyCancel, func(c *client.Client, ctx context.Context, _ *kms.Empty,
+			opts ...client.Option) error {
 			return c.RekeyCancel(ctx, opts...)
 		}), &kms.Empty{}, cli.Into(), cli.Say(func() string { return "The new shares are void; the present ones stay valid." }))
 }

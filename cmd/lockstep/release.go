@@ -41,7 +41,8 @@ in the future, it also sets that back.`,
 				return err
 			}
 			answer, err := releaseHeld(cmd.Context(), c, &ceremony.ReleaseRequest{DryRun: dry, Destroy: yes})
-			for err == nil && !dry && !answer.Released { // again if more dates have passed since the question
+			// Ask again if more deletion dates have passed since the last confirmation.
+			for err == nil && !dry && !answer.Released {
 				if err := a.agreeToRelease(answer); err != nil {
 					return err
 				}
@@ -58,7 +59,8 @@ in the future, it also sets that back.`,
 	return cli.Calls(cmd, "Release", "ReleaseRestored")
 }
 
-// releaseHeld is Release. A node of an earlier release cannot say what it would destroy, so it is told only with --yes.
+// releaseHeld calls Release. A node of an earlier release cannot list what it would destroy, so releaseHeld falls back
+// to ReleaseRestored only with --yes.
 func releaseHeld(ctx context.Context, c *client.Client, q *ceremony.ReleaseRequest) (*ceremony.ReleaseAnswer, error) {
 	answer, err := c.Release(ctx, q)
 	switch {
@@ -71,19 +73,20 @@ func releaseHeld(ctx context.Context, c *client.Client, q *ceremony.ReleaseReque
 	return &ceremony.ReleaseAnswer{Released: true, Keys: []ceremony.HeldKey{}}, c.ReleaseRestored(ctx)
 }
 
-// agreeToRelease has a person at a terminal agree to the keys that go at once.
+// agreeToRelease asks the user to confirm the keys that would be destroyed immediately. Without a terminal, it prints
+// them and returns an error.
 func (a commands) agreeToRelease(answer *ceremony.ReleaseAnswer) error {
-	if !a.Asks() {
+	if !a.CanAsk() {
 		if err := a.Print(answer, func(w io.Writer) { releaseTable(w, answer) }); err != nil {
 			return err
 		}
 		return fmt.Errorf("nothing was released: it would destroy the material of %s at once; keep what you need "+
-			"with 'lockstep key cancel-deletion KEY', then add --yes", numbered(answer.Passed, "key"))
+			"with 'lockstep key cancel-deletion KEY', then add --yes", pluralize(answer.Passed, "key"))
 	}
 	var question strings.Builder
 	heldTable(&question, answer)
 	fmt.Fprintf(&question, "This destroys the material of %s within minutes, for good.\n"+
-		"To keep a key: lockstep key cancel-deletion KEY\nType yes to go on: ", numbered(answer.Passed, "key"))
+		"To keep a key: lockstep key cancel-deletion KEY\nType yes to go on: ", pluralize(answer.Passed, "key"))
 	typed, err := a.Ask(question.String())
 	if err == nil && typed != "yes" {
 		err = errors.New("nothing was released")
@@ -91,7 +94,7 @@ func (a commands) agreeToRelease(answer *ceremony.ReleaseAnswer) error {
 	return err
 }
 
-// heldTable lists what is held. An ARN alone fills a line of 80 columns.
+// heldTable lists the held keys. Each ARN gets its own line, because it fills 80 columns.
 func heldTable(w io.Writer, answer *ceremony.ReleaseAnswer) {
 	for _, k := range answer.Keys {
 		when := "on its date, "

@@ -17,18 +17,18 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 )
 
-// TestReleased holds commands, arguments, flags and their words, exit statuses, and the variables that clients read against what
-// release 1 had.
+// TestReleased compares commands, arguments, flags and their values, exit statuses and the clients' environment
+// variables with those of release 1.
 func TestReleased(t *testing.T) {
 	var now []string
-	leaves(newRootCommand(cli.SystemStreams()), func(cmd *cobra.Command) {
+	visitRunnable(newRootCommand(cli.SystemStreams()), func(cmd *cobra.Command) {
 		var arguments, flags, required []string
 		for n := range 6 {
 			if cmd.Args == nil || cmd.Args(cmd, strings.Fields(strings.Repeat("x ", n))) == nil {
 				arguments = append(arguments, strconv.Itoa(n))
 			}
 		}
-		cmd.InheritedFlags() // merges those of the parents
+		cmd.InheritedFlags() // This call merges in the parents' flags.
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			flags = append(flags, "--"+f.Name+":"+f.Value.Type())
 			if f.Shorthand != "" {
@@ -37,8 +37,8 @@ func TestReleased(t *testing.T) {
 			if f.Annotations[cobra.BashCompOneRequiredFlag] != nil {
 				required = append(required, "--"+f.Name)
 			}
-			if _, ok := f.Annotations[cli.NamesKey]; ok {
-				return // its words come from a cluster
+			if _, ok := f.Annotations[cli.KeyFlagAnnotation]; ok {
+				return // The flag's values come from a cluster.
 			}
 			if words, ok := cmd.GetFlagCompletionFunc(f.Name); ok {
 				list, _ := words(cmd, nil, "")
@@ -50,12 +50,12 @@ func TestReleased(t *testing.T) {
 		at := cmd.CommandPath()
 		now = append(now, released.Has(at, flags), released.Needs(at, required), released.Has(at+", number of arguments,", arguments))
 	})
-	now = append(now, exits(t)...)
-	released.Hold(t, "commands", append(now, variables(t)...))
+	now = append(now, exitStatuses(t)...)
+	released.Hold(t, "commands", append(now, clientEnvVars(t)...))
 }
 
-// exits describes the statuses that scripts tell apart.
-func exits(t *testing.T) (all []string) {
+// exitStatuses describes the exit statuses that scripts can distinguish.
+func exitStatuses(t *testing.T) (all []string) {
 	refuses := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
 	defer refuses.Close()
 	for _, of := range []struct{ what, line string }{
@@ -74,8 +74,8 @@ func exits(t *testing.T) (all []string) {
 	return all
 }
 
-// variables lists those that a client command asks for.
-func variables(t *testing.T) (all []string) {
+// clientEnvVars lists the environment variables that a client command reads.
+func clientEnvVars(t *testing.T) (all []string) {
 	s := httptest.NewServer(http.NotFoundHandler())
 	defer s.Close()
 	run(t.Context(), []string{"whoami"}, cli.Streams{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard, Env: func(name string) string {

@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
-// harmless has the last words of the commands that remove nothing. A command with any other name counts as destructive,
-// so a new one has to be put here or on the page.
+// harmless lists the last words of commands that remove nothing. Any other command counts as destructive, so a new
+// command must be added here or to the page.
 var harmless = strings.Fields(`
 	activate add add-client-id add-user allow assume-role attach attached auto-unseal aws ca cancel-deletion
 	checkpoint close connect create deactivate decapsulate decrypt derive-shared-secret describe disable disconnect
@@ -43,7 +43,7 @@ func TestEveryDestructiveCommandIsInTheManual(t *testing.T) {
 			listed = append(listed, strings.Split(cell, "`")...)
 		}
 	}
-	leaves(newRootCommand(cli.SystemStreams()), func(cmd *cobra.Command) {
+	visitRunnable(newRootCommand(cli.SystemStreams()), func(cmd *cobra.Command) {
 		name := strings.TrimPrefix(cmd.CommandPath(), "lockstep ")
 		removes := !slices.Contains(harmless, cmd.Name()) || slices.Contains(despiteTheirNames, name)
 		if removes && !slices.Contains(listed, name) {

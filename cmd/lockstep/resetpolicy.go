@@ -16,7 +16,7 @@ import (
 )
 
 func (a commands) operatorResetKeyPolicy() *cobra.Command {
-	g := &collecting{commands: a}
+	g := &shareCollector{commands: a}
 	cmd := &cobra.Command{
 		Use: "reset-key-policy KEY [SHARE...]", Short: "Give a key that nobody can manage its default policy",
 		Args: cli.Between(1, 33, "KEY"),
@@ -32,8 +32,9 @@ scheduled deletion.
 		Example: `  lockstep operator reset-key-policy alias/payments
   lockstep operator reset-key-policy alias/payments --collect < share.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if cli.HasShare(args[0]) { // It would be sent as the key, and so be written to the audit trail.
-				return cli.Misuse("the first argument is the key, not a key share")
+			// The share would be sent as the key's name, and so be written to the audit trail.
+			if cli.HasShare(args[0]) {
+				return cli.UsageErrorf("the first argument is the key, not a key share")
 			}
 			c, err := a.Connect()
 			if err != nil {
@@ -47,7 +48,7 @@ scheduled deletion.
 			return cli.Call(ctx, a.App, c, (*client.Client).ResetKeyPolicy, r, resetRows)
 		},
 	}
-	return g.flags(cli.Calls(a.WriteFlags(cmd), "ResetKeyPolicy", "SealStatus"))
+	return g.addFlags(cli.Calls(a.WriteFlags(cmd), "ResetKeyPolicy", "SealStatus"))
 }
 
 func resetRows(w io.Writer, answer *kms.ResetKeyPolicyAnswer) {
@@ -62,7 +63,7 @@ func resetRows(w io.Writer, answer *kms.ResetKeyPolicyAnswer) {
 	}
 }
 
-// policyLine returns a policy in one line that is safe to print and can be put on a key again.
+// policyLine returns a policy as a single line that is safe to print and can be set on a key again.
 func policyLine(document string) string {
 	var line bytes.Buffer
 	if json.Compact(&line, []byte(document)) != nil {

@@ -24,7 +24,7 @@ import (
 func (a commands) snapshotRestore() *cobra.Command {
 	var r ceremony.RestoreSnapshotRequest
 	var yes bool
-	g := &collecting{commands: a, yes: &yes}
+	g := &shareCollector{commands: a, yes: &yes}
 	cmd := &cobra.Command{
 		Use: "restore FILE [SHARE...]", Short: "Replace the cluster's state with a backup", Args: cli.AtLeast("FILE"),
 		Long: `Restores a backup into the cluster it came from, or into a fresh one (do not run
@@ -71,7 +71,7 @@ To restore a fresh cluster from another machine, pass its init_token
 	f.BoolVar(&r.Drill, "drill", false, "do everything but the restore: the cluster stays as it is")
 	f.BoolVar(&yes, "yes", false, "do not ask for confirmation, whatever is lost or comes back")
 	f.StringVar((*string)(&r.InitToken), "init-token", "", "the node's init_token, for a fresh cluster (LOCKSTEP_INIT_TOKEN)")
-	return g.flags(cli.Calls(cmd, "StageSnapshot", "RestoreSnapshot"))
+	return g.addFlags(cli.Calls(cmd, "StageSnapshot", "RestoreSnapshot"))
 }
 
 func restoredRows(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {
@@ -81,7 +81,8 @@ func restoredRows(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {
 	}
 	cli.Pairs(w, "CLUSTER", answer.ClusterID, "STATE OF", answer.At.Format(time.RFC3339), "KEYS", fmt.Sprint(answer.Keys), "RESULT", state)
 	if answer.Unreadable > 0 {
-		cli.Row(w, "DAMAGED", numbered(answer.Unreadable, "record")+" that cannot be opened: what is in them is not available")
+		cli.Row(w, "DAMAGED", pluralize(answer.Unreadable,
+			"record")+" that cannot be opened: what is in them is not available")
 	}
 	restoreDifferences(w, answer)
 	if !answer.Restored {
@@ -116,18 +117,18 @@ func restoreDifferences(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {
 	if answer.Restored {
 		lost, back = "LOST", "CAME BACK"
 	}
-	listDifferences(w, back, revivals(answer), answer.Others)
+	listDifferences(w, back, revivedDifferences(answer), answer.Others)
 	listDifferences(w, lost, answer.Lost, answer.OthersLost)
 }
 
-func revivals(answer *ceremony.RestoreSnapshotAnswer) (all []ceremony.Difference) {
+func revivedDifferences(answer *ceremony.RestoreSnapshotAnswer) (all []ceremony.Difference) {
 	for _, one := range answer.Revived {
 		all = append(all, ceremony.Difference(one))
 	}
 	return all
 }
 
-// restore stages a backup and has the cluster put it into place, once a person has agreed.
+// restore stages a backup and, once the user has confirmed, asks the cluster to restore it.
 func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File, r *ceremony.RestoreSnapshotRequest) (
 	answer *ceremony.RestoreSnapshotAnswer, err error) {
 	if r.Stage, r.Parts, err = a.stage(ctx, c, f, r.InitToken); err != nil {
@@ -146,28 +147,32 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		}
 		agreed, err := a.agreeTo(func(w io.Writer) { restoreDifferences(w, answer) }, question)
 		if agreed {
-			r.Agreed = answer.List // The agreement does not cover what changes while somebody reads the list.
+			// The confirmation covers only this list, not changes made while the user was reading it.
+			r.Agreed = answer.List
 			continue
 		}
-		r.Drill = true // A drill forgets what was staged.
+		r.Drill = true // A drill makes the cluster discard the staged backup.
 		_, dropped := c.RestoreSnapshot(ctx, r, client.WaitAll(0))
-		return nil, errors.Join(cmp.Or(err, notAgreed(answer)), dropped)
+		return nil, errors.Join(cmp.Or(err, errNotConfirmed(answer)), dropped)
 	}
 }
 
-// notAgreed is the error of a restore that nobody agreed to.
-func notAgreed(answer *ceremony.RestoreSnapshotAnswer) error {
+// errNotConfirmed returns the error for a restore that the user did not confirm.
+func errNotConfirmed(answer *ceremony.RestoreSnapshotAnswer) error {
 	var why []string
 	if len(answer.Lost) > 0 {
-		why = append(why, "what was made since the backup would be lost ("+summary(answer.Lost, answer.OthersLost)+")")
+		why = append(why, "what was made since the backup would be lost ("+summarizeDifferences(answer.Lost,
+			answer.OthersLost)+")")
 	}
 	if len(answer.Revived) > 0 {
-		why = append(why, "what was taken away since would come back ("+summary(revivals(answer), answer.Others)+")")
+		why = append(why, "what was taken away since would come back ("+summarizeDifferences(revivedDifferences(answer),
+			answer.Others)+")")
 	}
 	return fmt.Errorf("nothing was changed: %s; --drill lists it, --yes agrees to it", strings.Join(why, ", and "))
 }
 
-// stage brings the state of a backup to the cluster, a few parts at a time, and returns its name there.
+// stage uploads the state in a backup to the cluster, a few parts at a time. It returns the name of the stage and the
+// number of parts.
 func (a commands) stage(ctx context.Context, c *client.Client, f *archive.File, initToken kms.SensitiveString) (
 	name string, parts int, err error) {
 	var stage [16]byte
@@ -191,7 +196,7 @@ func (a commands) stage(ctx context.Context, c *client.Client, f *archive.File, 
 		sending.Go(func() error { return c.StageSnapshot(ctx, part) })
 		sent += n
 		if _, ok := a.terminal(); ok && time.Since(told) > 2*time.Second {
-			fmt.Fprintf(a.Err, "%d%% are with the cluster\n", 100*uint64(sent)/f.Manifest.Size)
+			fmt.Fprintf(a.Err, "%d%% uploaded\n", 100*uint64(sent)/f.Manifest.Size)
 			told = time.Now()
 		}
 	}

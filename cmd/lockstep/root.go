@@ -22,13 +22,14 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// ranError is an error of a command that began to run. What fails before is wrong use.
-type ranError struct{ error }
+// runError marks an error from a command that started running. Any earlier failure is a usage error.
+type runError struct{ error }
 
-// Unwrap returns the error inside.
-func (e ranError) Unwrap() error { return e.error }
+// Unwrap returns the wrapped error.
+func (e runError) Unwrap() error { return e.error }
 
-// run runs one command line and returns the exit status: 0 done, 1 refused or failed, 2 wrong use.
+// run runs one command line and returns the exit status: 0 for success, 1 for a refusal or failure, and 2 for a usage
+// error.
 func run(ctx context.Context, args []string, s cli.Streams) int {
 	root := newRootCommand(s)
 	root.SetArgs(args)
@@ -37,10 +38,10 @@ func run(ctx context.Context, args []string, s cli.Streams) int {
 		return 0
 	}
 	if kms.CodeOf(err) == kms.CodeUnauthenticated && s.Env("LOCKSTEP_ACCESS_KEY_ID")+s.Env("LOCKSTEP_SESSION_TOKEN")+s.Env("LOCKSTEP_CLIENT_CERT") == "" && !cmd.Flags().Changed("client-cert") && !cmd.Flags().Changed("credentials") {
-		err = ranError{errors.New("no access key is set: set LOCKSTEP_ACCESS_KEY_ID and LOCKSTEP_SECRET_ACCESS_KEY")}
+		err = runError{errors.New("no access key is set: set LOCKSTEP_ACCESS_KEY_ID and LOCKSTEP_SECRET_ACCESS_KEY")}
 	}
-	last := nonblock.Brief(s.Err) // a node that nobody reads must end, too
-	if cli.IsMisuse(err) || !errors.As(err, new(ranError)) {
+	last := nonblock.Brief(s.Err) // The process must exit even if nothing reads its standard error.
+	if cli.IsUsageError(err) || !errors.As(err, new(runError)) {
 		fmt.Fprintf(last, "lockstep: %s (see '%s --help')\n", cli.OneLine(err), cmd.CommandPath())
 		return 2
 	}
@@ -48,7 +49,7 @@ func run(ctx context.Context, args []string, s cli.Streams) int {
 	return 1
 }
 
-// commands makes the commands of this package.
+// commands has the methods that build this package's commands.
 type commands struct{ *cli.App }
 
 // newRootCommand returns the command tree.
@@ -80,21 +81,21 @@ Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 	root.AddCommand(statuscmd.Commands(c.App)...)
 	root.AddCommand(auditcmd.Command(c.App), migratecmd.Command(c.App), kubecmd.Command(c.App), volumecmd.Command(c.App))
 	c.CompleteKeys(root)
-	markRuns(root, c.Remedy)
+	wrapRunErrors(root, c.WithRemedy)
 	return root
 }
 
-// markRuns makes errors of commands that ran recognizable, and adds what to do about them.
-func markRuns(cmd *cobra.Command, remedy func(error) error) {
+// wrapRunErrors wraps the errors of cmd and its subcommands in runError, and uses remedy to add advice to them.
+func wrapRunErrors(cmd *cobra.Command, remedy func(error) error) {
 	if inner := cmd.RunE; inner != nil {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
 			if err := inner(cmd, args); err != nil {
-				return ranError{remedy(err)}
+				return runError{remedy(err)}
 			}
 			return nil
 		}
 	}
 	for _, child := range cmd.Commands() {
-		markRuns(child, remedy)
+		wrapRunErrors(child, remedy)
 	}
 }

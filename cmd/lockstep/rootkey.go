@@ -12,7 +12,7 @@ import (
 )
 
 func (a commands) operatorRootKey() *cobra.Command {
-	g := &collecting{commands: a}
+	g := &shareCollector{commands: a}
 	cmd := &cobra.Command{
 		Use: "root-access-key [SHARE...]", Short: "Replace the operator account's lost root access key", Args: someShares,
 		Long: `Makes a new access key of the operator account's root with a threshold of the key shares, and no other
@@ -41,5 +41,5 @@ this machine can see while the command runs. The access key is printed this once
 			})
 		},
 	}
-	return g.flags(cli.Calls(cmd, "CreateRootAccessKey", "SealStatus"))
+	return g.addFlags(cli.Calls(cmd, "CreateRootAccessKey", "SealStatus"))
 }

@@ -18,7 +18,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Files come as Windows, editors and openssl save them: text is read all the same, and bytes pass as they are.
+// Files may be in the formats that Windows, editors and openssl save. Text is read correctly in all of them, and binary
+// data is passed on unchanged.
 func TestFilesAsTheyAreSaved(t *testing.T) {
 	n, key := importer(t)
 	env, dir := serve(t, n), t.TempDir()

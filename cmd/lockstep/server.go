@@ -16,10 +16,10 @@ import (
 	"github.com/lockstep-kms/lockstep/server/settings"
 )
 
-// ballastSize is allocated and never touched, so it takes no memory, but the garbage collector counts
-// it: it lets this much garbage pile up before it runs. A node's live heap is a few MiB while it holds
-// few keys, and without ballast the collector ran dozens of times a second under load, for a seventh of
-// all CPU time.
+// ballastSize is the size of an allocation that is never touched. It uses no physical memory, but the garbage collector
+// counts it, and so lets this much garbage accumulate before it runs. A node with few keys has a live heap of only a
+// few MiB. Without the ballast, the collector would run dozens of times a second under load and use a seventh of all
+// CPU time.
 const ballastSize = 32 << 20
 
 func newServerCommand() *cobra.Command {
@@ -77,7 +77,8 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 			}()
 		}
 		hangups := make(chan os.Signal, 1)
-		signal.Notify(hangups, syscall.SIGHUP) // before the node is up: a hangup must not end it
+		// Register before the node starts, so that an early SIGHUP does not kill it.
+		signal.Notify(hangups, syscall.SIGHUP)
 		defer signal.Stop(hangups)
 		ballast := make([]byte, ballastSize)
 		defer runtime.KeepAlive(ballast)
@@ -94,8 +95,8 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 	return cmd
 }
 
-// onStop calls stop for the first signal and hurry for the second; the one after that ends the process as if nobody
-// listened. It returns then, or when the node has ended.
+// onStop calls stop on the first signal and hurry on the second. It then stops catching signals, so that a third kills
+// the process. It also returns when ended is closed.
 func onStop(ended <-chan struct{}, signals chan os.Signal, stop, hurry func()) {
 	for _, then := range []func(){stop, hurry} {
 		select {
@@ -108,12 +109,12 @@ func onStop(ended <-chan struct{}, signals chan os.Signal, stop, hurry func()) {
 	signal.Stop(signals)
 }
 
-// onHangup calls heed for each signal until ctx ends.
-func onHangup(ctx context.Context, hangups <-chan os.Signal, heed func()) {
+// onHangup calls handle for each signal until ctx ends.
+func onHangup(ctx context.Context, hangups <-chan os.Signal, handle func()) {
 	for {
 		select {
 		case <-hangups:
-			heed()
+			handle()
 		case <-ctx.Done():
 			return
 		}

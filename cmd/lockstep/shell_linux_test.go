@@ -32,7 +32,7 @@ func (s *shell) try(script string) (string, error) {
 	return strings.TrimSpace(string(out)), err
 }
 
-// ok runs a script that must succeed and print all of the words; fails runs one that must not succeed.
+// ok runs a script that must succeed and print all of the words. Its counterpart fails runs a script that must fail.
 func (s *shell) ok(script string, words ...string) string {
 	s.t.Helper()
 	return s.expect(true, script, words)

@@ -27,13 +27,13 @@ the newest scheduled backup in it. If several clusters or histories compete ther
 		a.snapshotRelease())
 }
 
-// snapshotAnswer is what the commands show of a file.
+// snapshotAnswer is the summary of a backup file that the snapshot commands print.
 type snapshotAnswer struct {
 	File      string    `json:"file"`
 	ClusterID string    `json:"cluster_id"`
 	Epoch     uint64    `json:"epoch"`
 	Index     uint64    `json:"index"`
-	At        time.Time `json:"at"` // of the last change in it
+	At        time.Time `json:"at"` // time of the last change in the backup
 	Keys      uint64    `json:"keys"`
 	Records   uint64    `json:"records"`
 	Bytes     int64     `json:"bytes"`
@@ -41,12 +41,13 @@ type snapshotAnswer struct {
 	Level     uint32    `json:"level"`
 	Threshold int       `json:"threshold"`
 	Shares    int       `json:"shares"`
-	MadeBy    string    `json:"made_by"` // the node
-	Version   string    `json:"version"` // that the node ran
+	MadeBy    string    `json:"made_by"` // name of the node that made the backup
+	Version   string    `json:"version"` // release that the node ran
 	Verified  bool      `json:"verified"`
 
-	SetID       string `json:"set_id"`       // of the key shares that open it; a rekey shows it as rekey_id
-	SharePrefix string `json:"share_prefix"` // that each of those shares begins with
+	// id of the share set that decrypts the backup; a rekey shows it as rekey_id
+	SetID       string `json:"set_id"`
+	SharePrefix string `json:"share_prefix"` // common prefix of the shares in that set
 }
 
 func (s *snapshotAnswer) rows(w io.Writer) {
@@ -58,7 +59,7 @@ func (s *snapshotAnswer) rows(w io.Writer) {
 	}
 }
 
-// readSnapshot reads what a backup says of itself; verify, whether it is so.
+// readSnapshot reads a backup's manifest. If verify is set, it also checks the whole file.
 func readSnapshot(r io.ReaderAt, size int64, file string, verify bool) (*archive.File, *snapshotAnswer, error) {
 	b, err := archive.Open(r, size)
 	if err == nil && verify {
@@ -131,8 +132,8 @@ func (a commands) showSnapshot(ctx context.Context, at string, verify bool) erro
 	return errors.Join(a.Print(s, s.rows), closeFile())
 }
 
-// numbered is a number of things.
-func numbered(n int, what string) string {
+// pluralize returns n followed by the noun what, with an "s" unless n is 1.
+func pluralize(n int, what string) string {
 	if n != 1 {
 		what += "s"
 	}

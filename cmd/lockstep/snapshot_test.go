@@ -19,8 +19,9 @@ import (
 
 const testBackup = "../../server/backup/archive/testdata/format-1.backup"
 
-// saving answers a backup that ends after some bytes, and what a restore is told.
-func saving(t *testing.T, bytes int, restored ...*ceremony.RestoreSnapshotAnswer) (*node, map[string]string) {
+// snapshotNode starts a fake node that serves a backup cut off after the given number of bytes, and the given responses
+// to restore requests.
+func snapshotNode(t *testing.T, bytes int, restored ...*ceremony.RestoreSnapshotAnswer) (*node, map[string]string) {
 	t.Helper()
 	whole, err := os.ReadFile(testBackup)
 	if err != nil {
@@ -35,7 +36,7 @@ func saving(t *testing.T, bytes int, restored ...*ceremony.RestoreSnapshotAnswer
 }
 
 func TestSnapshotSave(t *testing.T) {
-	_, env := saving(t, 0)
+	_, env := snapshotNode(t, 0)
 	file := filepath.Join(t.TempDir(), "backup")
 	if code, out, problem := lockstep(t, env, "", "operator", "snapshot", "save", file); code != 0 || !strings.Contains(out, "OPENS WITH  2 of 3 key shares") || !strings.Contains(out, "VERIFIED") {
 		t.Fatalf("%d %s %s", code, out, problem)
@@ -55,9 +56,9 @@ func TestSnapshotSave(t *testing.T) {
 	}
 }
 
-// TestHalfABackup has the node go away midway: there is no file then, whole or not.
+// TestHalfABackup checks that no file, complete or partial, is left when the node goes away in the middle of a backup.
 func TestHalfABackup(t *testing.T) {
-	_, env := saving(t, 10)
+	_, env := snapshotNode(t, 10)
 	dir := t.TempDir()
 	code, _, problem := lockstep(t, env, "", "operator", "snapshot", "save", filepath.Join(dir, "backup"))
 	if left, err := os.ReadDir(dir); code != 1 || !strings.Contains(problem, "save again") || err != nil || len(left) != 0 {
@@ -76,7 +77,7 @@ func TestSnapshotRestore(t *testing.T) {
 		return all
 	}
 	t.Run("done", func(t *testing.T) {
-		n, env := saving(t, 0, &ceremony.RestoreSnapshotAnswer{Restored: true, Keys: 3})
+		n, env := snapshotNode(t, 0, &ceremony.RestoreSnapshotAnswer{Restored: true, Keys: 3})
 		env["LOCKSTEP_INIT_TOKEN"] = "the-token"
 		code, out, problem := lockstep(t, env, "one\ntwo\n", "operator", "snapshot", "restore", testBackup)
 		r := asks(n)
@@ -86,20 +87,20 @@ func TestSnapshotRestore(t *testing.T) {
 		}
 	})
 	t.Run("what came back since is refused, and nothing stays behind", func(t *testing.T) {
-		n, env := saving(t, 0, &ceremony.RestoreSnapshotAnswer{Revived: back}, &ceremony.RestoreSnapshotAnswer{})
+		n, env := snapshotNode(t, 0, &ceremony.RestoreSnapshotAnswer{Revived: back}, &ceremony.RestoreSnapshotAnswer{})
 		code, _, problem := lockstep(t, env, "one", "operator", "snapshot", "restore", testBackup)
 		if r := asks(n); code != 1 || !strings.Contains(problem, "key "+testKey+" is enabled again") || len(r) != 2 || r[0].Drill || !r[1].Drill {
 			t.Errorf("%d %s %+v", code, problem, r)
 		}
 	})
 	t.Run("agreed", func(t *testing.T) {
-		n, env := saving(t, 0, &ceremony.RestoreSnapshotAnswer{Restored: true, Revived: back})
+		n, env := snapshotNode(t, 0, &ceremony.RestoreSnapshotAnswer{Restored: true, Revived: back})
 		if code, _, problem := lockstep(t, env, "one", "operator", "snapshot", "restore", testBackup, "--yes"); code != 0 || !asks(n)[0].Revive {
 			t.Errorf("%d %s", code, problem)
 		}
 	})
 	t.Run("a drill", func(t *testing.T) {
-		n, env := saving(t, 0, &ceremony.RestoreSnapshotAnswer{Keys: 3})
+		n, env := snapshotNode(t, 0, &ceremony.RestoreSnapshotAnswer{Keys: 3})
 		code, out, _ := lockstep(t, env, "one", "operator", "snapshot", "restore", testBackup, "--drill")
 		if code != 0 || !strings.Contains(out, "nothing was changed") || !asks(n)[0].Drill {
 			t.Errorf("%d %s", code, out)
@@ -107,7 +108,7 @@ func TestSnapshotRestore(t *testing.T) {
 	})
 }
 
-// TestNewestSnapshot names a directory or a bucket in the place of a file.
+// TestNewestSnapshot passes a directory or a bucket instead of a file.
 func TestNewestSnapshot(t *testing.T) {
 	raw, err := os.ReadFile(testBackup)
 	if err != nil {
@@ -126,7 +127,7 @@ func TestNewestSnapshot(t *testing.T) {
 	}
 	put := func(name archive.Name, content []byte) {
 		t.Helper()
-		for _, p := range []store.Place{store.Directory{Path: dir}, bucket} {
+		for _, p := range []store.Store{store.Directory{Path: dir}, bucket} {
 			if err := p.Put(t.Context(), name.String(), func(w io.Writer) error { _, err := w.Write(content); return err }, func(io.ReaderAt, int64) error { return nil }); err != nil {
 				t.Fatal(err)
 			}

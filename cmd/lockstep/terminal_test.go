@@ -12,10 +12,11 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// evil names a terminal's window, colours it, turns the direction of writing and forges a row.
+// evil sets a terminal's window title, changes the colour, reverses the writing direction and forges a table row.
 const evil = "\x1b]0;title\a\u009b31m\u202eshop\r\nforged  row"
 
-// Whatever text an answer has, a terminal shows all of it and does nothing of what it says.
+// TestTextIsShownNotObeyed checks that any text in a response is displayed in full, and that no control sequence in it
+// reaches the terminal.
 func TestTextIsShownNotObeyed(t *testing.T) {
 	for _, tests := range []map[string]commandTest{generalCommands(), keyCommands(), storeCommands(), identityCommands(), policyCommands(), sessionCommands()} {
 		for name, tt := range tests {
@@ -24,7 +25,7 @@ func TestTextIsShownNotObeyed(t *testing.T) {
 				usual = identityAnswers[tt.op]
 			}
 			if usual == nil {
-				continue // it answers nothing
+				continue // The operation has no response body.
 			}
 			t.Run(name, func(t *testing.T) {
 				answer := withText(reflect.ValueOf(usual), evil).Interface()
@@ -39,10 +40,12 @@ func TestTextIsShownNotObeyed(t *testing.T) {
 				for _, format := range []string{"table", "json"} {
 					_, stdout, stderr := lockstep(t, env, tt.stdin, append(args, "-o", format)...)
 					plain := strings.NewReplacer("\n", "", "\t", "", "\r\n", "").Replace(stdout + stderr)
-					if at := strings.IndexFunc(plain, text.Hidden); at >= 0 && !strings.Contains(stdout, "\x00") { // decrypted bytes are as they are
+					// Decrypted bytes are printed unchanged.
+					if at := strings.IndexFunc(plain, text.Hidden); at >= 0 && !strings.Contains(stdout, "\x00") {
 						t.Errorf("%s: %q", format, stdout+stderr)
 					}
-					document := strings.Contains(name, "policy") || strings.HasPrefix(name, "version get") // which has lines
+					// A document may have several lines.
+					document := strings.Contains(name, "policy") || strings.HasPrefix(name, "version get")
 					if strings.Contains(stdout, "\nforged") && !document {
 						t.Errorf("%s has a forged row: %q", format, stdout)
 					}
@@ -55,7 +58,7 @@ func TestTextIsShownNotObeyed(t *testing.T) {
 	}
 }
 
-// withText returns a copy of v with s in every text but markers, which would be asked for again.
+// withText returns a copy of v with s in every string except pagination markers, which would trigger another request.
 func withText(v reflect.Value, s string) reflect.Value {
 	out := reflect.New(v.Type()).Elem()
 	out.Set(v)

@@ -9,7 +9,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// TestUnitsOfPluginAndVolumes holds the units to the command line and to systemd, and the static pod to the plugin's unit.
+// TestUnitsOfPluginAndVolumes checks the units against the command line and systemd, and the static pod against the
+// plugin's unit.
 func TestUnitsOfPluginAndVolumes(t *testing.T) {
 	read := func(name string) string {
 		raw, err := os.ReadFile("../../deploy/" + name)
@@ -22,7 +23,7 @@ func TestUnitsOfPluginAndVolumes(t *testing.T) {
 	for name, want := range map[string]int{"lockstep-kubernetes.service": 1, "lockstep-volume@.service": 2} {
 		lines := regexp.MustCompile(`(?m)^Exec\w+=/usr/local/bin/lockstep (.*)`).FindAllStringSubmatch(read(name), -1)
 		for _, line := range lines {
-			if err := typed(line[1], true); err != nil {
+			if err := validateCommandLine(line[1], true); err != nil {
 				t.Errorf("%s: %v", line[0], err)
 			}
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// An algorithm that is not given is the key's only one.
+// TestAlgorithmsAreChosen checks that the algorithm defaults to the key's only algorithm.
 func TestAlgorithmsAreChosen(t *testing.T) {
 	sign := func(key kms.KeyMetadata, args ...string) (*node, int, string) {
 		key.ARN = testARN
@@ -58,7 +58,7 @@ func TestAlgorithmsAreChosen(t *testing.T) {
 	}
 }
 
-// A signature or MAC that is not right is exit status 1 and prints nothing.
+// TestWrongProofs checks that an invalid signature or MAC gives exit status 1 and nothing on standard output.
 func TestWrongProofs(t *testing.T) {
 	n := &node{refuse: map[*kms.Operation]error{kms.OpVerify: kms.Errorf(kms.CodeInvalidSignature, "It is wrong."), kms.OpVerifyMac: kms.Errorf(kms.CodeInvalidMac, "It is wrong.")}}
 	env := serve(t, n)
@@ -70,7 +70,7 @@ func TestWrongProofs(t *testing.T) {
 	}
 }
 
-// A dry run that would succeed is done, and does not say that anything was.
+// TestDryRun checks that a dry run that would succeed counts as a success, and does not claim that anything was done.
 func TestDryRun(t *testing.T) {
 	would := kms.Errorf(kms.CodeDryRun, "It would succeed.")
 	n := &node{refuse: map[*kms.Operation]error{kms.OpEncrypt: would, kms.OpDecrypt: would, kms.OpSign: would, kms.OpRevokeGrant: would}}
@@ -91,7 +91,7 @@ func TestDryRun(t *testing.T) {
 	}
 }
 
-// The table shows what there is, and nothing that there is not.
+// TestDescribeShowsEverything checks that the table shows all fields that are set, and no others.
 func TestDescribeShowsEverything(t *testing.T) {
 	n := &node{answers: map[*kms.Operation]any{kms.OpDescribeKey: &kms.KeyAnswer{Key: kms.KeyMetadata{KeyID: "mrk-1", ARN: testARN, KeyState: kms.StatePendingReplicaDeletion,
 		KeySpec: kms.RSA2048, KeyUsage: kms.SignVerify, Origin: kms.OriginExternal, KeyManager: kms.ManagerAWS, CreatedAt: testTime,
@@ -115,7 +115,7 @@ func TestDescribeShowsEverything(t *testing.T) {
 	}
 }
 
-// A key that was never used says so.
+// TestLastUsageOfAnUnusedKey checks the output for a key that was never used.
 func TestLastUsageOfAnUnusedKey(t *testing.T) {
 	n := &node{answers: map[*kms.Operation]any{kms.OpGetKeyLastUsage: &kms.KeyLastUsageAnswer{KeyID: testARN, TrackingStartDate: testTime}}}
 	if code, stdout, _ := lockstep(t, serve(t, n), "", "key", "last-usage", "k"); code != 0 || !strings.Contains(stdout, "LAST USE       none\n") || strings.Contains(stdout, "CALLER") {
@@ -123,7 +123,7 @@ func TestLastUsageOfAnUnusedKey(t *testing.T) {
 	}
 }
 
-// A private key given by mistake does not leave the machine.
+// TestDeriveSendsNoPrivateKey checks that a private key given by mistake does not leave the machine.
 func TestDeriveSendsNoPrivateKey(t *testing.T) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -142,7 +142,7 @@ func TestDeriveSendsNoPrivateKey(t *testing.T) {
 	}
 }
 
-// A share that is encrypted is printed as the file that it is, with whom it is for.
+// TestEncryptedShares checks that an encrypted share is printed verbatim as a file, together with its recipient.
 func TestEncryptedShares(t *testing.T) {
 	const file = "-----BEGIN AGE ENCRYPTED FILE-----\nYWdlLWVuY3J5cHRpb24ub3JnL3Yx\n-----END AGE ENCRYPTED FILE-----\n"
 	n := &node{answers: map[*kms.Operation]any{
@@ -163,7 +163,7 @@ func TestEncryptedShares(t *testing.T) {
 	}
 }
 
-// A new root access key needs shares and no identity.
+// TestRootAccessKey checks that creating a root access key needs key shares but no credentials.
 func TestRootAccessKey(t *testing.T) {
 	n := &node{need: 2}
 	env := serve(t, n)

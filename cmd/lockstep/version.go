@@ -12,15 +12,16 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
-// buildInfo is what 'lockstep version' says.
+// buildInfo is the output of 'lockstep version'.
 type buildInfo struct {
 	Version  string `json:"version"`
 	Commit   string `json:"commit"`
-	Modified bool   `json:"modified"` // built from a checkout with changes
+	Modified bool   `json:"modified"` // built from a checkout with uncommitted changes
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
-	FIPS     bool   `json:"fips"`        // the FIPS 140-3 mode is on
-	Module   string `json:"fips_module"` // version of the FIPS 140-3 module inside; "latest" is that of Go, which is not certified
+	FIPS     bool   `json:"fips"` // FIPS 140-3 mode is on
+	// version of the linked FIPS 140-3 module; "latest" is Go's uncertified current module
+	Module string `json:"fips_module"`
 }
 
 func currentBuild() buildInfo {
@@ -56,7 +57,7 @@ func newVersionCommand() *cobra.Command {
 			case "table":
 				return printBuild(out, b)
 			default:
-				return cli.Misuse("--output is table or json, not %q", output)
+				return cli.UsageErrorf("--output is table or json, not %q", output)
 			}
 		},
 	}

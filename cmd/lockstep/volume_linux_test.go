@@ -12,7 +12,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// volumeRig has the key and the credentials of docs/integrations/volumes.md, and an image file, disk. None of these tests needs dm-crypt.
+// volumeRig has the key and the credentials of docs/integrations/volumes.md, and an image file, disk. None of these
+// tests needs dm-crypt.
 type volumeRig struct {
 	*shell
 	node *servicetest.Node
@@ -25,13 +26,13 @@ func newVolumeRig(t *testing.T) *volumeRig {
 	server := httptest.NewServer(handler(&node{}, r.node.Service))
 	t.Cleanup(server.Close)
 	r.shell = newShell(t, server.URL, cluster.Root.AccessKeyID, cluster.Root.Secret, "cryptsetup", "jq", "openssl")
-	r.follow("user create")
+	r.runDocBlock("user create")
 	r.ok("truncate -s 20M disk; lockstep volume format disk --key alias/db --name db --credentials credentials")
 	return r
 }
 
-// follow runs the block of docs/integrations/volumes.md that has a text.
-func (r *volumeRig) follow(text string) {
+// runDocBlock runs the code block of docs/integrations/volumes.md that contains text.
+func (r *volumeRig) runDocBlock(text string) {
 	r.t.Helper()
 	page, err := os.ReadFile("../../docs/integrations/volumes.md")
 	for block := range strings.SplitSeq(strings.ReplaceAll(string(page), "/dev/sdb", "disk"), "```") {
@@ -43,7 +44,8 @@ func (r *volumeRig) follow(text string) {
 	r.t.Fatalf("the page has no commands with %q: %v", text, err)
 }
 
-// intercepted returns a rotation in which script runs before each call of cryptsetup. There $real is the program, and $PPID is lockstep.
+// intercepted returns a rotation command in which script runs before each call of cryptsetup. In script, $real is the
+// real cryptsetup and $PPID is lockstep.
 func (r *volumeRig) intercepted(script string) string {
 	r.write("script", "#!/bin/sh\n"+script+"\nexec $real \"$@\"\n")
 	return `install -D script bin/cryptsetup; real=$(command -v cryptsetup) PATH=$PWD/bin:$PATH lockstep volume rotate disk`
@@ -62,9 +64,9 @@ func TestVolumeLifecycle(t *testing.T) {
 	if !strings.Contains(string(r.node.Lines()), `"lockstep:volume":"`+uuid) {
 		t.Error("the audit trail does not name the volume")
 	}
-	r.follow("recovery.key")
-	r.follow("volume rotate")
-	r.follow("luksHeaderBackup")
+	r.runDocBlock("recovery.key")
+	r.runDocBlock("volume rotate")
+	r.runDocBlock("luksHeaderBackup")
 	r.ok("dd if=/dev/zero of=disk bs=1M count=1 conv=notrunc; cryptsetup -q luksHeaderRestore disk --header-backup-file db-*.header")
 
 	r.ok("lockstep key create --alias alias/next; lockstep key disable alias/db")
@@ -121,7 +123,7 @@ func TestVolumeRotationRemovesOnlyWhatIsReplaced(t *testing.T) {
 	r.fails(r.intercepted(`[ $1 != luksAddKey ] || exit 1`), "did not finish")
 	r.fails(r.intercepted(`[ $1 != luksAddKey ] || exit 1`))
 	r.ok(volumeCounts, "slots=1 tokens=2.")
-	r.follow("recovery.key") // takes the slot that was planned
+	r.runDocBlock("recovery.key") // This takes the slot that the rotation had planned to use.
 	r.ok(r.intercepted(`[ $1 != luksAddKey ] || PATH=${PATH#*:} lockstep volume rotate disk > second 2>&1`))
 	r.ok("cat second;"+volumeRecovers+";"+volumeCounts, "being rotated", "slots=2 tokens=1.")
 
@@ -129,11 +131,12 @@ func TestVolumeRotationRemovesOnlyWhatIsReplaced(t *testing.T) {
 	r.ok(volumeOpens)
 }
 
-// With a token that works, cryptsetup accepts any passphrase unless it is told to leave tokens alone.
+// TestVolumeRotationBesideAKeyringToken covers a volume with a working keyring token. With such a token, cryptsetup
+// accepts any passphrase unless it is told to ignore tokens.
 func TestVolumeRotationBesideAKeyringToken(t *testing.T) {
 	r := newVolumeRig(t)
 	r.fails(r.intercepted(`[ $1 != luksAddKey ] || exit 1`), "did not finish")
-	r.follow("recovery.key") // takes the slot that was planned
+	r.runDocBlock("recovery.key") // This takes the slot that the rotation had planned to use.
 	// The session keyring ends with the script.
 	r.write("beside", `keyctl padd user recovery @s < recovery.key
 		cryptsetup token add disk --key-description recovery --key-slot 1
@@ -146,7 +149,8 @@ func TestVolumeRotationBesideAKeyringToken(t *testing.T) {
 	r.ok(volumeRecovers+";"+volumeOpens+";"+volumeCounts, "slots=2 tokens=2.")
 }
 
-// An operator turns the slot that an interrupted rotation left into a recovery key. Its token still lists it.
+// TestVolumeRotationKeepsAChangedSlot has an operator turn the slot left by an interrupted rotation into a recovery
+// key. The token still lists that slot.
 func TestVolumeRotationKeepsAChangedSlot(t *testing.T) {
 	r := newVolumeRig(t)
 	r.fails(r.intercepted(`[ $1 != luksKillSlot ] || exit 1`), "did not finish")

@@ -1,11 +1,11 @@
-// Command encrypt-file encrypts files of any size: the cluster gives a data key, and the file is encrypted here.
+// Command encrypt-file encrypts files of any size. The cluster generates a data key, and the file is encrypted locally.
 //
 //	encrypt-file encrypt < backup.tar > backup.tar.encrypted
 //	encrypt-file decrypt < backup.tar.encrypted > backup.tar
 //
-// The encrypted file begins with the length of the encrypted data key (2 bytes) and that key. The content follows in parts of 64 KiB, each
-// sealed with AES-256-GCM. A data key is used for one file only, so the number of the part can be the nonce. The nonce of the last part has
-// a flag, so that a truncated file fails to decrypt.
+// The encrypted file starts with the length of the encrypted data key (2 bytes), followed by that key. The content
+// follows in parts of 64 KiB, each encrypted with AES-256-GCM. A data key is used for only one file, so the part number
+// can serve as the nonce. The nonce of the last part has a flag, so that a truncated file fails to decrypt.
 package main
 
 import (
@@ -94,7 +94,7 @@ func decrypt(c *client.Client, in io.Reader, out io.Writer) error {
 	})
 }
 
-// parts calls do for each part of a file, with its nonce: the number of the part, and 1 in the last one.
+// parts calls do for each part of a file. The nonce holds the part number, and its last byte is 1 for the final part.
 func parts(key []byte, in io.Reader, size int, do func(gcm cipher.AEAD, nonce, text []byte) error) error {
 	block, err := aes.NewCipher(key)
 	if err != nil {

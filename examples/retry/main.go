@@ -1,4 +1,4 @@
-// Command retry makes a key for a customer, once, however often it is run and whichever node fails.
+// Command retry creates a key for a customer exactly once, even if the command is run again or a node fails.
 //
 // The client fails over by itself, but cannot tell that a crashed program is being rerun. To cover that case, give the
 // change an idempotency key. For ten minutes, repeating the key returns the original result.
@@ -28,7 +28,7 @@ func main() {
 	made, err := c.CreateKey(context.Background(), &kms.CreateKeyRequest{Description: "customer 17"},
 		client.IdempotencyKey("key-of-customer-17"), client.WithMeta(&meta))
 	if err != nil {
-		log.Fatal(err) // kms.CodeOf(err) says whether it makes sense to try again
+		log.Fatal(err) // kms.CodeOf(err) shows whether a retry makes sense.
 	}
 	fmt.Println(made.Key.KeyID)
 	log.Printf("after %d attempts", meta.Attempts)

@@ -1,16 +1,16 @@
-// Package level says what each release adds to what a cluster stores and its nodes send each other, and whether it may be
-// used yet.
+// Package level records what each release adds to the data that a cluster stores and that its nodes exchange, and
+// whether an addition may be used yet.
 //
-// A node stops at a record of a kind that it does not know, and refuses a record or token with a field that it does not
-// know. So the nodes of two releases can be one cluster only while nobody writes what the older one lacks. Every addition
-// has a level, in the table of this package. The cluster takes a level once all its members know it; see
-// server/cluster/DESIGN.md. Whoever writes something new asks Allow first, before anything is written:
+// A node stops at a record of an unknown kind, and refuses a record or token with an unknown field. Nodes of two
+// releases can therefore form one cluster only as long as no node writes data that the older release lacks. Every
+// addition has a format level in this package's table. The cluster takes a level once all its members support it (see
+// server/cluster/DESIGN.md). Code that writes a new format must call Allow first:
 //
 //	if err := level.Allow(state, level.SessionTags); err != nil {
-//		return err // says which nodes are in the way, and what to do
+//	    return err // says which nodes block the level, and what to do
 //	}
 //
-// What was allowed once is allowed for ever: a level never falls.
+// The level never decreases, so a feature that was allowed once stays allowed.
 package level
 
 import (
@@ -28,32 +28,33 @@ import (
 // Newest is the highest level that this release knows.
 const Newest = fsm.NewestLevel
 
-// Feature is an addition as its users know it, and what of it nodes of an earlier level do not know. A member of a list
-// is named as in the source: package, type and field.
+// Feature is a user-visible addition, with lists of its parts that nodes of an earlier level do not know. List entries
+// are named as in the source code: package, type and field.
 type Feature struct {
-	Name  string // begins a sentence and takes a plural verb: "Session tags"
+	Name  string // starts a sentence and takes a plural verb, such as "Session tags"
 	Level uint32
 
 	Records  []fsm.Kind        // kinds of records
 	Commands []fsm.CommandKind // kinds of commands
-	Fields   []string          // of records, the seal configuration and tokens: "kms.Identity.Tags"
-	Values   []string          // of these, that an older node cannot use or heed: "key spec RSA_2048", "setting revocation_bound"
-	Schemas  []string          // versions of what had one: "kms.Key 2"
-	Calls    []string          // between nodes: "replica.level"
-	Digest   []string          // elements of the digest of the state
+	Fields   []string          // fields of records, the seal configuration and tokens, such as "kms.Identity.Tags"
+	// field values that an older node cannot use or honor, such as "key spec RSA_2048" or "setting revocation_bound"
+	Values  []string
+	Schemas []string // new versions of existing schemas, such as "kms.Key 2"
+	Calls   []string // RPC methods between nodes, such as "replica.level"
+	Digest  []string // elements of the digest of the state
 }
 
-// State is the replicated state as a node has it: an fsm.View, or what stands for one.
+// State is a node's view of the replicated state: an fsm.View or an equivalent.
 type State interface {
 	Level() uint32
 	Ascend(kind fsm.Kind, from fsm.ID, visit func(fsm.ID, fsm.Record) bool)
 }
 
-// Taken reports whether f may be written and sent. It takes no lock and costs next to nothing.
+// Taken reports whether f may be written and sent. It takes no lock and is very cheap.
 func Taken(s State, f *Feature) bool { return s.Level() >= f.Level }
 
-// Allow returns nil when f may be written and sent, and else a CodeLevelNotTaken that says what is in the way. Ask before
-// anything of a request is written.
+// Allow returns nil if f may be written and sent. Otherwise it returns a CodeLevelNotTaken error that says what blocks
+// the level. Call it before a request writes anything.
 func Allow(s State, f *Feature) error {
 	if Taken(s, f) {
 		return nil
@@ -70,8 +71,8 @@ func Allow(s State, f *Feature) error {
 		"'lockstep operator level' says when it will be taken; 'lockstep operator level take' takes it now.", f.Name, f.Level)
 }
 
-// AllowWrites is Allow for the kinds of records that a transaction writes. Proposals pass it, so that a kind that its
-// writer forgot to ask for stops no older node.
+// AllowWrites is like Allow, for the kinds of records that a transaction writes. Every proposal goes through it, so
+// that a missing call of Allow cannot stop an older node.
 func AllowWrites(s State, t *fsm.Txn) error {
 	for i := range t.Writes {
 		if f := byKind[t.Writes[i].Kind]; f != nil && !Taken(s, f) {
@@ -81,7 +82,7 @@ func AllowWrites(s State, t *fsm.Txn) error {
 	return nil
 }
 
-// byKind is the features by the kinds of records that they add; nil for the kinds of the first release.
+// byKind maps each record kind to the feature that added it. The kinds of the first release map to nil.
 var byKind = func() (all [256]*Feature) {
 	for _, f := range Table {
 		for _, kind := range f.Records {
@@ -91,7 +92,7 @@ var byKind = func() (all [256]*Feature) {
 	return all
 }()
 
-// Node is a node as its record tells of it.
+// Node holds the fields of a node record that concern levels.
 type Node struct {
 	Name    string `cbor:"1,keyasint"`
 	Version string `cbor:"6,keyasint"`
@@ -102,7 +103,8 @@ type Node struct {
 // String says which release the node runs.
 func (n Node) String() string { return fmt.Sprintf("%s runs %s", n.Name, Release(n.Version, n.Level)) }
 
-// Release names a release by its version and the level that it knows: releases are counted as levels are.
+// Release formats the name of a release from its version and the level that it supports. Releases and levels use the
+// same numbers.
 func Release(version string, level uint32) string {
 	if version == "" {
 		return fmt.Sprintf("release %d", max(level, fsm.FirstLevel))
@@ -110,7 +112,7 @@ func Release(version string, level uint32) string {
 	return fmt.Sprintf("release %d (%s)", max(level, fsm.FirstLevel), version)
 }
 
-// Behind returns the nodes that last ran a release that does not know the level, by name. Removed ones do not count.
+// Behind returns the nodes whose last known release does not support the level, sorted by name. It skips removed nodes.
 func Behind(s State, level uint32) (behind []Node) {
 	s.Ascend(fsm.KindNode, "", func(id fsm.ID, r fsm.Record) bool {
 		var n Node
@@ -123,7 +125,7 @@ func Behind(s State, level uint32) (behind []Node) {
 	return behind
 }
 
-// GoingBack says to which release a node may return when the cluster has taken a level, or why to none.
+// GoingBack describes the release to which nodes can be rolled back at the level taken, or why no rollback is possible.
 func GoingBack(taken uint32) string {
 	if taken < Newest {
 		return fmt.Sprintf("every node can return to release %d, until level %d is taken", taken, taken+1)

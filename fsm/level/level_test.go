@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// state is a level and the records of nodes.
+// state is a fake state with a format level and node records.
 type state struct {
 	level uint32
 	nodes []Node
@@ -26,7 +26,7 @@ type state struct {
 func (s state) Level() uint32 { return s.level }
 
 func (s state) Ascend(kind fsm.Kind, _ fsm.ID, visit func(fsm.ID, fsm.Record) bool) {
-	visit("*", fsm.Record{Body: []byte{0xa1, 0, 2}}) // no node's
+	visit("*", fsm.Record{Body: []byte{0xa1, 0, 2}}) // not a node's record
 	for _, n := range s.nodes {
 		body, err := cbor.Marshal(n)
 		if err != nil || kind != fsm.KindNode || !visit(fsm.ID(n.Name), fsm.Record{Body: body}) {
@@ -40,7 +40,7 @@ func TestAllow(t *testing.T) {
 	old := Node{Name: "node-2", Version: "v0.9", Level: 1}
 	for name, c := range map[string]struct {
 		state state
-		says  []string // nothing: it is allowed
+		says  []string // expected in the error; empty if allowed
 	}{
 		"taken":         {state{level: 2}, nil},
 		"taken, higher": {state{level: 3, nodes: []Node{old}}, nil},
@@ -67,7 +67,7 @@ func TestAllowWrites(t *testing.T) {
 	if err := AllowWrites(state{level: 1}, txn); err != nil {
 		t.Error(err)
 	}
-	later := fsm.Write{Kind: fsm.KindLevel, ID: "no level"} // the only kind of level 2 that there always is
+	later := fsm.Write{Kind: fsm.KindLevel, ID: "no level"} // This is the only kind of level 2 that always exists.
 	txn.Writes = append(txn.Writes, later)
 	if err := AllowWrites(state{level: 1}, txn); kms.CodeOf(err) != kms.CodeLevelNotTaken {
 		t.Errorf("a kind of level 2 in a state of level 1: %v", err)
@@ -77,8 +77,8 @@ func TestAllowWrites(t *testing.T) {
 	}
 }
 
-// TestTable holds the table to the state machine: a kind of record is of the first release or has a level, and no level is
-// missing or above the newest.
+// TestTable checks the table against the state machine: every record kind is from the first release or has a level, and
+// no level is missing or above the newest.
 func TestTable(t *testing.T) {
 	levels := map[uint32]bool{fsm.FirstLevel: true}
 	for _, f := range Table {
@@ -104,7 +104,8 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// Kinds of records are held back by AllowWrites; whoever writes anything else that is new has to ask.
+// TestEveryFeatureIsAskedFor checks that writers check the level for each feature. AllowWrites blocks new record kinds,
+// but code that writes anything else that is new must check for itself.
 func TestEveryFeatureIsAskedFor(t *testing.T) {
 	table, err := os.ReadFile("table.go")
 	if err != nil {
@@ -114,7 +115,7 @@ func TestEveryFeatureIsAskedFor(t *testing.T) {
 	if err != nil || len(files) < 50 {
 		t.Fatal(len(files), err)
 	}
-	files = append(files, "../../server/cluster/members.go") // writes the records of nodes
+	files = append(files, "../../server/cluster/members.go") // This file writes the node records.
 	var writers []byte
 	for _, file := range files {
 		source, err := os.ReadFile(file)
@@ -132,7 +133,7 @@ func TestEveryFeatureIsAskedFor(t *testing.T) {
 	}
 }
 
-// Operators find in docs/deploy/upgrades.md what each level adds.
+// TestPageOfUpgrades checks that docs/deploy/upgrades.md says what each level adds.
 func TestPageOfUpgrades(t *testing.T) {
 	page, err := os.ReadFile("../../docs/deploy/upgrades.md")
 	if err != nil {

@@ -20,28 +20,29 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// awsRefusals are the exceptions that the checker tells apart. A signature can also be refused because a clock is off.
+// awsRefusals maps the AWS exceptions that the checker distinguishes to error codes. Signature errors are not listed,
+// because a wrong clock can cause them too.
 var awsRefusals = map[string]kms.Code{
 	"NotFoundException": kms.CodeNotFound, "DisabledException": kms.CodeKeyDisabled,
 	"AccessDeniedException": kms.CodeAccessDenied, "InvalidCiphertextException": kms.CodeInvalidCiphertext,
-	"KMSInternalException": kms.CodeInternal, // users change nothing at this door, so no outcome is unknown
+	"KMSInternalException": kms.CodeInternal, // The users make no changes through this door, so no outcome is unknown.
 }
 
-// code is the refusal as the REST door would name it, as far as the checker cares.
+// code returns the error code that the REST door would use, as far as the checker needs it.
 func (a AWSAnswer) code() kms.Code {
-	if strings.Contains(a.Message, "audit record") { // AWS has no exception for that
+	if strings.Contains(a.Message, "audit record") { // AWS has no exception for a blocked audit trail.
 		return kms.CodeAuditBlocked
 	}
 	return cmp.Or(awsRefusals[a.Error], kms.CodeUnavailable)
 }
 
-// callAWS makes one call at the AWS door.
+// callAWS makes one call to the AWS door.
 func (r *run) callAWS(ctx context.Context, n *node, who *identity, operation string, request AWSMessage) (AWSMessage, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	c, own := r.world.(AWSClient)
 	if !own {
-		c = signed{r.http}
+		c = signingClient{r.http}
 	}
 	begin := r.now()
 	a, err := c.CallAWS(ctx, AWSCall{Endpoint: n.api, CAFile: filepath.Join(r.certs, transport.CACertFile),
@@ -49,17 +50,17 @@ func (r *run) callAWS(ctx context.Context, n *node, who *identity, operation str
 	if err == nil && a.Error != "" {
 		err = kms.Errorf(a.code(), "%s: %s", a.Error, a.Message)
 	}
-	if r.answered(n, begin, a.RequestID, err); err == nil {
+	if r.recordResponse(n, begin, a.RequestID, err); err == nil {
 		r.count("call done-at-AWS-door")
 	}
 	return a.AWSMessage, err
 }
 
-// signed is the least AWSClient: HTTP, and the signer of AWS's SDK.
-type signed struct{ *http.Client }
+// signingClient is a minimal AWSClient, built from net/http and the AWS SDK's signer.
+type signingClient struct{ *http.Client }
 
 // CallAWS implements AWSClient.
-func (s signed) CallAWS(ctx context.Context, c AWSCall) (AWSAnswer, error) {
+func (s signingClient) CallAWS(ctx context.Context, c AWSCall) (AWSAnswer, error) {
 	body, err := json.Marshal(c.Request)
 	if err != nil {
 		return AWSAnswer{}, err

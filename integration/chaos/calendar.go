@@ -7,38 +7,40 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 )
 
-// calendar is the time that a right clock shows, counted from the beginning of the run.
+// calendar returns the time that a correct clock would show, counted from the start of the run.
 func (r *run) calendar() time.Duration { return r.now() + r.skipped }
 
-// daysPass lets so many days go by in a cluster that is whole and idle. Playing them would take hours, so all clocks
-// are moved, those that count from boot too.
+// daysPass lets the given number of days pass in a healthy, idle cluster. Simulating them would take hours, so it
+// advances all clocks instead, including the boot clocks.
 func daysPass(r *run, _ *node, days int) error {
 	world, can := r.world.(Simulation)
 	if !can || !r.levelTaken(ThisRelease) {
 		return errSkip
 	}
-	return r.pausing(func() error {
-		if err := errors.Join(r.mend(), r.until("reviewing", r.review), r.rescue(r.nodes...)); err != nil {
+	return r.withUsersPaused(func() error {
+		if err := errors.Join(r.healAll(), r.until("reviewing", r.cancelRevivedDeletions),
+			r.copySavedStates(r.nodes...)); err != nil {
 			return err
 		}
 		world.Skip(time.Duration(days) * day)
 		r.skipped += time.Duration(days) * day
-		r.note(func(h *check.History) { h.Waits = append(h.Waits, r.calendar()) })
+		r.withLock(func(h *check.History) { h.Waits = append(h.Waits, r.calendar()) })
 		return nil
 	})
 }
 
-// daysOff switches all machines off for so many days. Nothing runs meanwhile, so the simulation really waits.
+// daysOff switches all machines off for the given number of days. Nothing runs in the meantime, so the simulation can
+// actually sleep through them.
 func daysOff(r *run, _ *node, days int) error {
 	if _, can := r.world.(Simulation); !can || !r.levelTaken(ThisRelease) {
 		return errSkip
 	}
-	return r.pausing(func() error {
+	return r.withUsersPaused(func() error {
 		if err := errors.Join(r.repair(), r.halt(pick(r.rng, Stop, PowerCut), r.members()...)); err != nil {
 			return err
 		}
 		r.sleep(time.Duration(days) * day)
-		return errors.Join(r.rescue(r.nodes...), r.mend())
+		return errors.Join(r.copySavedStates(r.nodes...), r.healAll())
 	})
 }
 
@@ -50,7 +52,8 @@ func (r *run) sleep(d time.Duration) {
 	r.startWatching()
 }
 
-// jumpClocks sets all wall clocks off by so many hours, as a bad time server does. Only repairClocks ends that.
+// jumpClocks offsets all wall clocks by the given number of hours, as a bad time server would. Only repairClocks undoes
+// that.
 func jumpClocks(r *run, _ *node, hours int) error {
 	if !r.levelTaken(ThisRelease) {
 		return errSkip

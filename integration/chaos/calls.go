@@ -15,9 +15,9 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-const timeout = 5 * time.Second // of one call
+const timeout = 5 * time.Second // timeout of one call
 
-// identity is an access key, with a client for each node. The clients repeat nothing by themselves.
+// identity is an access key, with a client for each node. The clients never retry by themselves.
 type identity struct {
 	id, secret string
 	clients    []*client.Client
@@ -36,19 +36,19 @@ func (r *run) identity(id, secret string) *identity {
 func (r *run) connect(n *node, id, secret string) *client.Client {
 	c, err := client.New(client.Config{Addrs: []string{n.api}, AccessKeyID: id, SecretAccessKey: secret, HTTP: r.http, Attempts: 1, Timeout: timeout})
 	if err != nil {
-		panic(err) // the world's address is no URL
+		panic(err) // The world's address is not a URL.
 	}
 	return c
 }
 
-// anyWell picks a node as a load balancer does, by what its health last said.
-func (r *run) anyWell(rng *mathrand.Rand) *node {
+// pickHealthyNode picks a node as a load balancer would, based on the node's last health report.
+func (r *run) pickHealthyNode(rng *mathrand.Rand) *node {
 	all := r.members()
 	rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all[max(0, slices.IndexFunc(all, func(n *node) bool { h := n.health.Load(); return h != nil && h.CanWrite }))]
 }
 
-// codeOf is the code of a node's refusal, or "".
+// codeOf returns the code of a node's error response, or "".
 func codeOf(err error) kms.Code {
 	if e, ok := errors.AsType[*kms.Error](err); ok {
 		return e.Code
@@ -56,7 +56,8 @@ func codeOf(err error) kms.Code {
 	return ""
 }
 
-// outcome sorts what a caller is told. Every error that is not named says that nothing happened and nothing will: the cluster is held to that.
+// outcome classifies the result of a call. Any error code that is not listed promises that the call had no effect and
+// never will, and the checker holds the cluster to that.
 func outcome(err error) check.Outcome {
 	if err == nil {
 		return check.Done
@@ -73,22 +74,24 @@ func outcome(err error) check.Outcome {
 	return check.Failed
 }
 
-// final reports whether a call succeeded, or was refused for a reason that waiting does not change.
-func final(err error) bool {
+// isFinal reports whether a call succeeded, or was rejected for a reason that a retry would not change.
+func isFinal(err error) bool {
 	return err == nil || outcome(err) == check.Refused || codeOf(err) == kms.CodeInvalidState
 }
 
-// onlyToKnownCallers are the failures that cannot come before authentication.
-var onlyToKnownCallers = []kms.Code{kms.CodeOutcomeUnknown, kms.CodeNoQuorum, kms.CodeConflict, kms.CodeLimitExceeded}
+// postAuthCodes lists the error codes that can occur only after authentication.
+var postAuthCodes = []kms.Code{kms.CodeOutcomeUnknown, kms.CodeNoQuorum, kms.CodeConflict, kms.CodeLimitExceeded}
 
-// answered notes how a call ended. The audit trail must show every answer of a node, except the one that says that it cannot.
-func (r *run) answered(n *node, begin time.Duration, requestID string, err error) {
+// recordResponse records how a call ended. The audit trail must contain every response from a node, except the response
+// that says that auditing is blocked.
+func (r *run) recordResponse(n *node, begin time.Duration, requestID string, err error) {
 	if err != nil {
-		r.say("%s, asked at %.4f: %v", n.name, begin.Seconds(), err)
+		r.tracef("%s, asked at %.4f: %v", n.name, begin.Seconds(), err)
 	}
 	how, code := outcome(err), codeOf(err)
-	known := how == check.Done || how == check.Refused && code != kms.CodeUnauthenticated || slices.Contains(onlyToKnownCallers, code)
-	r.note(func(h *check.History) {
+	known := how == check.Done || how == check.Refused && code != kms.CodeUnauthenticated ||
+		slices.Contains(postAuthCodes, code)
+	r.withLock(func(h *check.History) {
 		if code == kms.CodeInternal {
 			h.Internal = n.name + " answers: " + err.Error()
 		}
@@ -98,23 +101,23 @@ func (r *run) answered(n *node, begin time.Duration, requestID string, err error
 	})
 }
 
-// call makes one call at the REST door.
+// call makes one call to the REST door.
 func (r *run) call(n *node, f func(...client.Option) error, options ...client.Option) (meta client.Meta, err error) {
 	begin := r.now()
 	err = f(append(options, client.WithMeta(&meta))...)
-	r.answered(n, begin, meta.RequestID, err)
+	r.recordResponse(n, begin, meta.RequestID, err)
 	return meta, err
 }
 
-// record adds an operation that ends now to the history.
+// record adds an operation to the history, with the current time as its end.
 func (r *run) record(op *check.Op) {
 	op.End = r.now()
-	r.say("%v", op)
-	r.note(func(h *check.History) { h.Ops = append(h.Ops, *op) })
+	r.tracef("%v", op)
+	r.withLock(func(h *check.History) { h.Ops = append(h.Ops, *op) })
 }
 
-// once does an operation by one call. f fills in the value that it has read.
-func (r *run) once(n *node, op *check.Op, f func(...client.Option) error) error {
+// callOnce performs an operation with a single call. For a read, f stores the value in op.
+func (r *run) callOnce(n *node, op *check.Op, f func(...client.Option) error) error {
 	op.Begin, op.Node = r.now(), n.name
 	_, err := r.call(n, f)
 	op.Outcome = outcome(err)
@@ -122,26 +125,28 @@ func (r *run) once(n *node, op *check.Op, f func(...client.Option) error) error 
 	return err
 }
 
-// change is the call for an operation that changes something.
+// change is a function that makes one mutating call.
 type change func(context.Context, *client.Client, ...client.Option) error
 
-// insist makes a change as a careful client does: it repeats the call with the same idempotency key at any node, so many times at most.
-func (r *run) insist(ctx context.Context, rng *mathrand.Rand, attempts int, op *check.Op, f change) error {
-	wait := pick(rng, client.WaitNone(), client.MinIndex("")) // the second is the default wait
+// retryChange makes a change as a careful client would. It repeats the call with the same idempotency key, on any node,
+// up to attempts times.
+func (r *run) retryChange(ctx context.Context, rng *mathrand.Rand, attempts int, op *check.Op, f change) error {
+	// The second option is a no-op, which leaves the default wait.
+	wait := pick(rng, client.WaitNone(), client.MinIndex(""))
 	if op.WaitAll {
 		wait = client.WaitAll(20 * time.Second)
 	}
 	key, open := client.IdempotencyKey(rand.Text()), false
 	op.Begin = r.now()
 	for {
-		n := r.anyWell(rng)
+		n := r.pickHealthyNode(rng)
 		meta, err := r.call(n, func(o ...client.Option) error { return f(ctx, r.users.root.at(n), o...) }, key, wait)
 		op.Node, op.Outcome = n.name, outcome(err)
 		open = open || op.Outcome == check.Unknown
-		if attempts--; !final(err) && attempts > 0 && transport.Pause(ctx, 2*look) {
+		if attempts--; !isFinal(err) && attempts > 0 && transport.Pause(ctx, 2*pollInterval) {
 			continue
 		}
-		if err != nil && open { // an earlier attempt may still be on its way
+		if err != nil && open { // An earlier attempt may still take effect.
 			op.Outcome = check.Unknown
 		}
 		if op.WaitAll = op.WaitAll && meta.Awaiting == nil; op.Object != "" {

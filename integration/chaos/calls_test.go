@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-// answering is a world whose AWS door always says the same.
-type answering struct {
+// fixedAnswerWorld is a World whose AWS door always gives the same response.
+type fixedAnswerWorld struct {
 	World
 	answer AWSAnswer
 }
 
-func (w answering) CallAWS(context.Context, AWSCall) (AWSAnswer, error) { return w.answer, nil }
+func (w fixedAnswerWorld) CallAWS(context.Context, AWSCall) (AWSAnswer, error) { return w.answer, nil }
 
 func TestWhatAnAnswerOfTheAWSDoorObligesTo(t *testing.T) {
 	type duties struct{ trail, mayBeCounted, internal bool }
@@ -26,8 +26,9 @@ func TestWhatAnAnswerOfTheAWSDoorObligesTo(t *testing.T) {
 		{AWSAnswer{Error: "DependencyTimeoutException", Message: "The node cannot write its audit records."}, duties{}},
 		{AWSAnswer{Error: "KMSInternalException"}, duties{trail: true, mayBeCounted: true, internal: true}},
 	} {
-		r := &run{world: answering{answer: c.answer}, counts: map[string]int{}}
-		_, _ = r.callAWS(t.Context(), &node{}, &identity{}, "Encrypt", AWSMessage{}) // the history tells
+		r := &run{world: fixedAnswerWorld{answer: c.answer}, counts: map[string]int{}}
+		// The outcome is checked in the history.
+		_, _ = r.callAWS(t.Context(), &node{}, &identity{}, "Encrypt", AWSMessage{})
 		noted := r.history.Answers
 		got := duties{len(noted) == 1, len(noted) == 1 && noted[0].Stranger, r.history.Internal != ""}
 		if got != c.want {

@@ -7,26 +7,26 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// collecting returns holders who submit their shares one by one, each at any node, and hand the ticket to the call.
-// The first holder submits twice. The second one first agrees to other terms.
-func (r *run) collecting(ctx context.Context, terms ceremony.CollectRequest) holders {
+// collectingHolders returns holders who submit their shares one by one, each to any node, and pass the resulting ticket
+// to the call. The first holder submits twice. The second holder first agrees to different terms.
+func (r *run) collectingHolders(ctx context.Context, terms ceremony.CollectRequest) holders {
 	rng := fork(r.rng)
 	submit := func(q ceremony.CollectRequest, share kms.SensitiveString) (*ceremony.CollectAnswer, error) {
 		q.KeyShares = []kms.SensitiveString{share}
-		return r.anyWell(rng).stranger.CollectKeyShares(ctx, q)
+		return r.pickHealthyNode(rng).anonymous.CollectKeyShares(ctx, q)
 	}
 	return func(call func([]kms.SensitiveString) error) error {
 		return r.rightShares(func(shares []kms.SensitiveString) error {
 			if _, err := submit(terms, shares[0]); err != nil {
 				return err
 			}
-			_, _ = submit(terms, shares[0]) // whatever these two are told, the ceremony must come out right
+			_, _ = submit(terms, shares[0]) // The ceremony must succeed regardless of the responses to these two calls.
 			_, _ = submit(ceremony.CollectRequest{Ceremony: ceremony.KindRekey, Shares: 5, Threshold: 4}, shares[1])
 			a, err := submit(terms, shares[1])
 			if err != nil {
 				return err
 			}
-			if a.Ticket == "" { // the node with the first share is gone
+			if a.Ticket == "" { // The node that held the first share is gone.
 				return kms.Errorf(kms.CodeUnavailable, "The collection has %d of its shares.", a.Progress)
 			}
 			return call([]kms.SensitiveString{a.Ticket})
@@ -34,10 +34,10 @@ func (r *run) collecting(ctx context.Context, terms ceremony.CollectRequest) hol
 	}
 }
 
-// orCollected replaces the holders of a command by collecting ones, if that is the slip.
+// orCollected wraps do so that it uses collectingHolders, if how is the slip "collected".
 func (r *run) orCollected(how slip, terms ceremony.CollectRequest, do command) command {
 	if how != collected {
 		return do
 	}
-	return func(ctx context.Context, _ holders) error { return do(ctx, r.collecting(ctx, terms)) }
+	return func(ctx context.Context, _ holders) error { return do(ctx, r.collectingHolders(ctx, terms)) }
 }

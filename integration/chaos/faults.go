@@ -8,18 +8,19 @@ import (
 	"time"
 )
 
-// action is what a step does to a node, or through it.
+// action is a schedule step that acts on a node or makes a call through it.
 type action func(r *run, n *node, amount int) error
 
-// actions are all that a schedule can name. Those of the careless operator are added from the table slips.
+// actions holds every action that a schedule can name. The careless operator's actions are added from the slips table.
 var actions = map[string]action{
-	"find-leader": findLeader, // numbers the nodes anew: it is 1
-	"mend":        func(r *run, _ *node, _ int) error { return r.mend() },
+	"find-leader": findLeader, // renumbers the nodes so that the leader is node 1
+	"mend":        func(r *run, _ *node, _ int) error { return r.healAll() },
 
-	"stop": end(Stop), "kill": end(Kill), "power-cut": end(PowerCut), "torn-write": end(TornWrite), "kill-at-answer": end(KillAtAnswer),
-	"start":  func(r *run, n *node, _ int) error { n.off = false; return r.tend() },
-	"freeze": func(_ *run, n *node, _ int) error { return n.Freeze(true) },
-	"thaw":   func(_ *run, n *node, _ int) error { return n.Freeze(false) },
+	"stop": endNode(Stop), "kill": endNode(Kill), "power-cut": endNode(PowerCut), "torn-write": endNode(TornWrite),
+	"kill-at-answer": endNode(KillAtAnswer),
+	"start":          func(r *run, n *node, _ int) error { n.off = false; return r.superviseNodes() },
+	"freeze":         func(_ *run, n *node, _ int) error { return n.Freeze(true) },
+	"thaw":           func(_ *run, n *node, _ int) error { return n.Freeze(false) },
 
 	"cut": func(r *run, n *node, _ int) error { return r.link(Link{Cut: true}, touches(n)) },
 	"deafen": func(r *run, n *node, _ int) error {
@@ -35,13 +36,14 @@ var actions = map[string]action{
 	"heal":  func(r *run, n *node, _ int) error { return r.link(Link{}, touches(n)) },
 	"reset": func(_ *run, n *node, _ int) error { return n.Reset() },
 
-	"cut-link": pair(func(from, to bool) bool { return from && to }), // between the node and the one that the amount names
-	"split":    pair(func(from, to bool) bool { return from != to }), // between those two and the rest
+	// cuts the link between the node and the node numbered by the amount
+	"cut-link": cutByPair(func(from, to bool) bool { return from && to }),
+	"split":    cutByPair(func(from, to bool) bool { return from != to }), // cuts those two nodes off from the rest
 
 	"disk-slow": disk(DiskSlow), "disk-hang": disk(DiskHangs), "disk-low": disk(DiskLow), "disk-full": disk(DiskFull),
 	"disk-fail": disk(DiskFailing), "disk-repair": disk(DiskWell),
 
-	"image": takeImage, "empty": empty, "old-copy": oldCopy, "old-image": oldImage, "flip": flip,
+	"image": takeImage, "empty": wipeDataDir, "old-copy": oldCopy, "old-image": oldImage, "flip": flip,
 
 	"clock-jump": func(_ *run, n *node, seconds int) error {
 		return n.setClock(time.Duration(seconds)*time.Second, n.drift)
@@ -71,13 +73,13 @@ func findLeader(r *run, _ *node, _ int) error {
 	return errSkip
 }
 
-func end(how Ending) action {
+func endNode(how Ending) action {
 	return func(r *run, n *node, _ int) error {
 		if down, _ := n.Down(); down {
 			n.off = true
 			return errSkip
 		}
-		err := r.finish(n, how)
+		err := r.beginShutdown(n, how)
 		n.off = n.off || err == nil
 		return err
 	}
@@ -86,7 +88,7 @@ func end(how Ending) action {
 func disk(d Disk) action {
 	return func(_ *run, n *node, _ int) error {
 		if (d == DiskFull || d == DiskFailing || d == DiskHangs) && n.ending == Stop {
-			n.ending = Kill // it may end before it can write again, or by the repair
+			n.ending = Kill // The node may exit before it can write again, or during the repair.
 		}
 		return n.Disk(d)
 	}
@@ -107,8 +109,8 @@ func touches(n *node) func(from, to *node) bool {
 	return func(from, to *node) bool { return from == n || to == n }
 }
 
-// pair cuts links by whether their ends are among two nodes.
-func pair(cuts func(from, to bool) bool) action {
+// cutByPair returns an action that cuts links, depending on whether each end is one of two chosen nodes.
+func cutByPair(cuts func(from, to bool) bool) action {
 	return func(r *run, n *node, other int) error {
 		if other < 1 || other > len(r.seats) || r.seats[other-1] == n {
 			return errSkip
@@ -134,7 +136,7 @@ func (r *run) link(l Link, which func(from, to *node) bool) error {
 	return nil
 }
 
-// repair ends every fault of the machines and the network.
+// repair clears all machine and network faults.
 func (r *run) repair() error {
 	err := r.link(Link{}, func(_, _ *node) bool { return true })
 	for _, n := range r.nodes {
@@ -144,9 +146,10 @@ func (r *run) repair() error {
 	return err
 }
 
-// spend reports whether a majority keeps its data and its votes without n, and if so counts n out until the cluster is whole again.
-// Release 1 does not survive disks that forget.
-func (r *run) spend(n *node) bool {
+// trySacrifice reports whether a majority would keep its data and votes without n. If so, it counts n as lost until the
+// cluster is fully healthy again. It returns false below format level 2, because release 1 cannot survive disks that
+// lose data.
+func (r *run) trySacrifice(n *node) bool {
 	others := len(r.spent)
 	if r.spent[n] {
 		others--
@@ -160,22 +163,22 @@ func (r *run) spend(n *node) bool {
 
 // damage kills a node, changes its data directory, and leaves it off.
 func (r *run) damage(n *node, change func() error) error {
-	if !r.spend(n) {
+	if !r.trySacrifice(n) {
 		return errSkip
 	}
 	n.off = true
-	if err := errors.Join(n.Disk(DiskWell), r.halt(Kill, n), r.rescue(n)); err != nil {
+	if err := errors.Join(n.Disk(DiskWell), r.halt(Kill, n), r.copySavedStates(n)); err != nil {
 		return err
 	}
 	return change()
 }
 
-func empty(r *run, n *node, _ int) error {
+func wipeDataDir(r *run, n *node, _ int) error {
 	return r.damage(n, func() error { return os.RemoveAll(n.data()) })
 }
 
 func takeImage(r *run, n *node, _ int) (err error) {
-	// The image of a recovered node would be a cluster of its own.
+	// The image of a recovered node would form a separate cluster.
 	if len(r.spent) > r.schedule.Nodes/2 || !r.levelTaken(2) {
 		return errSkip
 	}
@@ -184,7 +187,7 @@ func takeImage(r *run, n *node, _ int) (err error) {
 	return err
 }
 
-// oldCopy puts the image back as new files, as from an archive.
+// oldCopy restores the image as new files, as if from an archive.
 func oldCopy(r *run, n *node, _ int) error {
 	if n.image == nil {
 		return errSkip
@@ -192,7 +195,8 @@ func oldCopy(r *run, n *node, _ int) error {
 	return r.damage(n, func() error { return errors.Join(os.RemoveAll(n.data()), n.image.Put(n.data())) })
 }
 
-// oldImage sets the disk back, as with a virtual machine. Only the other nodes' memory can tell.
+// oldImage rolls the disk back, as a virtual machine snapshot would. Only the other nodes' records of this node can
+// detect that.
 func oldImage(r *run, n *node, _ int) error {
 	if n.image == nil || !n.outdated {
 		return errSkip
@@ -200,9 +204,9 @@ func oldImage(r *run, n *node, _ int) error {
 	return r.damage(n, func() error { return n.image.Put(n.data()) })
 }
 
-// flip changes one bit of one file, in a part that is not blank.
+// flip flips one bit in one file, preferring a byte that is not zero.
 func flip(r *run, n *node, _ int) error {
-	rng := newRand(r.schedule.Seed, 3) // the same bit when other steps are dropped
+	rng := newRand(r.schedule.Seed, 3) // A separate generator picks the same bit even if other steps are dropped.
 	return r.damage(n, func() error {
 		files, err := ReadFiles(n.data())
 		names := slices.DeleteFunc(slices.Sorted(maps.Keys(files)), func(name string) bool { return len(files[name]) == 0 || name == "lock" })
@@ -216,7 +220,7 @@ func flip(r *run, n *node, _ int) error {
 			at = rng.IntN(len(content))
 		}
 		content[at] ^= 1 << bit
-		r.say("bit %d of byte %d of %s is flipped", bit, at, name)
+		r.tracef("bit %d of byte %d of %s is flipped", bit, at, name)
 		return files.Put(n.data())
 	})
 }

@@ -10,7 +10,7 @@ import (
 // Files is the content of a directory tree, by relative path.
 type Files map[string][]byte
 
-// ReadFiles reads a tree. One that does not exist is empty.
+// ReadFiles reads a directory tree. A directory that does not exist counts as empty.
 func ReadFiles(dir string) (Files, error) {
 	all := Files{}
 	return all, eachFile(dir, func(name string) error {
@@ -22,7 +22,8 @@ func ReadFiles(dir string) (Files, error) {
 	})
 }
 
-// Put makes these the files of a tree. Those that are there already keep their inodes, as when a disk is set back.
+// Put replaces the contents of dir with these files. Existing files keep their inodes, as they would if the disk were
+// rolled back.
 func (f Files) Put(dir string) error {
 	err := eachFile(dir, func(name string) error {
 		if _, stays := f[name]; stays {
@@ -37,7 +38,7 @@ func (f Files) Put(dir string) error {
 	return err
 }
 
-// eachFile visits the files of a tree, and passes over those that vanish meanwhile.
+// eachFile visits the files of a tree, skipping files that vanish during the walk.
 func eachFile(dir string, visit func(name string) error) error {
 	return fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {

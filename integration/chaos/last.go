@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// touch makes a change that is no part of the history.
+// touch makes a change that is not recorded in the history.
 func (u *users) touch(ctx context.Context, n *node) error {
 	q := &kms.UpdateKeyDescriptionRequest{KeyID: u.probe, Description: u.unique()}
 	_, err := u.root.at(n).UpdateKeyDescription(ctx, q)
@@ -29,13 +29,14 @@ func (u *users) reachAll(ctx context.Context) error {
 	return err
 }
 
-// lastLook reads everything at every member, when the cluster is whole and the users have gone.
-func (u *users) lastLook(ctx context.Context) error {
+// finalCheck reads every object on every member, once the cluster is healthy and the users have stopped.
+func (u *users) finalCheck(ctx context.Context) error {
 	errs := []error{u.compareStates(ctx)}
 	for _, r := range u.rights {
-		errs = append(errs, u.lastUse(ctx, r))
-		if r.kind == "key-state" { // or its ciphertexts would be refused
-			errs = append(errs, u.insist(ctx, u.rng, 1, &check.Op{Object: r.kind, Verb: check.Write, Value: check.Granted}, r.set(true)))
+		errs = append(errs, u.finalUse(ctx, r))
+		if r.kind == "key-state" { // Enable the key, or its ciphertexts would not decrypt.
+			errs = append(errs, u.retryChange(ctx, u.rng, 1, &check.Op{Object: r.kind, Verb: check.Write,
+				Value: check.Granted}, r.set(true)))
 		}
 	}
 	for _, n := range u.members() {
@@ -50,13 +51,13 @@ func (u *users) lastLook(ctx context.Context) error {
 		errs = append(errs, u.countKeys(ctx, n), u.decryptAll(ctx, n))
 	}
 	op := check.Op{Object: sharesObject, Verb: check.Read, Node: u.seats[0].name, Begin: u.now(), Final: true}
-	set, err := u.unseal(ctx, u.seats[0]) // an unsealed node checks the shares
+	set, err := u.unseal(ctx, u.seats[0]) // An unsealed node only validates the shares.
 	op.Value, op.Outcome = check.Count(set), outcome(err)
 	u.record(&op)
 	return errors.Join(append(errs, err)...)
 }
 
-// compareStates gets the digests of all members at one index.
+// compareStates collects the state digests of all members at the same index.
 func (u *users) compareStates(ctx context.Context) error {
 	indexes := map[uint64]bool{}
 	for _, n := range u.members() {
@@ -72,8 +73,8 @@ func (u *users) compareStates(ctx context.Context) error {
 	return nil
 }
 
-// lastUse reads a right by using it, at a node that has just confirmed its state.
-func (u *users) lastUse(ctx context.Context, r *right) error {
+// finalUse tests whether a permission is in effect by using it, on a node that has just confirmed its state.
+func (u *users) finalUse(ctx context.Context, r *right) error {
 	n := u.seats[0]
 	op := check.Op{Object: r.kind, Verb: check.Read, Node: n.name, Begin: u.now(), Final: true}
 	if err := u.read(ctx, n, check.Op{Object: description}); err != nil {
@@ -83,7 +84,7 @@ func (u *users) lastUse(ctx context.Context, r *right) error {
 	if op.Outcome = outcome(err); op.Outcome == check.Done {
 		op.Value = check.Granted
 	} else if op.Outcome != check.Refused {
-		return err // that was no read: the look is repeated
+		return err // The call proved nothing, so the check is repeated.
 	}
 	u.record(&op)
 	return nil
@@ -101,7 +102,7 @@ func (u *users) countKeys(ctx context.Context, n *node) error {
 		}
 		q.Marker = a.NextMarker
 	}
-	u.note(func(h *check.History) {
+	u.withLock(func(h *check.History) {
 		for _, o := range h.Ops {
 			if o.Verb == check.Add && strings.HasPrefix(o.Object, created) {
 				h.Ops = append(h.Ops, check.Op{Object: o.Object, Verb: check.Read, Value: check.Count(found[o.Object]), Outcome: check.Done,
@@ -120,7 +121,8 @@ func (u *users) decryptAll(ctx context.Context, n *node) error {
 	return err
 }
 
-// decryptEach returns a node's verdicts, up to the first ciphertext for which it has none now.
+// decryptEach returns a node's result for each ciphertext. It stops at the first ciphertext for which the node gives no
+// final result.
 func (u *users) decryptEach(ctx context.Context, n *node, all []ciphertext) (verdicts []check.Decryption, _ error) {
 	for some := range slices.Chunk(all, 100) {
 		var q kms.DecryptBatchRequest
@@ -134,7 +136,7 @@ func (u *users) decryptEach(ctx context.Context, n *node, all []ciphertext) (ver
 		for i, c := range some {
 			var refusal error
 			if e := a.Results[i].Error; e != nil {
-				if refusal = kms.Errorf(e.Code, "%s", e.Message); !final(refusal) {
+				if refusal = kms.Errorf(e.Code, "%s", e.Message); !isFinal(refusal) {
 					return verdicts, refusal
 				}
 			}

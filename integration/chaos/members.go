@@ -13,15 +13,16 @@ import (
 )
 
 func removeMember(ctx context.Context, c *client.Client, n *node) error {
-	return counting(&n.removals, func() error { return c.RemoveMember(ctx, &kms.RemoveMemberRequest{Name: n.name}) })
+	return countCall(&n.removals, func() error { return c.RemoveMember(ctx, &kms.RemoveMemberRequest{Name: n.name}) })
 }
 
 func demoteMember(ctx context.Context, c *client.Client, n *node) error {
-	return counting(&n.demotions, func() error { return c.DemoteMember(ctx, &kms.MemberRequest{Name: n.name}) })
+	return countCall(&n.demotions, func() error { return c.DemoteMember(ctx, &kms.MemberRequest{Name: n.name}) })
 }
 
-// counting counts a call from its beginning, and takes that back if the answer says that it had no effect.
-func counting(calls *atomic.Int32, call func() error) error {
+// countCall increments calls before it makes the call, and decrements it again if the response says that the call had
+// no effect.
+func countCall(calls *atomic.Int32, call func() error) error {
 	calls.Add(1)
 	err := call()
 	if how := outcome(err); how == check.Failed || how == check.Refused {
@@ -30,37 +31,38 @@ func counting(calls *atomic.Int32, call func() error) error {
 	return err
 }
 
-// ouster takes a node's vote, or its place.
-type ouster func(context.Context, *client.Client, *node) error
+// oustFunc demotes or removes a node.
+type oustFunc func(context.Context, *client.Client, *node) error
 
-// oust takes a healthy member out. Out of order, it does so the step's amount of milliseconds after others have died.
-func oust(ceremony string, call ouster) func(slip) action {
+// oust returns the actions that demote or remove a healthy member. With the slip outOfOrder, the action does so after
+// other voters have died, with the step's amount as the delay in milliseconds.
+func oust(ceremony string, call oustFunc) func(slip) action {
 	return func(how slip) action {
 		return func(r *run, n *node, ms int) error {
 			if how == outOfOrder {
-				return r.oustBesideTheDead(ceremony, call, n, time.Duration(ms)*time.Millisecond)
+				return r.oustAfterFailures(ceremony, call, n, time.Duration(ms)*time.Millisecond)
 			}
-			if !r.spend(n) {
+			if !r.trySacrifice(n) {
 				return errSkip
 			}
-			return r.oustThrough(r.anyWell(r.rng), ceremony, how, call, n)
+			return r.oustThrough(r.pickHealthyNode(r.rng), ceremony, how, call, n)
 		}
 	}
 }
 
-func (r *run) oustThrough(asked *node, ceremony string, how slip, call ouster, n *node) error {
+func (r *run) oustThrough(asked *node, ceremony string, how slip, call oustFunc, n *node) error {
 	c := r.users.root.at(asked)
 	_, err := r.perform(ceremony, how, asked, func(ctx context.Context, _ holders) error { return call(ctx, c, n) })
 	return err
 }
 
-// oustBesideTheDead kills as many voters as the cluster can spare, and then asks for one more to be taken out. Whatever
-// the answer is, the cluster must take changes while the dead stay dead.
-func (r *run) oustBesideTheDead(ceremony string, call ouster, n *node, after time.Duration) error {
-	if err := r.mend(); err != nil {
+// oustAfterFailures kills as many voters as the cluster can spare, and then asks for one more voter to be demoted or
+// removed. Whatever the response, the cluster must still accept changes while the killed voters stay down.
+func (r *run) oustAfterFailures(ceremony string, call oustFunc, n *node, after time.Duration) error {
+	if err := r.healAll(); err != nil {
 		return err
 	}
-	if !n.member.Load() || n.replica || !r.allCurrent() || !r.spend(n) {
+	if !n.member.Load() || n.replica || !r.allCurrent() || !r.trySacrifice(n) {
 		return errSkip
 	}
 	others := slices.DeleteFunc(slices.Clone(r.seats[:r.schedule.Nodes]), func(m *node) bool { return m == n })
@@ -74,7 +76,7 @@ func (r *run) oustBesideTheDead(ceremony string, call ouster, n *node, after tim
 	for _, m := range dead {
 		m.off = true
 	}
-	if err := errors.Join(r.halt(pick(r.rng, Kill, PowerCut), dead...), r.pass(after)); err != nil {
+	if err := errors.Join(r.halt(pick(r.rng, Kill, PowerCut), dead...), r.runFor(after)); err != nil {
 		return err
 	}
 	if err := r.oustThrough(pick(r.rng, n, survivor), ceremony, outOfOrder, call, n); err != nil {
@@ -92,15 +94,15 @@ func replaceCarelessly(how slip) action {
 	return func(r *run, n *node, ms int) error {
 		after := time.Duration(ms) * time.Millisecond
 		if how == outOfOrder {
-			return r.oustBesideTheDead("replace", removeMember, n, after)
+			return r.oustAfterFailures("replace", removeMember, n, after)
 		}
 		if err := replace(r, n, 0); err != nil {
 			return err
 		}
-		if err := r.pass(after); err != nil {
+		if err := r.runFor(after); err != nil {
 			return err
 		}
-		return r.oustThrough(r.anyWell(r.rng), "replace", how, removeMember, n)
+		return r.oustThrough(r.pickHealthyNode(r.rng), "replace", how, removeMember, n)
 	}
 }
 
@@ -115,7 +117,7 @@ func takeLevelCarelessly(how slip) action {
 	}
 }
 
-// allCurrent reports whether every node runs this release, in a cluster that has left release 1 behind.
+// allCurrent reports whether every node runs this release and the cluster has reached at least format level 2.
 func (r *run) allCurrent() bool {
 	return r.levelTaken(2) && !slices.ContainsFunc(r.members(), func(n *node) bool { return n.old })
 }

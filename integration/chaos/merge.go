@@ -15,21 +15,21 @@ import (
 	"github.com/lockstep-kms/lockstep/server/offline"
 )
 
-// past is what is left of the histories that the cluster has turned away from.
-type past struct {
-	forked  bool // there is such a history
+// pastHistories holds the remains of the histories that the cluster has abandoned.
+type pastHistories struct {
+	forked  bool // at least one history was abandoned
 	copies  []*directoryCopy
-	sources []*source // in the order in which the operator got them
+	sources []*mergeSource // in the order in which the operator obtained them
 }
 
-// source is something that can be merged: a backup's bytes, or a data directory that was put aside.
-type source struct {
+// mergeSource is an input for a merge: the bytes of a backup, or a data directory that was set aside.
+type mergeSource struct {
 	content []byte
 	dir     string
-	file    *archive.File // once it was opened
+	file    *archive.File // set by open
 }
 
-func (s *source) open() (err error) {
+func (s *mergeSource) open() (err error) {
 	if s.file != nil {
 		return nil
 	}
@@ -44,13 +44,14 @@ func (s *source) open() (err error) {
 	return err
 }
 
-// savedStates is where the manual says to look on the node that was asked, if the answer to a restore is lost.
+// savedStates is the pattern that the manual gives for finding saved states on the receiving node, if the response to a
+// restore is lost.
 const savedStates = "before-restore/*.backup"
 
-// noteSavedState keeps the name of the file in which a restore has saved the state before it. The file stays where it
-// is, so that it has to outlast power cuts and later restores.
+// noteSavedState records the name of the file in which a restore saved the previous state. The file is not copied yet,
+// so it has to survive power cuts and later restores.
 func (r *run) noteSavedState(asked *node, a *ceremony.RestoreSnapshotAnswer, err error) {
-	r.note(func(*check.History) {
+	r.withLock(func(*check.History) {
 		if outcome(err) == check.Unknown {
 			asked.saved = append(asked.saved, filepath.Join(asked.data(), savedStates))
 		}
@@ -62,20 +63,20 @@ func (r *run) noteSavedState(asked *node, a *ceremony.RestoreSnapshotAnswer, err
 	})
 }
 
-// rescue copies saved states off the nodes. That is done when they are needed, and before a disk is damaged or days
-// pass: the answer to a restore says for how long its file is kept.
-func (r *run) rescue(nodes ...*node) error {
+// copySavedStates copies saved states off the nodes. It is called when they are needed, before a disk is damaged, and
+// before days pass, because a node keeps the file only for the period stated in the restore's response.
+func (r *run) copySavedStates(nodes ...*node) error {
 	for _, n := range nodes {
 		for _, pattern := range n.saved {
-			paths, _ := filepath.Glob(pattern) // the pattern is well formed
+			paths, _ := filepath.Glob(pattern) // The pattern is well formed.
 			for _, path := range paths {
 				content, err := os.ReadFile(path)
 				if err != nil {
 					return err
 				}
-				same := func(s *source) bool { return bytes.Equal(s.content, content) }
+				same := func(s *mergeSource) bool { return bytes.Equal(s.content, content) }
 				if !slices.ContainsFunc(r.past.sources, same) {
-					r.past.sources = append(r.past.sources, &source{content: content})
+					r.past.sources = append(r.past.sources, &mergeSource{content: content})
 				}
 			}
 		}
@@ -84,19 +85,20 @@ func (r *run) rescue(nodes ...*node) error {
 	return nil
 }
 
-// merge merges the last source while users work. The wrong backup is any that the operator has taken.
+// merge returns an action that merges the latest source while the users are working. With the slip wrongBackup, it
+// merges a random backup instead.
 func merge(how slip) action {
 	return func(r *run, n *node, _ int) error {
-		var s *source
+		var s *mergeSource
 		if how == wrongBackup {
-			r.note(func(*check.History) {
+			r.withLock(func(*check.History) {
 				if len(r.backups) > 0 {
-					s = &source{file: pick(r.rng, r.backups...).File}
+					s = &mergeSource{file: pick(r.rng, r.backups...).File}
 				}
 			})
 		} else {
 			silent := func(m *node) bool { return m.health.Load() == nil }
-			if err := r.rescue(slices.DeleteFunc(r.members(), silent)...); err != nil {
+			if err := r.copySavedStates(slices.DeleteFunc(r.members(), silent)...); err != nil {
 				return err
 			}
 			s = fromLast(r.past.sources, 0)
@@ -114,19 +116,21 @@ func merge(how slip) action {
 	}
 }
 
-// merge is 'operator snapshot merge --yes'.
-func (r *run) merge(ctx context.Context, n *node, s *source, h holders, keys []string) error {
+// merge does the same as 'operator snapshot merge --yes'.
+func (r *run) merge(ctx context.Context, n *node, s *mergeSource, h holders, keys []string) error {
 	c := r.users.root.at(n)
-	r.record(&check.Op{Verb: check.Merge, Outcome: check.Done, Node: n.name, Begin: r.now()}) // it may, from now on
+	// The merge may take effect at any time from now on.
+	r.record(&check.Op{Verb: check.Merge, Outcome: check.Done, Node: n.name, Begin: r.now()})
 	return h(func(shares []kms.SensitiveString) error {
-		stage, err := stageBackup(ctx, c, s.file) // a merge that is refused drops what was staged
+		// Stage on every attempt, because a rejected merge discards the staged backup.
+		stage, err := stageBackup(ctx, c, s.file)
 		if err != nil {
 			return err
 		}
 		a, err := c.MergeSnapshot(ctx, &ceremony.MergeSnapshotRequest{Stage: stage, Parts: 1, Proof: s.file.Proof,
 			KeyShares: shares, Unsigned: s.dir != "", Keys: keys, Yes: true})
 		if err == nil {
-			r.say("operator: merge adds %v, and leaves %v", a.Added, a.Left)
+			r.tracef("operator: merge adds %v, and leaves %v", a.Added, a.Left)
 			if a.Merged && len(a.Added) > 0 {
 				r.count("history merged")
 			}
@@ -135,8 +139,8 @@ func (r *run) merge(ctx context.Context, n *node, s *source, h holders, keys []s
 	})
 }
 
-// mergeByAdvice merges a source, or one key of it after the other, and does what a refusal asks for.
-func (r *run) mergeByAdvice(ctx context.Context, s *source, keys []string) error {
+// mergeByAdvice merges a source, either as a whole or one key at a time, and follows the advice in any rejection.
+func (r *run) mergeByAdvice(ctx context.Context, s *mergeSource, keys []string) error {
 	if err := s.open(); err != nil {
 		return err
 	}
@@ -147,7 +151,7 @@ func (r *run) mergeByAdvice(ctx context.Context, s *source, keys []string) error
 	}
 	for i := 0; i < len(keys) && err == nil; i++ {
 		if err = r.merge(ctx, n, s, r.rightShares, keys[i:i+1]); codeOf(err) == kms.CodeNotFound {
-			err = nil // another source may have it
+			err = nil // Another source may have the key.
 		}
 	}
 	switch c := r.users.root.at(n); codeOf(err) {

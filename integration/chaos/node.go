@@ -23,42 +23,42 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// node is a machine with what the run knows and wants of it.
+// node is a machine together with the run's observed and intended state for it.
 type node struct {
 	Machine
 	index     int
 	name      string
 	api, peer string
-	stranger  *client.Client // without an identity
+	anonymous *client.Client // client without credentials
 
-	member atomic.Bool                   // it belongs in the cluster
-	health atomic.Pointer[client.Health] // as last seen; nil if it did not answer
+	member atomic.Bool                   // whether the node is supposed to be in the cluster
+	health atomic.Pointer[client.Health] // last health response; nil if the node did not respond
 
-	removals, demotions atomic.Int32 // calls that may have taken effect
+	removals, demotions atomic.Int32 // numbers of such calls that may have taken effect
 
-	// The director's own.
-	replica  bool
-	leaving  bool // it is removed once its successor votes
-	off      bool // the schedule keeps it down
-	old      bool // runs the schedule's earlier release
-	upgraded bool // has run this release
-	ending   Ending
-	started  time.Duration
-	skew     time.Duration // of its wall clock
-	drift    int           // ppm
-	image    Files
-	outdated bool // every other node knows that the image is old
-	advice   *advice
-	advised  time.Duration // since when it gives that advice
-	trail    check.Trail
-	saved    []string // patterns for the files in which it has saved a state before a restore
+	// Only the director goroutine uses the fields below.
+	replica      bool
+	leaving      bool // The node will be removed once its successor is a voter.
+	off          bool // The schedule keeps the node down.
+	old          bool // runs the schedule's earlier release
+	upgraded     bool // has run this release at least once
+	ending       Ending
+	started      time.Duration
+	skew         time.Duration // offset of the node's wall clock
+	drift        int           // clock drift in parts per million
+	image        Files
+	outdated     bool // Every other node knows that the image is outdated.
+	advice       *advice
+	advisedSince time.Duration // time since which the node has given that advice
+	trail        check.Trail
+	saved        []string // patterns of the files in which the node saved a state before a restore
 }
 
 func (n *node) data() string { return filepath.Join(n.Dir(), DataDir) }
 
 const initToken = "the token of this run"
 
-// install makes certificates and configuration, and brings the cluster up as an operator does.
+// install creates the certificates and the configuration, and brings the cluster up as an operator would.
 func (r *run) install() (err error) {
 	if r.certs, err = os.MkdirTemp("", "lockstep-chaos-"); err != nil {
 		return err
@@ -91,7 +91,7 @@ func (r *run) install() (err error) {
 		}
 	}
 	r.seats = slices.Clone(r.nodes)
-	if err := errors.Join(r.tend(), r.until("init", r.init)); err != nil {
+	if err := errors.Join(r.superviseNodes(), r.until("init", r.init)); err != nil {
 		return err
 	}
 	r.startWatching()
@@ -112,7 +112,7 @@ func (r *run) addNode(i int, ca *transport.CA) error {
 	n.api, n.peer = n.Addrs()
 	n.member.Store(i < r.schedule.Nodes)
 	n.old = n.member.Load() && r.schedule.Release < ThisRelease
-	n.stranger = r.connect(n, "", "")
+	n.anonymous = r.connect(n, "", "")
 	r.nodes = append(r.nodes, n)
 	host, _, _ := net.SplitHostPort(n.peer)
 	pair, err := ca.IssueNode(n.name, []string{host}, transport.Validity{})
@@ -127,12 +127,15 @@ func (r *run) certificate(n *node) (cert, key string) {
 }
 
 func (r *run) init(ctx context.Context) error {
-	if h, err := r.nodes[0].stranger.Health(ctx); err != nil || h.LeaderName == "" {
+	if h, err := r.nodes[0].anonymous.Health(ctx); err != nil || h.LeaderName == "" {
 		return errors.Join(errors.New("no leader"), err)
 	} else if r.schedule.Release > 1 && (h.Level == nil || int(h.Level.Taken) < r.schedule.Release) {
-		return errors.New("no level") // after init it takes the soak time, in which the steps that need it would be skipped
+		// Wait for the level before init. Afterwards, raising it takes the soak time, during which steps that need it
+		// would be skipped.
+		return errors.New("no level")
 	}
-	a, err := r.nodes[0].stranger.Init(ctx, client.InitRequest{Shares: 3, Threshold: 2, InitToken: initToken, Again: true})
+	a, err := r.nodes[0].anonymous.Init(ctx, client.InitRequest{Shares: 3, Threshold: 2, InitToken: initToken,
+		Again: true})
 	if err == nil {
 		r.keepShares(a.Shares)
 		r.users.root = r.identity(a.AccessKeyID, string(a.SecretAccessKey))
@@ -140,7 +143,7 @@ func (r *run) init(ctx context.Context) error {
 	return err
 }
 
-// members are the nodes that belong in the cluster.
+// members returns the nodes that are supposed to be in the cluster.
 func (r *run) members() []*node {
 	return slices.DeleteFunc(slices.Clone(r.nodes), func(n *node) bool { return !n.member.Load() })
 }
@@ -173,9 +176,9 @@ func (r *run) start(n *node) error {
 	r.noteEnding(n)
 	n.started, n.advice, n.upgraded = r.now(), nil, n.upgraded || !n.old
 	if !slices.ContainsFunc(r.members(), func(m *node) bool { return !m.upgraded }) {
-		r.note(func(h *check.History) { h.Upgraded = min(h.Upgraded, n.started) })
+		r.withLock(func(h *check.History) { h.Upgraded = min(h.Upgraded, n.started) })
 	}
-	r.say("%s starts", n.name)
+	r.tracef("%s starts", n.name)
 	return n.Start(r.flags(n), r.release(n))
 }
 
@@ -186,8 +189,8 @@ func (r *run) release(n *node) int {
 	return ThisRelease
 }
 
-// finish begins to end a node.
-func (r *run) finish(n *node, how Ending) error {
+// beginShutdown starts to end a node in the given way, without waiting for it.
+func (r *run) beginShutdown(n *node, how Ending) error {
 	err := n.End(how)
 	if err == nil && how != Stop && n.ending != PowerCut && n.ending != TornWrite {
 		n.ending = how
@@ -195,7 +198,7 @@ func (r *run) finish(n *node, how Ending) error {
 	return err
 }
 
-// noteEnding notes what the last end of a node that is down may have cost its audit trail.
+// noteEnding records how the last shutdown of a stopped node may have affected its audit trail.
 func (r *run) noteEnding(n *node) {
 	if n.ending != Stop {
 		n.trail.Crashes = append(n.trail.Crashes, r.now())
@@ -206,10 +209,10 @@ func (r *run) noteEnding(n *node) {
 	n.ending = Stop
 }
 
-// halt ends nodes and waits for that.
+// halt ends the nodes and waits until they are down.
 func (r *run) halt(how Ending, nodes ...*node) (err error) {
 	for _, n := range nodes {
-		err = errors.Join(err, r.finish(n, how))
+		err = errors.Join(err, r.beginShutdown(n, how))
 	}
 	for _, n := range nodes {
 		err = errors.Join(err, r.awaitDown(n))
@@ -218,7 +221,7 @@ func (r *run) halt(how Ending, nodes ...*node) (err error) {
 }
 
 func (r *run) awaitDown(n *node) error {
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(recoveryTimeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if down, why := n.Down(); down {
 			n.health.Store(nil)
 			return n.panicked(why)
@@ -234,7 +237,7 @@ func (n *node) panicked(lastWords string) error {
 	return nil
 }
 
-// describe says how the members are.
+// describe returns the status of each member, for error messages.
 func (r *run) describe() string {
 	var text strings.Builder
 	for _, n := range r.members() {
@@ -257,7 +260,7 @@ func (r *run) readTrail(n *node) error {
 		return err
 	}
 	for line := range bytes.Lines(lines) {
-		if !bytes.HasSuffix(line, []byte("}}\n")) { // torn
+		if !bytes.HasSuffix(line, []byte("}}\n")) { // Skip a torn line.
 			continue
 		}
 		if _, rest, ok := bytes.Cut(line, []byte(`"requestID":"`)); ok {

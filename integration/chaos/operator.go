@@ -12,35 +12,35 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// beside has the operator do something while the schedule goes on. It may fail: faults are under way.
-func (r *run) beside(what string, f func(context.Context) error) error {
-	r.orders.Add(1)
+// inBackground runs an operator action while the schedule continues. The action may fail, because faults are active.
+func (r *run) inBackground(what string, f func(context.Context) error) error {
+	r.pendingActions.Add(1)
 	r.operator.do(func(ctx context.Context) {
-		defer r.orders.Add(-1)
+		defer r.pendingActions.Add(-1)
 		err := f(ctx)
-		if r.say("operator: %s: %v", what, err); err == nil {
+		if r.tracef("operator: %s: %v", what, err); err == nil {
 			r.count("succeeded " + what)
 		} else if codeOf(err) == kms.CodeInternal {
-			r.note(func(h *check.History) { h.Internal = "the operator's " + what + ": " + err.Error() })
+			r.withLock(func(h *check.History) { h.Internal = "the operator's " + what + ": " + err.Error() })
 		}
 	})
 	return nil
 }
 
-// order is beside for one call, to a node that seems well.
-func (r *run) order(what string, f func(context.Context, *client.Client) error) error {
-	c := r.users.root.at(r.anyWell(fork(r.rng)))
-	return r.beside(what, func(ctx context.Context) error { return f(ctx, c) })
+// callInBackground is like inBackground for a single call to a node that seems healthy.
+func (r *run) callInBackground(what string, f func(context.Context, *client.Client) error) error {
+	c := r.users.root.at(r.pickHealthyNode(fork(r.rng)))
+	return r.inBackground(what, func(ctx context.Context) error { return f(ctx, c) })
 }
 
-// alone is beside for a ceremony, of which there is one at a time.
-func (r *run) alone(what string, f func(context.Context) error) error {
+// ceremonyInBackground is like inBackground for a ceremony. Only one ceremony runs at a time.
+func (r *run) ceremonyInBackground(what string, f func(context.Context) error) error {
 	select {
 	case r.ceremony <- struct{}{}:
 	default:
 		return errSkip
 	}
-	return r.beside(what, func(ctx context.Context) error {
+	return r.inBackground(what, func(ctx context.Context) error {
 		defer func() { <-r.ceremony }()
 		return f(ctx)
 	})
@@ -48,7 +48,7 @@ func (r *run) alone(what string, f func(context.Context) error) error {
 
 func seal(cluster bool) action {
 	return func(r *run, n *node, _ int) error {
-		return r.beside("seal", func(ctx context.Context) error {
+		return r.inBackground("seal", func(ctx context.Context) error {
 			_, err := r.users.root.at(n).Seal(ctx, &kms.SealRequest{Cluster: cluster})
 			return err
 		})
@@ -57,33 +57,33 @@ func seal(cluster bool) action {
 
 func setBound(r *run, _ *node, ms int) error {
 	rng := fork(r.rng)
-	return r.beside("bound", func(ctx context.Context) error {
+	return r.inBackground("bound", func(ctx context.Context) error {
 		return r.users.setBound(ctx, rng, time.Duration(ms)*time.Millisecond, rng.IntN(2) == 0)
 	})
 }
 
 func transfer(r *run, n *node, _ int) error {
-	return r.order("transfer", func(ctx context.Context, c *client.Client) error {
+	return r.callInBackground("transfer", func(ctx context.Context, c *client.Client) error {
 		_, err := c.TransferLeadership(ctx, &kms.TransferLeadershipRequest{Name: n.name})
 		return err
 	})
 }
 
-// remove removes a node by mistake: the robot finds out how it comes back.
+// remove removes a node by mistake. The robot has to work out how to bring it back.
 func remove(r *run, n *node, _ int) error {
-	if !r.spend(n) {
+	if !r.trySacrifice(n) {
 		return errSkip
 	}
-	return r.order("remove", func(ctx context.Context, c *client.Client) error {
+	return r.callInBackground("remove", func(ctx context.Context, c *client.Client) error {
 		return removeMember(ctx, c, n)
 	})
 }
 
 func demote(r *run, n *node, _ int) error {
-	if !r.spend(n) {
+	if !r.trySacrifice(n) {
 		return errSkip
 	}
-	return r.order("demote", func(ctx context.Context, c *client.Client) error {
+	return r.callInBackground("demote", func(ctx context.Context, c *client.Client) error {
 		return demoteMember(ctx, c, n)
 	})
 }
@@ -92,10 +92,10 @@ func (r *run) spare() *node { return r.seats[r.schedule.Nodes] }
 
 func (n *node) used() bool { return n.leaving || n.replica }
 
-// replace starts the spare machine in the seat of n, which is removed once the new node votes.
+// replace starts the spare machine in place of n. n is removed once the new node is a voter.
 func replace(r *run, n *node, _ int) error {
 	next := r.spare()
-	if next.used() || !r.spend(n) {
+	if next.used() || !r.trySacrifice(n) {
 		return errSkip
 	}
 	r.seats[slices.Index(r.seats, n)], r.seats[r.schedule.Nodes], n.leaving = next, n, true
@@ -135,24 +135,25 @@ func (r *run) setRelease(n *node, old bool) error {
 }
 
 func takeLevel(r *run, n *node, _ int) error {
-	return r.beside("take-level", func(ctx context.Context) error {
+	return r.inBackground("take-level", func(ctx context.Context) error {
 		_, err := r.users.root.at(n).TakeLevel(ctx)
 		return err
 	})
 }
 
-// sharesObject has the number of the set of key shares that unseals.
+// sharesObject is the history object whose value is the number of the share set that currently unseals.
 const sharesObject = "key shares"
 
 func (r *run) keepShares(shares []kms.SensitiveString) (set int) {
-	r.note(func(*check.History) { set, r.shares = len(r.shares), append(r.shares, shares[:2]) })
+	r.withLock(func(*check.History) { set, r.shares = len(r.shares), append(r.shares, shares[:2]) })
 	return set
 }
 
-// withShares tries the sets of key shares, the newest first, and returns the one that was not refused as another.
+// withShares calls f with each set of key shares, newest first. It returns the first set that is not rejected as
+// superseded.
 func (r *run) withShares(f func([]kms.SensitiveString) error) (set int, err error) {
 	var sets [][]kms.SensitiveString
-	r.note(func(*check.History) { sets = r.shares })
+	r.withLock(func(*check.History) { sets = r.shares })
 	for set = len(sets) - 1; ; set-- {
 		if err = f(sets[set]); set == 0 || err == nil || kms.CodeOf(err) != kms.CodeShareSuperseded {
 			return set, err
@@ -163,7 +164,7 @@ func (r *run) withShares(f func([]kms.SensitiveString) error) (set int, err erro
 func (r *run) unseal(ctx context.Context, n *node) (set int, err error) {
 	return r.withShares(func(shares []kms.SensitiveString) error {
 		for _, share := range shares {
-			_, err := n.stranger.Unseal(ctx, client.UnsealRequest{Share: share, Cluster: r.schedule.Seed%4 == 0})
+			_, err := n.anonymous.Unseal(ctx, client.UnsealRequest{Share: share, Cluster: r.schedule.Seed%4 == 0})
 			if err != nil && kms.CodeOf(err) != kms.CodeShareDuplicate {
 				return err
 			}
@@ -174,8 +175,8 @@ func (r *run) unseal(ctx context.Context, n *node) (set int, err error) {
 
 func rekey(r *run, n *node, _ int) error {
 	c, sharesOnly := r.users.root.at(n), r.rng.IntN(4) == 0
-	return r.alone("rekey", func(ctx context.Context) error {
-		_ = c.RekeyCancel(ctx) // of an earlier one that was interrupted, if any
+	return r.ceremonyInBackground("rekey", func(ctx context.Context) error {
+		_ = c.RekeyCancel(ctx) // Cancel any earlier rekey that was interrupted.
 		var next *ceremony.RekeyAnswer
 		_, err := r.withShares(func(shares []kms.SensitiveString) (err error) {
 			next, err = c.Rekey(ctx, &ceremony.RekeyRequest{Shares: 3, Threshold: 2, SharesOnly: sharesOnly, KeyShares: shares})
@@ -185,7 +186,7 @@ func rekey(r *run, n *node, _ int) error {
 			return err
 		}
 		op := check.Op{Object: sharesObject, Verb: check.Write, Value: check.Count(r.keepShares(next.Shares))}
-		return r.once(n, &op, func(o ...client.Option) error {
+		return r.callOnce(n, &op, func(o ...client.Option) error {
 			_, err := c.RekeyFinish(ctx, &ceremony.KeySharesRequest{KeyShares: next.Shares}, o...)
 			return err
 		})

@@ -9,15 +9,16 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// ownedKey is a key that the schedule itself makes, rotates and deletes. Users leave it alone. A step names it by its
-// amount: 0 is the newest, 1 the one before.
+// ownedKey is a key that the schedule itself creates, rotates and deletes. The simulated users do not touch it. A step
+// selects it with its amount: 0 is the newest key, 1 the one before.
 type ownedKey struct {
 	id          string
-	ciphertexts []ciphertext // of each of its versions
-	unwanted    bool         // its owner's last word was to delete it
+	ciphertexts []ciphertext // one for each version of the key
+	unwanted    bool         // The owner's most recent request was to delete the key.
 }
 
-// fromLast counts back from the end of a list, and stops at its beginning.
+// fromLast returns the element that is back positions before the last one. It stops at the first element, and returns
+// nil for an empty list.
 func fromLast[T any](list []*T, back int) *T {
 	if len(list) == 0 {
 		return nil
@@ -25,9 +26,9 @@ func fromLast[T any](list []*T, back int) *T {
 	return list[max(0, len(list)-1-max(0, back))]
 }
 
-// tryChange makes a change for the director, amid the faults that there are.
+// tryChange makes a change on behalf of the director, with a few retries because faults may be active.
 func (r *run) tryChange(f change) error {
-	return r.insist(context.Background(), r.rng, someAttempts, &check.Op{}, f)
+	return r.retryChange(context.Background(), r.rng, someAttempts, &check.Op{}, f)
 }
 
 func newOwnedKey(r *run, _ *node, _ int) error {
@@ -54,7 +55,8 @@ func (r *run) encryptUnder(k *ownedKey) {
 	}
 }
 
-// onOwnedKey makes an action of a change to a key. The step counts as skipped unless the change is acknowledged.
+// onOwnedKey turns a change to an owned key into an action. The step counts as skipped unless the change is
+// acknowledged.
 func onOwnedKey(f func(*run, *ownedKey) error) action {
 	return func(r *run, _ *node, which int) error {
 		if k := fromLast(r.owned, which); k == nil || f(r, k) != nil {
@@ -74,14 +76,14 @@ func (r *run) rotateKey(k *ownedKey) error {
 
 func (r *run) deleteKey(k *ownedKey) error {
 	op, days := check.Op{}, int(check.Window/day)
-	err := r.insist(context.Background(), r.rng, someAttempts, &op,
+	err := r.retryChange(context.Background(), r.rng, someAttempts, &op,
 		func(ctx context.Context, c *client.Client, o ...client.Option) error {
 			q := &kms.ScheduleKeyDeletionRequest{KeyID: k.id, PendingWindowInDays: &days}
 			_, err := c.ScheduleKeyDeletion(ctx, q, o...)
 			return err
 		})
 	if op.Outcome == check.Done || op.Outcome == check.Unknown {
-		r.wish(k, check.Scheduled)
+		r.recordDeletionWish(k, check.Scheduled)
 	}
 	return err
 }
@@ -92,21 +94,21 @@ func (r *run) cancelDeletion(k *ownedKey) error {
 		return err
 	})
 	if err == nil {
-		r.wish(k, check.Cancelled)
+		r.recordDeletionWish(k, check.Cancelled)
 	}
 	return err
 }
 
-func (r *run) wish(k *ownedKey, w check.Wish) {
+func (r *run) recordDeletionWish(k *ownedKey, w check.Intent) {
 	k.unwanted = w != check.Cancelled
-	r.say("the deletion of %s is %s", k.id, w)
+	r.tracef("the deletion of %s is %s", k.id, w)
 	r.count("deletion " + string(w))
 	d := check.Deletion{Key: k.id, Wish: w, At: r.calendar()}
-	r.note(func(h *check.History) { h.Deletions = append(h.Deletions, d) })
+	r.withLock(func(h *check.History) { h.Deletions = append(h.Deletions, d) })
 }
 
-// review cancels the deletions that a restore or a recovery has brought back, as the manual says.
-func (r *run) review(ctx context.Context) error {
+// cancelRevivedDeletions cancels the deletions that a restore or a recovery has brought back, as the manual instructs.
+func (r *run) cancelRevivedDeletions(ctx context.Context) error {
 	for _, k := range r.owned {
 		if k.unwanted {
 			continue
@@ -115,7 +117,7 @@ func (r *run) review(ctx context.Context) error {
 		if state == kms.StatePendingDeletion {
 			err = r.cancelDeletion(k)
 		}
-		if !final(err) {
+		if !isFinal(err) {
 			return err
 		}
 	}

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// Random makes the schedule of a seed. Faults that are drawn one by one rarely line up to anything dangerous, so it draws stories, each
-// of them an ordinary mishap or chore, and lets up to four of them happen at the same time. Every fifth seed has the
-// careless operator.
+// Random generates the schedule for a seed. Independently drawn faults rarely combine into anything dangerous, so
+// Random draws stories instead. A story is a realistic failure or maintenance task, and up to four of them overlap.
+// Every fifth seed uses the careless operator.
 func Random(seed uint64) Schedule {
 	if seed%5 == 0 {
 		return Careless(seed)
@@ -22,7 +22,7 @@ func Random(seed uint64) Schedule {
 	a.nodes = s.Nodes
 	if a.IntN(10) == 0 {
 		s.Release = earlierRelease(seed)
-		a.together(a.upgrade, a.mishap)
+		a.together(a.upgrade, a.randomFault)
 	} else {
 		a.together(a.stories()...)
 	}
@@ -34,7 +34,7 @@ func Random(seed uint64) Schedule {
 
 func earlierRelease(seed uint64) int { return 1 + newRand(seed, 6).IntN(ThisRelease-1) }
 
-// finish puts the steps into a schedule, each with the pause before it.
+// finish stores the steps in s and converts each absolute time to the delay since the previous step.
 func (a *author) finish(s Schedule) Schedule {
 	s.Steps = a.steps
 	for i := len(s.Steps) - 1; i > 0; i-- {
@@ -43,7 +43,7 @@ func (a *author) finish(s Schedule) Schedule {
 	return s
 }
 
-// author writes a schedule. While it does, After counts from the beginning.
+// author builds a schedule. Until finish is called, Step.After is the time since the start.
 type author struct {
 	*rand.Rand
 	nodes int
@@ -54,15 +54,17 @@ type author struct {
 func pick[T any](rng *rand.Rand, of ...T) T { return of[rng.IntN(len(of))] }
 
 func (a *author) stories() []func() {
-	all := []func(){pick(a.Rand, a.mishap, a.badDay, a.badDay, a.worstDay, a.worstDay, a.worstDay, a.blackout, a.blackout,
-		a.staleLeader, a.isolation, a.isolation, a.chore, a.chore, a.disaster)}
-	for range pick(a.Rand, 0, 1, 1, 2, 2, 3) { // too many, and no majority is left that could do wrong
-		all = append(all, pick(a.Rand, a.mishap, a.mishap, a.mishap, a.chore))
+	all := []func(){pick(a.Rand, a.randomFault, a.badDay, a.badDay, a.worstDay, a.worstDay, a.worstDay, a.blackout,
+		a.blackout,
+		a.staleLeader, a.isolation, a.isolation, a.maintenance, a.maintenance, a.disaster)}
+	for range pick(a.Rand, 0, 1, 1, 2, 2, 3) { // With too many faults, no majority would be left that could misbehave.
+		all = append(all, pick(a.Rand, a.randomFault, a.randomFault, a.randomFault, a.maintenance))
 	}
 	return all
 }
 
-// together tells the first story, and begins the others somewhere within it. Node 1 is the leader at the outset.
+// together adds the first story, and starts the other stories at random times within it. Node 1 is the leader at the
+// start.
 func (a *author) together(stories ...func()) {
 	a.add("find-leader", 0)
 	from := a.now
@@ -76,16 +78,16 @@ func (a *author) together(stories ...func()) {
 	a.now = a.steps[len(a.steps)-1].After
 }
 
-// wait lets up to so many milliseconds pass.
+// wait advances the time by up to ms milliseconds.
 func (a *author) wait(ms int) { a.now += time.Duration(a.IntN(ms)) * time.Millisecond }
 
-// last lets at least so many milliseconds pass, and up to twice as many.
-func (a *author) last(ms int) {
+// waitAtLeast advances the time by between ms and 2*ms milliseconds.
+func (a *author) waitAtLeast(ms int) {
 	a.now += time.Duration(ms) * time.Millisecond
 	a.wait(ms)
 }
 
-// add puts a step behind a pause that is mostly short.
+// add adds a step after a random, usually short, pause.
 func (a *author) add(action string, node int, amount ...int) {
 	a.wait(pick(a.Rand, 3, 20, 200, 500, 1200))
 	a.steps = append(a.steps, Step{a.now, action, node, append(amount, 0)[0]})
@@ -97,7 +99,7 @@ func (a *author) each(nodes []int, actions ...string) {
 	}
 }
 
-func (a *author) any() int {
+func (a *author) anyNode() int {
 	return pick(a.Rand, 1, 1+a.IntN(a.nodes), 1+a.IntN(a.nodes), 1+a.IntN(a.nodes))
 }
 
@@ -114,10 +116,10 @@ var (
 	losses  = []string{"empty", "empty", "old-copy", "old-image", "flip"}
 )
 
-func (a *author) mishap() { a.befall(a.any()) }
+func (a *author) randomFault() { a.injectFault(a.anyNode()) }
 
-// befall is one fault of one node, and mostly its end.
-func (a *author) befall(node int) {
+// injectFault adds one fault on one node, usually followed by its repair.
+func (a *author) injectFault(node int) {
 	end := "heal"
 	switch a.IntN(12) {
 	case 0, 1, 2:
@@ -134,7 +136,7 @@ func (a *author) befall(node int) {
 		a.add("delay", node, pick(a.Rand, 20, 150, 600))
 	case 8:
 		a.add("loss", node, pick(a.Rand, 3, 10, 30))
-		a.add("reset", a.any())
+		a.add("reset", a.anyNode())
 	case 9, 10:
 		a.add(pick(a.Rand, "disk-slow", "disk-hang", "disk-low", "disk-full", "disk-fail"), node)
 		end = "disk-repair"
@@ -148,8 +150,9 @@ func (a *author) befall(node int) {
 	}
 }
 
-// prepare takes the images that the losses of nodes need, and returns the losses.
-func (a *author) prepare(nodes []int) (lose func()) {
+// prepareDataLoss adds the steps that take the disk images needed for a data loss. It returns a function that adds the
+// loss itself.
+func (a *author) prepareDataLoss(nodes []int) (lose func()) {
 	loss := pick(a.Rand, losses...)
 	if loss == "old-copy" || loss == "old-image" {
 		a.each(nodes, "image")
@@ -165,55 +168,56 @@ func (a *author) prepare(nodes []int) (lose func()) {
 	}
 }
 
-// badDay ends some nodes, has some of them lose data, and starts all in some order.
+// badDay ends some nodes, makes some of them lose data, and restarts all of them in random order.
 func (a *author) badDay() {
 	down := a.shuffled()[:1+a.IntN(a.nodes)]
-	lose := a.prepare(down[:min(len(down), 1+a.IntN(a.nodes/2))])
+	lose := a.prepareDataLoss(down[:min(len(down), 1+a.IntN(a.nodes/2))])
 	a.each(down, endings...)
 	lose()
 	a.each(down, "start")
 	a.wait(4000)
 }
 
-// worstDay has a bare majority go on without the others, and then end. All but one of it lose data, and meet those that were away before
-// the one that remembers is back.
+// worstDay lets a bare majority continue without the other nodes, and then ends that majority. All but one of its nodes
+// lose their data. They rejoin the nodes that were down before the only node with the data returns.
 func (a *author) worstDay() {
 	order, few := a.shuffled(), a.nodes/2
 	away, forget, remember := order[:few], order[few:2*few], order[2*few:]
-	lose := a.prepare(forget)
+	lose := a.prepareDataLoss(forget)
 	a.each(away, "kill")
-	a.last(1000)
+	a.waitAtLeast(1000)
 	a.each(order[few:], endings...)
-	a.last(700) // some endings wait for their moment
+	a.waitAtLeast(700) // Some endings wait for a trigger, such as a write.
 	lose()
 	a.each(order[:2*few], "start")
-	a.last(1500)
+	a.waitAtLeast(1500)
 	a.each(remember, "start")
 }
 
-// blackout takes the power from all machines at once, or from each within a write.
+// blackout cuts the power to all machines, either at once or on each machine during a write.
 func (a *author) blackout() {
-	a.last(1500)
+	a.waitAtLeast(1500)
 	how := pick(a.Rand, "power-cut", "torn-write")
 	for _, node := range a.shuffled() {
 		a.steps = append(a.steps, Step{a.now, how, node, 0})
 	}
-	a.now += time.Second // none is back before the last has gone
+	a.now += time.Second // No node restarts before the last one is down.
 	a.each(a.shuffled(), "start")
 }
 
-// staleLeader keeps a leader from noticing that it was deposed: Raft's main loop waits for the disk, from the next change on.
+// staleLeader keeps a leader from noticing that it was deposed. Its disk hangs, so Raft's main loop blocks at the next
+// change.
 func (a *author) staleLeader() {
 	a.add("disk-hang", 1)
-	a.last(200)
+	a.waitAtLeast(200)
 	a.add("cut", 1)
-	a.last(2500)
+	a.waitAtLeast(2500)
 	a.add("heal", 1)
 	a.add("disk-repair", 1)
 }
 
-// isolation leaves a node behind for longer than its lease, at times just after the bound was lowered. With a bad disk it still hears
-// the leader.
+// isolation makes a node fall behind for longer than its lease, sometimes just after the revocation bound was lowered.
+// If the cause is a bad disk, the node still hears from the leader.
 func (a *author) isolation() {
 	node := 1 + a.IntN(a.nodes)
 	if a.IntN(3) == 0 {
@@ -226,43 +230,44 @@ func (a *author) isolation() {
 		fault, end = pick(a.Rand, "disk-hang", "disk-hang", "disk-low"), "disk-repair"
 	}
 	a.add(fault, node)
-	a.last(3500)
+	a.waitAtLeast(3500)
 	a.add(end, node)
 }
 
-// chore is something that operators do.
-func (a *author) chore() {
+// maintenance adds a routine operator task.
+func (a *author) maintenance() {
 	switch action := pick(a.Rand, "seal", "seal-cluster", "remove", "replace", "demote", "transfer", "rekey", "bound", "replica"); action {
 	case "bound":
 		a.add(action, 0, 1000+a.IntN(4000))
 	case "replica":
 		a.add(action, 0)
 		a.wait(3000)
-		a.befall(a.nodes + 1)
+		a.injectFault(a.nodes + 1)
 	default:
-		a.add(action, a.any())
+		a.add(action, a.anyNode())
 	}
 	a.wait(pick(a.Rand, 30, 3000))
 }
 
-// disaster is what needs a backup, or a person's decision.
+// disaster adds a failure that needs a backup or an operator's decision.
 func (a *author) disaster() {
-	a.add("backup", a.any())
+	a.add("backup", a.anyNode())
 	a.wait(2000)
-	a.add(pick(a.Rand, "restore", "restore", "lose-all", "lose-majority"), a.any())
+	a.add(pick(a.Rand, "restore", "restore", "lose-all", "lose-majority"), a.anyNode())
 	a.wait(2000)
 }
 
-// upgrade goes from node to node, with an impatient operator, who may ask for the level even while a node is down for its turn.
+// upgrade upgrades the nodes one by one. The operator is impatient and may try to raise the level even while a node is
+// down for its upgrade.
 func (a *author) upgrade() {
 	order := a.shuffled()
 	for i, node := range order {
 		slow := i > 0 && a.IntN(3) > 0
 		if slow {
 			a.add("stop", node)
-			a.last(300)
+			a.waitAtLeast(300)
 			a.add("take-level", order[a.IntN(i)])
-			a.last(400)
+			a.waitAtLeast(400)
 		}
 		if a.add("upgrade", node); slow {
 			a.add("start", node)

@@ -11,11 +11,11 @@ import (
 	"github.com/lockstep-kms/lockstep/server/offline"
 )
 
-// directoryCopy is a copy of a node's data directory, from a moment at which that node had everything.
+// directoryCopy is a copy of a node's data directory, taken while that node was fully up to date.
 type directoryCopy struct {
 	of    *node
 	files Files
-	name  string // in the history
+	name  string // name of the copy in the history
 	begun time.Duration
 }
 
@@ -23,13 +23,14 @@ func (r *run) others(n *node) []*node {
 	return slices.DeleteFunc(r.members(), func(m *node) bool { return m == n })
 }
 
-// loseMajority empties all disks but one, at a moment when that one has everything. So the recovery may lose nothing.
+// loseMajority wipes all disks but one, while the remaining node is fully up to date. The recovery must therefore lose
+// nothing.
 func loseMajority(r *run, n *node, _ int) error {
 	if !r.levelTaken(2) {
 		return errSkip
 	}
 	r.users.stop()
-	if err := r.mend(); err != nil {
+	if err := r.healAll(); err != nil {
 		return err
 	}
 	defer r.users.start()
@@ -40,9 +41,9 @@ func copyDirectory(r *run, n *node, _ int) error {
 	if !r.levelTaken(ThisRelease) {
 		return errSkip
 	}
-	return r.pausing(func() (err error) {
+	return r.withUsersPaused(func() (err error) {
 		c := &directoryCopy{of: n, name: "copy " + r.users.unique(), begun: r.now()}
-		if err := r.mend(); err != nil {
+		if err := r.healAll(); err != nil {
 			return err
 		}
 		if !n.member.Load() {
@@ -56,8 +57,8 @@ func copyDirectory(r *run, n *node, _ int) error {
 }
 
 // recoverCarelessly recovers from the last copy of a directory, which is older than the cluster's own directories.
-// Those are moved aside and kept, as the manual says. An amount above 0 makes it a disaster: they are lost, and the
-// recovery begins that many days later.
+// Those directories are moved aside and kept, as the manual instructs. An amount above 0 simulates a disaster: the
+// directories are lost, and the recovery starts that many days later.
 func recoverCarelessly(how slip) action {
 	if how == forDrill {
 		return recoverNeedlessly
@@ -67,8 +68,8 @@ func recoverCarelessly(how slip) action {
 		if _, can := r.world.(Simulation); c == nil || !can && (days > 0 || how == interrupted) {
 			return errSkip
 		}
-		return r.pausing(func() error {
-			if err := r.mend(); err != nil {
+		return r.withUsersPaused(func() error {
+			if err := r.healAll(); err != nil {
 				return err
 			}
 			if !c.of.member.Load() || c.of.replica {
@@ -81,9 +82,9 @@ func recoverCarelessly(how slip) action {
 			err := errors.Join(c.files.Put(c.of.data()), r.recoverFrom(c.of, how))
 			if err == nil {
 				r.count("history recovered")
-				err = r.mend()
+				err = r.healAll()
 			}
-			r.wentBack(c.name, begin)
+			r.recordRestore(c.name, begin)
 			return err
 		})
 	}
@@ -102,11 +103,11 @@ func (r *run) giveUpDirectories(c *directoryCopy, days int) error {
 	return errors.Join(err, r.wipe(r.members()))
 }
 
-// recoverFrom is 'operator recover', which the manual says to run again if it is interrupted.
+// recoverFrom runs 'operator recover'. If the command is interrupted, it is run again, as the manual instructs.
 func (r *run) recoverFrom(n *node, how slip) error {
 	recover := func() error {
 		_, _, err := offline.Recover(n.data(), true)
-		r.say("operator: recover %s: %v", n.name, err)
+		r.tracef("operator: recover %s: %v", n.name, err)
 		return err
 	}
 	switch how {
@@ -119,16 +120,16 @@ func (r *run) recoverFrom(n *node, how slip) error {
 			return nil
 		}
 	}
-	r.slipped("recover", how)
+	r.countSlip("recover", how)
 	return recover()
 }
 
-// recoverNeedlessly forgets --dry-run on one stopped node of a cluster that is well.
+// recoverNeedlessly simulates an operator who forgets --dry-run on one stopped node of a healthy cluster.
 func recoverNeedlessly(r *run, n *node, _ int) error {
-	if err := r.mend(); err != nil {
+	if err := r.healAll(); err != nil {
 		return err
 	}
-	if !n.member.Load() || n.replica || !r.allCurrent() || !r.spend(n) {
+	if !n.member.Load() || n.replica || !r.allCurrent() || !r.trySacrifice(n) {
 		return errSkip
 	}
 	n.off = true
@@ -139,10 +140,10 @@ func recoverNeedlessly(r *run, n *node, _ int) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.recoverFrom(n, forDrill), r.mend())
+	return errors.Join(r.recoverFrom(n, forDrill), r.healAll())
 }
 
-// setAside keeps a stopped node's directory, for a merge.
+// setAside keeps a copy of a stopped node's directory for a later merge.
 func (r *run) setAside(n *node) error {
 	files, err := ReadFiles(n.data())
 	if err != nil {
@@ -152,6 +153,6 @@ func (r *run) setAside(n *node) error {
 	if err != nil {
 		return err
 	}
-	r.past.sources = append(r.past.sources, &source{dir: dir})
+	r.past.sources = append(r.past.sources, &mergeSource{dir: dir})
 	return files.Put(dir)
 }

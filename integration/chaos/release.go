@@ -10,10 +10,10 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// releaseAdvice is in a node's warning while deletions are held, or the cluster's time is ahead of the clocks.
+// releaseAdvice appears in a node's warning while deletions are held or the cluster's time is ahead of the clocks.
 const releaseAdvice = "lockstep operator snapshot release"
 
-// release follows the manual, if the faults let it.
+// release releases held deletions as the manual instructs. The step is skipped if faults prevent that.
 func release(r *run, _ *node, _ int) error {
 	if !r.allCurrent() || r.reviewAndRelease(context.Background()) != nil {
 		return errSkip
@@ -21,10 +21,10 @@ func release(r *run, _ *node, _ int) error {
 	return nil
 }
 
-// reviewAndRelease reads the list of what a release would destroy. The owner of each key on it either cancels the
-// deletion or agrees to it. No other key may go.
+// reviewAndRelease reads the list of keys that a release would destroy. For each key, the owner either cancels the
+// deletion or agrees to it. No other key may be destroyed.
 func (r *run) reviewAndRelease(ctx context.Context) error {
-	if err := r.review(ctx); err != nil {
+	if err := r.cancelRevivedDeletions(ctx); err != nil {
 		return err
 	}
 	c := r.users.root.at(r.seats[0])
@@ -41,16 +41,16 @@ func (r *run) reviewAndRelease(ctx context.Context) error {
 			continue
 		}
 		for _, k := range overdue {
-			r.wish(k, check.Agreed)
+			r.recordDeletionWish(k, check.Agreed)
 		}
 		if a, err = c.Release(ctx, &ceremony.ReleaseRequest{Agreed: a.List}); err == nil && !a.Released {
-			return errAsked
+			return errNotConfirmed
 		}
 		return err
 	}
 }
 
-// overdue returns the keys that an answer names as going with the release.
+// overdue returns the owned keys that the release would destroy, according to the response.
 func (r *run) overdue(a *ceremony.ReleaseAnswer) []*ownedKey {
 	return slices.DeleteFunc(slices.Clone(r.owned), func(k *ownedKey) bool {
 		return !slices.ContainsFunc(a.Keys, func(held ceremony.HeldKey) bool {
@@ -59,7 +59,8 @@ func (r *run) overdue(a *ceremony.ReleaseAnswer) []*ownedKey {
 	})
 }
 
-// releaseCarelessly releases without a look at any key, as a script of release 2 does or by today's command.
+// releaseCarelessly releases without reviewing any key, either as a script written for release 2 would or with the
+// current command.
 func releaseCarelessly(how slip) action {
 	return func(r *run, n *node, _ int) error {
 		if !r.allCurrent() {
@@ -77,10 +78,11 @@ func releaseCarelessly(how slip) action {
 	}
 }
 
-// releaseByAdvice releases if a node says so, which also mends the cluster's time. Then no node may say so any more.
+// releaseByAdvice releases if a node advises it, which also corrects the cluster's time. It succeeds only once no node
+// gives that advice.
 func (r *run) releaseByAdvice(ctx context.Context) error {
 	for _, n := range r.members() {
-		h, err := n.stranger.Health(ctx)
+		h, err := n.anonymous.Health(ctx)
 		if err != nil {
 			return err
 		}

@@ -19,23 +19,23 @@ import (
 // savedBackup is a backup that the operator has taken.
 type savedBackup struct {
 	*archive.File
-	name  string // in the history
+	name  string // name of the backup in the history
 	begun time.Duration
 }
 
 func saveBackup(r *run, n *node, _ int) error {
-	return r.alone("backup", func(ctx context.Context) error {
+	return r.ceremonyInBackground("backup", func(ctx context.Context) error {
 		op := check.Op{Verb: check.Backup, Value: "backup " + r.users.unique()}
 		var f *archive.File
-		err := r.once(n, &op, func(o ...client.Option) (err error) { f, err = r.save(ctx, n, o...); return err })
+		err := r.callOnce(n, &op, func(o ...client.Option) (err error) { f, err = r.save(ctx, n, o...); return err })
 		if err == nil {
-			r.note(func(*check.History) { r.backups = append(r.backups, &savedBackup{f, op.Value, op.Begin}) })
+			r.withLock(func(*check.History) { r.backups = append(r.backups, &savedBackup{f, op.Value, op.Begin}) })
 		}
 		return err
 	})
 }
 
-// save fetches a backup, which also tells the digest of the node's state.
+// save fetches a backup from a node and records the state digest from its manifest.
 func (r *run) save(ctx context.Context, n *node, o ...client.Option) (*archive.File, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -46,7 +46,7 @@ func (r *run) save(ctx context.Context, n *node, o ...client.Option) (*archive.F
 	f, err := openBackup(content.Bytes())
 	if err == nil {
 		state := check.State{Node: n.name, Epoch: f.Manifest.Epoch, Index: f.Manifest.Index, Digest: f.Manifest.Digest}
-		r.note(func(h *check.History) { h.States = append(h.States, state) })
+		r.withLock(func(h *check.History) { h.States = append(h.States, state) })
 	}
 	return f, err
 }
@@ -55,14 +55,14 @@ func openBackup(content []byte) (*archive.File, error) {
 	return archive.Open(bytes.NewReader(content), int64(len(content)))
 }
 
-// rollBack restores the last backup into the running cluster: first amid the faults that there are, and if that fails
-// without them.
+// rollBack restores the last backup into the running cluster. It first tries with the active faults, and if that fails,
+// again without them.
 func rollBack(r *run, n *node, _ int) error {
-	return r.restoring(func(b *savedBackup) error {
+	return r.restoreByManual(func(b *savedBackup) error {
 		if r.restore(context.Background(), n, b, r.rightShares, true) == nil {
-			return r.pass(time.Second)
+			return r.runFor(time.Second)
 		}
-		if err := r.mend(); err != nil {
+		if err := r.healAll(); err != nil {
 			return err
 		}
 		return r.until("restoring", r.asRoot(func(ctx context.Context) error {
@@ -71,9 +71,9 @@ func rollBack(r *run, n *node, _ int) error {
 	})
 }
 
-// loseAll empties every disk, and follows docs/operations/restore.md.
+// loseAll wipes every disk and then follows docs/operations/restore.md.
 func loseAll(r *run, n *node, _ int) error {
-	return r.restoring(func(b *savedBackup) error {
+	return r.restoreByManual(func(b *savedBackup) error {
 		if err := errors.Join(r.repair(), r.halt(Kill, r.members()...), r.wipe(r.members())); err != nil {
 			return err
 		}
@@ -85,48 +85,48 @@ func loseAll(r *run, n *node, _ int) error {
 }
 
 func (r *run) disaster(lastBackup time.Duration) {
-	r.note(func(h *check.History) {
+	r.withLock(func(h *check.History) {
 		h.Disasters = append(h.Disasters, check.Disaster{Backup: lastBackup, End: r.now()})
 	})
 }
 
-// restoring restores the last backup by the manual, down to the release.
-func (r *run) restoring(restore func(*savedBackup) error) error {
-	return r.pausing(func() error {
+// restoreByManual restores the last backup as the manual instructs, including the final release.
+func (r *run) restoreByManual(restore func(*savedBackup) error) error {
+	return r.withUsersPaused(func() error {
 		b, begin := fromLast(r.backups, 0), r.now()
 		if b == nil || !r.allCurrent() {
 			return errSkip
 		}
 		err := restore(b)
 		if err == nil {
-			err = r.mend()
+			err = r.healAll()
 		}
-		if r.wentBack(b.name, begin); err != nil {
+		if r.recordRestore(b.name, begin); err != nil {
 			return err
 		}
 		return errors.Join(r.until("setting the bound", r.resetBound), r.until("releasing", r.reviewAndRelease))
 	})
 }
 
-// wentBack records that the cluster has the state of a backup again.
-func (r *run) wentBack(name string, begin time.Duration) {
+// recordRestore records that the cluster has returned to the state of a backup.
+func (r *run) recordRestore(name string, begin time.Duration) {
 	r.record(&check.Op{Verb: check.Restore, Value: name, Outcome: check.Done, Begin: begin})
 	r.past.forked = true
 }
 
-// resetBound tells the checker the revocation bound, which it does not know after a restore.
+// resetBound sets the revocation bound again, because the checker does not know its value after a restore.
 func (r *run) resetBound(ctx context.Context) error {
 	return r.users.setBound(ctx, r.rng, r.users.bound, true)
 }
 
-// errAsked is for a ceremony that has stopped at its question.
-var errAsked = kms.Errorf(kms.CodeDryRun, "The operator was asked, and did not agree.")
+// errNotConfirmed is the error of a ceremony that stopped at its confirmation prompt.
+var errNotConfirmed = kms.Errorf(kms.CodeDryRun, "The operator was asked, and did not agree.")
 
-// restore is 'operator snapshot restore', with or without --yes.
+// restore does the same as 'operator snapshot restore', with or without --yes.
 func (r *run) restore(ctx context.Context, n *node, b *savedBackup, h holders, yes bool) (err error) {
-	defer func() { r.say("operator: restore of %s: %v", b.name, err) }()
+	defer func() { r.tracef("operator: restore of %s: %v", b.name, err) }()
 	c := r.users.root.at(n)
-	_ = c.RekeyCancel(ctx) // if one is under way
+	_ = c.RekeyCancel(ctx) // Cancel any rekey that is in progress.
 	stage, err := stageBackup(ctx, c, b.File)
 	if err != nil {
 		return err
@@ -136,7 +136,7 @@ func (r *run) restore(ctx context.Context, n *node, b *savedBackup, h holders, y
 			KeyShares: shares, Revive: yes, InitToken: initToken})
 		r.noteSavedState(n, a, err)
 		if err == nil && !a.Restored {
-			return errAsked
+			return errNotConfirmed
 		}
 		return err
 	})
@@ -151,11 +151,11 @@ func stageBackup(ctx context.Context, c *client.Client, f *archive.File) (stage 
 	return stage, c.StageSnapshot(ctx, &ceremony.StageSnapshotRequest{Stage: stage, Data: state, InitToken: initToken})
 }
 
-// restoreCarelessly restores into the running cluster, and leaves the release to a later step. The state's epoch tells
-// whether the restore took place, whatever was answered.
+// restoreCarelessly restores into the running cluster and leaves the release to a later step. It uses the state's epoch
+// to determine whether the restore took place, regardless of the response.
 func restoreCarelessly(how slip) action {
 	return func(r *run, n *node, _ int) error {
-		return r.pausing(func() error {
+		return r.withUsersPaused(func() error {
 			b, begin := fromLast(r.backups, 0), r.now()
 			if how == wrongBackup && len(r.backups) > 1 {
 				b = pick(r.rng, r.backups[:len(r.backups)-1]...)
@@ -166,7 +166,7 @@ func restoreCarelessly(how slip) action {
 			if err != nil {
 				return err
 			}
-			yes := how != forDrill || r.rng.IntN(2) == 0 // a script for drills may have --yes
+			yes := how != forDrill || r.rng.IntN(2) == 0 // A script for drills may include --yes.
 			calls, err := r.perform("restore", how, n, func(ctx context.Context, h holders) error {
 				return r.restore(ctx, n, b, h, yes)
 			})
@@ -182,13 +182,14 @@ func restoreCarelessly(how slip) action {
 				return err
 			}
 			r.count("history restored")
-			r.wentBack(b.name, begin)
+			r.recordRestore(b.name, begin)
 			return r.until("setting the bound", r.resetBound)
 		})
 	}
 }
 
-// epoch asks a node for the state's epoch. If it cannot tell, or a recovery is due, all faults end first.
+// epoch asks a node for the state's epoch. If the node cannot respond, or a recovery is needed, all faults are ended
+// first.
 func (r *run) epoch(n *node) (epoch uint64, _ error) {
 	ask := func(ctx context.Context) error {
 		f, err := r.save(ctx, n)
@@ -200,7 +201,7 @@ func (r *run) epoch(n *node) (epoch uint64, _ error) {
 	if len(r.spent) <= r.schedule.Nodes/2 && ask(context.Background()) == nil {
 		return epoch, nil
 	}
-	if err := r.mend(); err != nil {
+	if err := r.healAll(); err != nil {
 		return 0, err
 	}
 	n = r.seats[0]

@@ -14,7 +14,8 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// right is the one thing on which it depends whether a user may encrypt with a key. An administrator keeps granting and revoking it.
+// right is the single permission that decides whether a user may encrypt with a key. An administrator keeps granting
+// and revoking it.
 type right struct {
 	kind     string // also the user's name
 	key, arn string
@@ -46,8 +47,10 @@ func (u *users) addRight(kind string) error {
 	if err != nil {
 		return err
 	}
-	// Before the first fault: a node that never heard of a right cannot honour it for too long.
-	return u.insist(context.Background(), newRand(0, 0), manyAttempts, &check.Op{Object: kind, Verb: check.Write, Value: check.Granted, WaitAll: true}, r.set(true))
+	// Grant the right on all nodes before the first fault, because a node that never knew of a right cannot honor it
+	// for too long.
+	return u.retryChange(context.Background(), newRand(0, 0), manyAttempts, &check.Op{Object: kind, Verb: check.Write,
+		Value: check.Granted, WaitAll: true}, r.set(true))
 }
 
 func (r *right) userPolicy(effect string) change {
@@ -73,7 +76,7 @@ func (r *right) set(granted bool) change {
 				{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::000000000000:root"},"Action":"kms:*","Resource":"*"},
 				{"Effect":%q,"Principal":{"AWS":%q},"Action":"kms:Encrypt","Resource":"*"}]}`, effect, r.arn)
 			_, err = c.PutKeyPolicy(ctx, &kms.PutKeyPolicyRequest{KeyID: r.key, Policy: kms.PolicyDocument(text)}, o...)
-		case r.kind == "grant" && granted: // with a name, so that there is never a second one
+		case r.kind == "grant" && granted: // The grant has a name, so that a retry never creates a second grant.
 			var a *kms.CreateGrantAnswer
 			a, err = c.CreateGrant(ctx, &kms.CreateGrantRequest{KeyID: r.key, Name: "encrypt", GranteePrincipal: r.arn, Operations: []kms.GrantOperation{"Encrypt"}}, o...)
 			if err == nil {
@@ -90,20 +93,22 @@ func (r *right) set(granted bool) change {
 	}
 }
 
-// keepRevoking tries the right at every node just when its revocation has to bind.
+// keepRevoking repeatedly grants and revokes the right. It tries to use the right at every node at the moment when the
+// revocation must take effect.
 func (u *users) keepRevoking(ctx context.Context, rng *rand.Rand, r *right) {
 	for transport.Pause(ctx, 50*time.Millisecond) {
-		err := u.insist(ctx, fork(rng), manyAttempts, &check.Op{Object: r.kind, Verb: check.Write, Value: check.Granted}, r.set(true))
+		err := u.retryChange(ctx, fork(rng), manyAttempts, &check.Op{Object: r.kind, Verb: check.Write,
+			Value: check.Granted}, r.set(true))
 		if !transport.Pause(ctx, time.Duration(1+rng.IntN(3000))*time.Millisecond) || err != nil {
 			continue
 		}
 		op := check.Op{Object: r.kind, Verb: check.Write, Value: check.Revoked, WaitAll: rng.IntN(2) == 0}
-		if u.insist(ctx, fork(rng), manyAttempts, &op, r.set(false)) != nil {
+		if u.retryChange(ctx, fork(rng), manyAttempts, &op, r.set(false)) != nil {
 			continue
 		}
 		u.count("call revocation")
 		var binds time.Duration
-		u.note(func(h *check.History) { binds = h.Binds(op) })
+		u.withLock(func(h *check.History) { binds = h.Binds(op) })
 		if !transport.Pause(ctx, binds-u.now()+time.Microsecond) {
 			return
 		}
@@ -112,11 +117,12 @@ func (u *users) keepRevoking(ctx context.Context, rng *rand.Rand, r *right) {
 			rng := fork(rng)
 			tries.Go(func() { u.use(ctx, rng, n, r) })
 		}
-		tries.Wait() // the next grant would excuse an answer that comes late
+		tries.Wait() // Wait, because the next grant would make a late success legitimate.
 	}
 }
 
-// use encrypts by a right. A node may allow that a while too long, but it refuses only by the newest state: a refusal is a read.
+// use encrypts with the key of a right. A node may allow this for a short time after a revocation, but it refuses only
+// based on the latest state. A refusal is therefore recorded as a read.
 func (u *users) use(ctx context.Context, rng *rand.Rand, n *node, r *right) {
 	op := check.Op{Object: r.kind, Verb: check.Use, Node: n.name, Begin: u.now()}
 	if op.Outcome = outcome(u.encrypt(ctx, rng, n, r.user, r.key)); op.Outcome == check.Refused {

@@ -18,9 +18,12 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// The robot is the operator at three in the morning. It does not know which faults there are. It reads what nodes say, and does that to the
-// letter, also while faults go on. So advice that destroys data shows as lost data, and missing advice as a cluster that stays down.
-// For a bare reason such as "disk" it does what 'lockstep status' advises. Before it touches a disk, it has that repaired.
+// advice is a node's message together with the robot's reaction to it.
+//
+// The robot simulates an on-call operator who does not know which faults are active. It reads the nodes' messages and
+// follows them literally, even while faults continue. Advice that destroys data therefore shows up as lost data, and
+// missing advice as a cluster that stays down. For a bare reason such as "disk", the robot does what 'lockstep status'
+// advises. It has a disk repaired before touching it.
 
 type advice struct {
 	name   string
@@ -28,7 +31,8 @@ type advice struct {
 	follow func(r *run, n *node, match []string) error
 }
 
-// advices are tried in this order on "REASON: WARNING" of a node's health, or on the last words of one that ended.
+// advices are matched, in this order, against "REASON: WARNING" from a node's health, or against the final output of a
+// node that has exited.
 var advices = []*advice{
 	{"install-release", regexp.MustCompile(`install release \d+ or later|is not known to this release`), func(r *run, n *node, _ []string) error {
 		return r.setRelease(n, false)
@@ -36,16 +40,18 @@ var advices = []*advice{
 	{"move-away", regexp.MustCompile(`[mM]ove (it|(its|the) (data )?directory) away and keep it`), moveAway},
 	{"allow", regexp.MustCompile(`'lockstep operator allow (\S+)(?: --key (\S+))?'`), allow},
 	{"recover", regexp.MustCompile(`'lockstep operator recover`), recoverCluster},
-	{"restart", regexp.MustCompile(`^disk: `), func(r *run, n *node, _ []string) error { return r.finish(n, Stop) }},
+	{"restart", regexp.MustCompile(`^disk: `), func(r *run, n *node, _ []string) error {
+		return r.beginShutdown(n, Stop)
+	}},
 }
 
 const (
-	reading      = 2 * time.Second // advice has to stand for so long
-	restartPause = time.Second     // of a service manager, after a node ended by itself
+	adviceDelay  = 2 * time.Second // Advice must persist this long before the robot follows it.
+	restartPause = time.Second     // delay before a service manager restarts a node that exited by itself
 )
 
-// tend starts the nodes that should run, and follows advice.
-func (r *run) tend() error {
+// superviseNodes starts the nodes that should be running and follows their advice.
+func (r *run) superviseNodes() error {
 	for _, n := range r.members() {
 		var err error
 		switch down, why := n.Down(); {
@@ -54,13 +60,13 @@ func (r *run) tend() error {
 		case n.off:
 		case !down:
 			if h := n.health.Load(); h != nil {
-				err = r.heed(n, h.Reason+": "+h.Warning, reading)
+				err = r.followAdvice(n, h.Reason+": "+h.Warning, adviceDelay)
 			}
 		case why == "":
 			err = r.start(n)
 		case r.now()-n.started > restartPause:
-			r.say("%s has ended: %s", n.name, why)
-			err = errors.Join(r.heed(n, why, 0), r.start(n))
+			r.tracef("%s has ended: %s", n.name, why)
+			err = errors.Join(r.followAdvice(n, why, 0), r.start(n))
 		}
 		if err != nil {
 			return err
@@ -69,7 +75,7 @@ func (r *run) tend() error {
 	return nil
 }
 
-func (r *run) heed(n *node, says string, after time.Duration) error {
+func (r *run) followAdvice(n *node, says string, after time.Duration) error {
 	if strings.Contains(says, "node "+n.name+" was removed;") && n.removals.Load() == 0 {
 		r.misreport("no call to remove %s can have taken effect, and it says: %s", n.name, says)
 	}
@@ -79,13 +85,13 @@ func (r *run) heed(n *node, says string, after time.Duration) error {
 			continue
 		}
 		if n.advice != a {
-			n.advice, n.advised = a, r.now()
+			n.advice, n.advisedSince = a, r.now()
 		}
-		if r.now()-n.advised < after {
+		if r.now()-n.advisedSince < after {
 			return nil
 		}
 		n.advice = nil
-		r.say("robot: %s, since %s says: %s", a.name, n.name, says)
+		r.tracef("robot: %s, since %s says: %s", a.name, n.name, says)
 		r.count("advice " + a.name)
 		return a.follow(r, n, match)
 	}
@@ -93,19 +99,20 @@ func (r *run) heed(n *node, says string, after time.Duration) error {
 	return nil
 }
 
-// moveAway does not keep the directory: while a majority has its data, nobody should need it again.
+// moveAway deletes the directory instead of keeping it. As long as a majority has its data, the directory should never
+// be needed again.
 func moveAway(r *run, n *node, _ []string) error {
 	if !r.spent[n] {
 		return fmt.Errorf("%s wants its directory moved away, although nobody has damaged it%s", n.name, r.describe())
 	}
-	return errors.Join(n.Disk(DiskWell), r.halt(Stop, n), r.rescue(n), os.RemoveAll(n.data()))
+	return errors.Join(n.Disk(DiskWell), r.halt(Stop, n), r.copySavedStates(n), os.RemoveAll(n.data()))
 }
 
 func allow(r *run, n *node, match []string) error {
 	if n.leaving {
 		return nil
 	}
-	return r.order("allow", func(ctx context.Context, c *client.Client) error {
+	return r.callInBackground("allow", func(ctx context.Context, c *client.Client) error {
 		return c.AllowMember(ctx, &kms.AllowMemberRequest{Name: match[1], Key: match[2]})
 	})
 }
@@ -139,31 +146,32 @@ func recoverCluster(r *run, n *node, _ []string) error {
 	return errors.Join(err, r.wipe(slices.DeleteFunc(members, func(n *node) bool { return n == latest })))
 }
 
-// wipe empties the directories of a majority that is down. No other loss follows until the cluster is whole again.
+// wipe empties the directories of a majority that is down. No further data loss is injected until the cluster has fully
+// recovered.
 func (r *run) wipe(nodes []*node) (err error) {
 	for _, n := range r.nodes {
 		r.spent[n], n.image = true, nil
 	}
 	for _, n := range nodes {
-		err = errors.Join(err, r.rescue(n), os.RemoveAll(n.data()))
+		err = errors.Join(err, r.copySavedStates(n), os.RemoveAll(n.data()))
 	}
 	return err
 }
 
-// watch keeps a node's health, and plays the holders of the key shares.
+// watch polls a node's health and submits key shares whenever the node is sealed.
 func (r *run) watch(ctx context.Context, n *node) {
 	for wait := time.Duration(0); transport.Pause(ctx, wait); {
-		wait = 2 * look
+		wait = 2 * pollInterval
 		if !n.member.Load() {
 			continue
 		}
-		h, err := n.stranger.Health(ctx)
+		h, err := n.anonymous.Health(ctx)
 		if was := n.health.Swap(h); err != nil {
 			continue
 		} else if was == nil || was.Reason != h.Reason || was.Warning != h.Warning {
-			r.say("%s is %s; %s", n.name, cmp.Or(h.Reason, "well"), h.Warning)
+			r.tracef("%s is %s; %s", n.name, cmp.Or(h.Reason, "well"), h.Warning)
 		}
-		r.note(func(history *check.History) {
+		r.withLock(func(history *check.History) {
 			if h.Level != nil {
 				r.level = max(r.level, int(h.Level.Taken))
 			}
@@ -177,27 +185,28 @@ func (r *run) watch(ctx context.Context, n *node) {
 		if h.Initialized && h.Sealed && h.LeaderName != "" {
 			if _, err := r.unseal(ctx, n); err == nil {
 				r.count("advice unseal")
-				wait = look
+				wait = pollInterval
 			}
 		}
 	}
 }
 
 func (r *run) levelTaken(level int) (taken bool) {
-	r.note(func(*check.History) { taken = r.level >= level })
+	r.withLock(func(*check.History) { taken = r.level >= level })
 	return taken
 }
 
-// mend ends all faults and waits until the cluster is whole: every member serves, votes and has everything.
-func (r *run) mend() error {
-	r.say("all faults end")
-	if err := errors.Join(r.repair(), r.tend()); err != nil {
+// healAll ends all faults and waits until the cluster has fully recovered: every member serves, votes and is up to
+// date.
+func (r *run) healAll() error {
+	r.tracef("all faults end")
+	if err := errors.Join(r.repair(), r.superviseNodes()); err != nil {
 		return err
 	}
-	if err := r.until("coming back", r.asRoot(r.whole)); err != nil {
+	if err := r.until("coming back", r.asRoot(r.checkRecovered)); err != nil {
 		return err
 	}
-	r.say("the cluster is whole")
+	r.tracef("the cluster is whole")
 	clear(r.spent)
 	if !slices.ContainsFunc(r.nodes, func(n *node) bool { return n.image != nil && !n.outdated }) {
 		return nil
@@ -205,11 +214,11 @@ func (r *run) mend() error {
 	for _, n := range r.nodes {
 		n.outdated = true
 	}
-	return r.pass(telling)
+	return r.runFor(progressExchangeTime)
 }
 
-// telling is how long nodes take to tell each other how far they are, and to store that.
-const telling = 2500 * time.Millisecond
+// progressExchangeTime is how long nodes need to exchange and store their progress.
+const progressExchangeTime = 2500 * time.Millisecond
 
 func (r *run) allServe(context.Context) error {
 	for _, n := range r.members() {
@@ -220,8 +229,8 @@ func (r *run) allServe(context.Context) error {
 	return nil
 }
 
-func (r *run) whole(ctx context.Context) error {
-	if r.orders.Load() > 0 {
+func (r *run) checkRecovered(ctx context.Context) error {
+	if r.pendingActions.Load() > 0 {
 		return errors.New("the operator still waits for an answer")
 	}
 	if err := r.allServe(ctx); err != nil {
@@ -233,10 +242,11 @@ func (r *run) whole(ctx context.Context) error {
 	if err := r.users.reachAll(ctx); err != nil {
 		return err
 	}
-	return r.allVote(ctx) // now that the leader has fresh reports
+	return r.allVote(ctx) // Check again now that the leader has fresh reports.
 }
 
-// allVote looks at the list of members, and finishes what the operator has begun.
+// allVote checks that every member is healthy and votes as intended. It also completes promotions and removals that the
+// operator has started.
 func (r *run) allVote(ctx context.Context) error {
 	c := r.users.root.at(r.seats[0])
 	a, err := c.Members(ctx)

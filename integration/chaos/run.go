@@ -17,53 +17,55 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Result is what came of a schedule.
+// Result is the outcome of running a schedule.
 type Result struct {
 	Violations []check.Violation
-	Counts     map[string]int // what happened how often, as "GROUP NAME"
-	Length     time.Duration  // in the world's time
+	Counts     map[string]int // event counts, keyed by "GROUP NAME"
+	Length     time.Duration  // duration in the world's time
 }
 
-// run is one schedule being played. One goroutine, the director, takes the steps and follows the nodes' advice in between. Users,
-// the holders of the key shares and the operator's calls have goroutines of their own.
+// run is the execution of one schedule. One goroutine, the director, performs the steps and follows the nodes' advice
+// between them. The users, the holders of the key shares and the operator's calls run in their own goroutines.
 type run struct {
 	world    World
 	schedule Schedule
 	begun    time.Time
 	trace    io.Writer
 	rng      *rand.Rand
-	certs    string // directory
+	certs    string // directory with the certificates
 	settings map[string]string
 	http     *http.Client
-	nodes    []*node // by machine
+	nodes    []*node // indexed by machine
 
-	watchers, operator crew
+	watchers, operator taskGroup
 	users              users
-	ceremony           chan struct{} // full during one
-	orders             atomic.Int32  // that the operator is at
+	ceremony           chan struct{} // holds a token while a ceremony is running
+	pendingActions     atomic.Int32  // number of operator actions in progress
 
-	// The director's own.
-	seats []*node        // by the numbers in steps
-	spent map[*node]bool // nodes that lost their data or their vote since the cluster was last seen whole; all, after a disaster
+	// Only the director goroutine uses the fields below.
+	seats []*node // indexed by the node numbers used in steps
+	// spent holds the nodes that have lost their data or their vote since the cluster last fully recovered. After a
+	// disaster it holds all nodes.
+	spent map[*node]bool
 	links map[[2]int]Link
-	past  past
+	past  pastHistories
 	owned []*ownedKey
 
-	skipped      time.Duration // days that have passed without being played
-	slept        time.Duration // with all nodes down
-	shift        time.Duration // of all wall clocks against the calendar
-	rootReplaced bool          // the root's access key was, or may have been
-	paused       bool          // users and operators are away
+	skipped      time.Duration // calendar time that was skipped instead of simulated
+	slept        time.Duration // time that passed with all nodes down
+	shift        time.Duration // offset of all wall clocks from the calendar
+	rootReplaced bool          // The root's access key was, or may have been, replaced.
+	paused       bool          // Users and operators are paused.
 
 	mu      sync.Mutex
 	history check.History           // guarded by mu
 	counts  map[string]int          // guarded by mu
-	shares  [][]kms.SensitiveString // guarded by mu: every set that was handed out
+	shares  [][]kms.SensitiveString // guarded by mu: every set of shares that was handed out
 	backups []*savedBackup          // guarded by mu
-	level   int                     // guarded by mu: the highest that a node has shown
+	level   int                     // guarded by mu: the highest level that any node has reported
 }
 
-// Run plays a schedule and judges it. trace, if not nil, gets a line for everything that happens.
+// Run executes a schedule and checks the resulting history. If trace is not nil, it receives a line for every event.
 func Run(w World, s Schedule, trace io.Writer) Result {
 	r := &run{world: w, schedule: s, begun: time.Now(), trace: trace, rng: newRand(s.Seed, 2), ceremony: make(chan struct{}, 1),
 		spent: map[*node]bool{}, links: map[[2]int]Link{}, counts: map[string]int{}}
@@ -83,43 +85,43 @@ func (r *run) play() error {
 	}
 	r.users.start()
 	for _, step := range r.schedule.Steps {
-		if err := errors.Join(r.pass(step.After), r.take(step)); err != nil {
+		if err := errors.Join(r.runFor(step.After), r.runStep(step)); err != nil {
 			return err
 		}
 	}
-	if err := r.pass(500 * time.Millisecond); err != nil {
+	if err := r.runFor(500 * time.Millisecond); err != nil {
 		return err
 	}
 	for _, n := range r.nodes {
-		if n.old { // the last look uses calls of this release
+		if n.old { // The final check uses calls of this release.
 			if err := r.setRelease(n, false); err != nil {
 				return err
 			}
 		}
 	}
-	if err := r.mend(); err != nil {
+	if err := r.healAll(); err != nil {
 		return err
 	}
 	r.users.stop()
-	if err := r.until("the last look", r.users.lastLook); err != nil {
+	if err := r.until("the last look", r.users.finalCheck); err != nil {
 		return err
 	}
 	return r.salvage()
 }
 
-// errSkip is for a step that makes no sense now, or that would go beyond what the cluster promises to survive.
+// errSkip marks a step that does not apply now, or that would exceed the failures that the cluster promises to survive.
 var errSkip = errors.New("skipped")
 
-func (r *run) take(s Step) error {
+func (r *run) runStep(s Step) error {
 	n := r.seats[max(s.Node, 1)-1]
-	r.say("step: %v (%s)", s, n.name)
+	r.tracef("step: %v (%s)", s, n.name)
 	err := errSkip
 	if n.member.Load() {
 		err = actions[s.Action](r, n, s.Amount)
 	}
 	switch {
 	case errors.Is(err, errSkip), errors.Is(err, errors.ErrUnsupported):
-		r.say("step: skipped")
+		r.tracef("step: skipped")
 		r.count("skipped " + s.Action)
 	case err != nil:
 		return fmt.Errorf("%s: %w", s.Action, err)
@@ -136,7 +138,7 @@ func (r *run) end() error {
 	r.watchers.stop()
 	err := r.repair()
 	if slices.ContainsFunc(r.history.Answers, func(a check.Answer) bool { return a.Stranger && r.now()-a.End < 2*time.Second }) {
-		time.Sleep(2 * time.Second) // for the record that counts it
+		time.Sleep(2 * time.Second) // Wait for the summary record that counts unauthenticated refusals.
 	}
 	for _, n := range r.nodes {
 		err = errors.Join(err, n.End(Kill))
@@ -154,32 +156,32 @@ func (r *run) end() error {
 }
 
 const (
-	look     = 200 * time.Millisecond // between two looks at the nodes
-	patience = 2 * time.Minute        // with a cluster that has no fault left
+	pollInterval    = 200 * time.Millisecond // time between two checks of the nodes
+	recoveryTimeout = 2 * time.Minute        // how long to wait for a cluster that has no faults left
 )
 
-// pass lets time pass, with the robot on duty.
-func (r *run) pass(d time.Duration) error {
+// runFor lets time pass while the robot supervises the nodes.
+func (r *run) runFor(d time.Duration) error {
 	for end := time.Now().Add(d); time.Now().Before(end); {
-		time.Sleep(min(look, time.Until(end)))
-		if err := r.tend(); err != nil {
+		time.Sleep(min(pollInterval, time.Until(end)))
+		if err := r.superviseNodes(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// until lets time pass until f succeeds.
+// until calls f repeatedly until it succeeds or recoveryTimeout has passed.
 func (r *run) until(what string, f func(context.Context) error) error {
-	for end := time.Now().Add(patience); ; {
+	for end := time.Now().Add(recoveryTimeout); ; {
 		err := f(context.Background())
 		if err == nil {
 			return nil
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("%s: not within %v: %w%s", what, patience, err, r.describe())
+			return fmt.Errorf("%s: not within %v: %w%s", what, recoveryTimeout, err, r.describe())
 		}
-		if err := r.pass(look); err != nil {
+		if err := r.runFor(pollInterval); err != nil {
 			return err
 		}
 	}
@@ -187,34 +189,35 @@ func (r *run) until(what string, f func(context.Context) error) error {
 
 func (r *run) now() time.Duration { return time.Since(r.begun) }
 
-func (r *run) say(format string, args ...any) {
+func (r *run) tracef(format string, args ...any) {
 	if r.trace != nil {
 		fmt.Fprintf(r.trace, "%8.4f %s\n", r.now().Seconds(), fmt.Sprintf(format, args...))
 	}
 }
 
-// note changes what mu guards.
-func (r *run) note(f func(h *check.History)) {
+// withLock calls f with mu held.
+func (r *run) withLock(f func(h *check.History)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f(&r.history)
 }
 
-func (r *run) count(what string) { r.note(func(*check.History) { r.counts[what]++ }) }
+func (r *run) count(what string) { r.withLock(func(*check.History) { r.counts[what]++ }) }
 
-// newRand returns one of the streams of a seed. Each goroutine has its own, so that its choices do not depend on the scheduler.
+// newRand returns one of the random streams of a seed. Each goroutine has its own stream, so that its choices do not
+// depend on the scheduler.
 func newRand(seed, stream uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, stream)) }
 
 func fork(rng *rand.Rand) *rand.Rand { return newRand(rng.Uint64(), 0) }
 
-// crew is goroutines that the director starts and stops together, any number of times.
-type crew struct {
+// taskGroup is a group of goroutines that the director starts and stops together. It can be reused after stop.
+type taskGroup struct {
 	sync.WaitGroup
 	ctx    context.Context
 	cancel context.CancelFunc
 }
 
-func (c *crew) do(f func(context.Context)) {
+func (c *taskGroup) do(f func(context.Context)) {
 	if c.ctx == nil {
 		c.ctx, c.cancel = context.WithCancel(context.Background())
 	}
@@ -222,7 +225,7 @@ func (c *crew) do(f func(context.Context)) {
 	c.Go(func() { f(ctx) })
 }
 
-func (c *crew) stop() {
+func (c *taskGroup) stop() {
 	if c.ctx != nil {
 		c.cancel()
 		c.Wait()

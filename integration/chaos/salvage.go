@@ -9,20 +9,21 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// salvage is the morning after: somebody finds that ciphertexts do not decrypt, and does what the product advises. They
-// cancel deletions and enable keys. They merge what restores have saved and what recoveries have put aside, the newest
-// first, and then once more with the names of the keys that are still missing. They release what is held, and every
-// member gives its verdict.
+// salvage simulates a user who finds that ciphertexts no longer decrypt and follows the product's advice. The user
+// cancels deletions and enables keys. Next the user merges the states that restores saved and the directories that
+// recoveries put aside, newest first, and repeats that with the names of the keys that are still missing. Finally held
+// deletions are released, and every member tries to decrypt all ciphertexts.
 func (r *run) salvage() error {
 	all := slices.Clone(r.users.ciphertexts)
 	for _, k := range r.owned {
 		all = append(all, k.ciphertexts...)
 	}
-	if len(r.owned) == 0 && !r.past.forked { // the last look has tried them all, and excused none
+	// The final check has already tried all ciphertexts, with no exceptions allowed.
+	if len(r.owned) == 0 && !r.past.forked {
 		return nil
 	}
 	lacking, err := r.revive(all)
-	err = errors.Join(err, r.rescue(r.nodes...))
+	err = errors.Join(err, r.copySavedStates(r.nodes...))
 	for _, byName := range []bool{false, true} {
 		for _, s := range slices.Backward(r.past.sources) {
 			if err != nil || len(lacking) == 0 {
@@ -47,14 +48,15 @@ func (r *run) salvage() error {
 		}
 		err = r.until("decrypting", func(ctx context.Context) error {
 			verdicts, err := r.users.decryptEach(ctx, n, all)
-			r.note(func(h *check.History) { h.Salvaged = append(h.Salvaged, verdicts...) })
+			r.withLock(func(h *check.History) { h.Salvaged = append(h.Salvaged, verdicts...) })
 			return err
 		})
 	}
 	return err
 }
 
-// revive makes keys usable that are there, and returns those under which a ciphertext still does not decrypt.
+// revive makes the keys that still exist usable again. It returns the keys for which a ciphertext still fails to
+// decrypt.
 func (r *run) revive(all []ciphertext) (lacking []string, _ error) {
 	look := func(ctx context.Context) error {
 		verdicts, err := r.users.decryptEach(ctx, r.seats[0], all)
@@ -71,10 +73,10 @@ func (r *run) revive(all []ciphertext) (lacking []string, _ error) {
 			return err
 		}
 		for _, key := range lacking {
-			if err := r.enable(ctx, key); !final(err) {
+			if err := r.enable(ctx, key); !isFinal(err) {
 				return err
 			} else if err != nil {
-				r.say("robot: key %s: %v", key, err)
+				r.tracef("robot: key %s: %v", key, err)
 			}
 		}
 		return look(ctx)

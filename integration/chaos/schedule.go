@@ -9,37 +9,39 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 )
 
-// Schedule is what happens to a cluster. It is data, so that one that fails can be shortened and kept. As text it is a head and a line for
-// each step, with "#" before comments:
+// Schedule is a sequence of faults and operator actions for a cluster. It is plain data, so that a failing schedule can
+// be shortened and stored. Its text form has a header and one line per step, and "#" starts a comment:
 //
 //	seed 16 nodes 3 release 3
 //	1.2s kill 3
 //	40ms delay 1 200
 type Schedule struct {
-	Seed    uint64 // of the configuration, the users, and what is random in the world
+	Seed    uint64 // seeds the configuration, the users and the world's randomness
 	Nodes   int
-	Release int // that the nodes begin with: from 1 to ThisRelease
+	Release int // the release that the nodes start with, from 1 to ThisRelease
 	Steps   []Step
 }
 
 // ThisRelease is the number of the release that is being built. Release N knows the levels up to N.
 const ThisRelease = int(fsm.NewestLevel)
 
-// Step is one of the actions.
+// Step is one action in a schedule.
 type Step struct {
-	After  time.Duration // the step before
+	After  time.Duration // delay since the previous step
 	Action string
-	Node   int // from 1; the one after the last is the replica. 0 where the action needs none
-	Amount int // see the action
+	// Node is the number of the node, starting at 1. The number after the last node is the replica. It is 0 if the
+	// action needs no node.
+	Node   int
+	Amount int // meaning depends on the action
 }
 
-// Machines is how many a world needs: one is spare.
+// Machines returns the number of machines that a world needs, including one spare.
 func (s Schedule) Machines() int { return s.Nodes + 1 }
 
-const head = "seed %d nodes %d release %d"
+const headerFormat = "seed %d nodes %d release %d"
 
 func (s Schedule) String() string {
-	lines := []string{fmt.Sprintf(head, s.Seed, s.Nodes, s.Release)}
+	lines := []string{fmt.Sprintf(headerFormat, s.Seed, s.Nodes, s.Release)}
 	for _, step := range s.Steps {
 		lines = append(lines, step.String())
 	}
@@ -51,14 +53,15 @@ func (s Step) String() string {
 	return strings.TrimSuffix(strings.TrimSuffix(text, " 0"), " 0")
 }
 
-// Parse reads what String wrote, or a person.
+// Parse parses a schedule in the format of String. The text may also be written by hand.
 func Parse(text string) (s Schedule, err error) {
 	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
 		line, _, _ = strings.Cut(line, "#")
 		switch words := strings.Fields(line); {
 		case len(words) == 0:
 		case s.Nodes == 0:
-			if _, err := fmt.Sscanf(strings.Join(words, " "), head, &s.Seed, &s.Nodes, &s.Release); err != nil || s.Nodes != 3 && s.Nodes != 5 {
+			if _, err := fmt.Sscanf(strings.Join(words, " "), headerFormat, &s.Seed, &s.Nodes,
+				&s.Release); err != nil || s.Nodes != 3 && s.Nodes != 5 {
 				return s, fmt.Errorf("line %d: a schedule begins like 'seed 1 nodes 3 release 3', "+
 					"with 3 or 5 nodes", i+1)
 			}
@@ -97,7 +100,8 @@ func parseStep(words []string, machines int) (s Step, err error) {
 	return s, err
 }
 
-// Shorten drops steps, many at once and in the end one by one, as long as the schedule still fails.
+// Shorten removes steps for as long as the schedule still fails. It starts with large groups of steps and ends with
+// single steps.
 func (s Schedule) Shorten(fails func(Schedule) bool) Schedule {
 	for size := len(s.Steps); size > 0; {
 		before := len(s.Steps)
@@ -115,7 +119,7 @@ func (s Schedule) Shorten(fails func(Schedule) bool) Schedule {
 	return s
 }
 
-// without keeps the times of the other steps.
+// without returns the schedule without the steps in [from, to). The other steps keep their absolute times.
 func (s Schedule) without(from, to int) Schedule {
 	steps := append(s.Steps[:from:from], s.Steps[to:]...)
 	for _, dropped := range s.Steps[from:to] {

@@ -10,12 +10,13 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// rekeying is one operator's rekey. The last look checks that the set which unseals is the one that the answers named.
+// rekeying is one operator's rekey. The final check verifies that the share set that unseals is the set that the
+// responses reported.
 type rekeying struct {
 	*run
 	n      *node
 	c      *client.Client
-	shares []kms.SensitiveString // the new ones
+	shares []kms.SensitiveString // the new shares
 }
 
 func rekeyCarelessly(how slip) action {
@@ -47,7 +48,8 @@ func rekeyCarelessly(how slip) action {
 	}
 }
 
-// withNewShares replaces a step that wants the new shares by one that hands in the holders' wrong ones.
+// withNewShares returns step unchanged unless wrong is set. In that case it returns a step that tries to finish the
+// rekey with the holders' wrong shares.
 func (k *rekeying) withNewShares(step command, wrong bool) command {
 	if !wrong {
 		return step
@@ -69,27 +71,30 @@ func (k *rekeying) begin(ctx context.Context, h holders) error {
 }
 
 func (k *rekeying) prove(ctx context.Context, _ holders) error {
-	_, err := k.c.RekeyProve(ctx, &ceremony.KeySharesRequest{KeyShares: k.inHand()[:1]})
+	_, err := k.c.RekeyProve(ctx, &ceremony.KeySharesRequest{KeyShares: k.latestShares()[:1]})
 	return err
 }
 
-func (k *rekeying) finish(ctx context.Context, _ holders) error { return k.finishWith(ctx, k.inHand()) }
+func (k *rekeying) finish(ctx context.Context, _ holders) error {
+	return k.finishWith(ctx, k.latestShares())
+}
 
 func (k *rekeying) cancel(ctx context.Context, _ holders) error { return k.c.RekeyCancel(ctx) }
 
-// inHand returns the new shares, or for want of them the last ones that were handed out.
-func (k *rekeying) inHand() (shares []kms.SensitiveString) {
+// latestShares returns the new shares, or the last set that was handed out if there are no new shares.
+func (k *rekeying) latestShares() (shares []kms.SensitiveString) {
 	if k.shares != nil {
 		return k.shares
 	}
-	k.note(func(*check.History) { shares = k.run.shares[len(k.run.shares)-1] })
+	k.withLock(func(*check.History) { shares = k.run.shares[len(k.run.shares)-1] })
 	return shares
 }
 
-// finishWith records that the set of the first share takes over, if the cluster says so.
+// finishWith tries to finish the rekey with shares. It records the outcome as a switch to the set that the first share
+// belongs to.
 func (k *rekeying) finishWith(ctx context.Context, shares []kms.SensitiveString) error {
 	op := check.Op{Object: sharesObject, Verb: check.Write, Node: k.n.name, Begin: k.now()}
-	k.note(func(*check.History) {
+	k.withLock(func(*check.History) {
 		for set, known := range k.run.shares {
 			if known[0] == shares[0] {
 				op.Value = check.Count(set)
@@ -104,13 +109,13 @@ func (k *rekeying) finishWith(ctx context.Context, shares []kms.SensitiveString)
 	return err
 }
 
-// replaceRootKey makes a new access key for the root, which deletes the one that everybody uses.
+// replaceRootKey creates a new access key for the root, which deletes the key that all clients are using.
 func replaceRootKey(how slip) action {
 	return func(r *run, n *node, _ int) error {
 		if !r.allCurrent() {
 			return errSkip
 		}
-		return r.pausing(func() error {
+		return r.withUsersPaused(func() error {
 			r.rootReplaced = true
 			do := r.orCollected(how, ceremony.CollectRequest{Ceremony: ceremony.KindRootAccessKey},
 				func(ctx context.Context, h holders) error { return r.newRootKey(ctx, n, h) })
@@ -125,7 +130,7 @@ func replaceRootKey(how slip) action {
 
 func (r *run) newRootKey(ctx context.Context, n *node, h holders) error {
 	return h(func(shares []kms.SensitiveString) error {
-		a, err := n.stranger.CreateRootAccessKey(ctx, client.RootAccessKeyRequest{KeyShares: shares})
+		a, err := n.anonymous.CreateRootAccessKey(ctx, client.RootAccessKeyRequest{KeyShares: shares})
 		if err == nil {
 			r.users.root = r.identity(a.AccessKeyID, string(a.SecretAccessKey))
 		}
@@ -133,8 +138,8 @@ func (r *run) newRootKey(ctx context.Context, n *node, h holders) error {
 	})
 }
 
-// asRoot follows "When the last root access key is lost" of the manual, if f is refused after a ceremony that can have
-// cost that key.
+// asRoot wraps f. If f is refused after a ceremony that may have replaced the root's access key, the wrapper follows
+// the manual's section "When the last root access key is lost".
 func (r *run) asRoot(f func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		err := f(ctx)

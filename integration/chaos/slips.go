@@ -12,21 +12,22 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// slip is a way in which a tired operator gets a ceremony wrong.
+// slip is a mistake that a tired operator can make in a ceremony.
 type slip string
 
 const (
 	noSlip      slip = ""
-	forDrill    slip = "for-drill" // --drill or --dry-run is forgotten
+	forDrill    slip = "for-drill" // The operator forgets --drill or --dry-run.
 	twice       slip = "twice"
-	interrupted slip = "interrupted" // by Ctrl-C, or by the end of the node that was asked
+	interrupted slip = "interrupted" // by Ctrl-C, or by a crash of the node that serves the call
 	outOfOrder  slip = "out-of-order"
-	wrongBackup slip = "wrong-backup" // or the wrong copy of a data directory
+	wrongBackup slip = "wrong-backup" // also the wrong copy of a data directory
 	wrongShares slip = "wrong-shares"
-	collected   slip = "collected" // holders submit their shares one by one, and some of them err
+	collected   slip = "collected" // Holders submit their shares one by one, and some make mistakes.
 )
 
-// slips lists the ceremonies and what can go wrong with each. A schedule names a pair like "restore-twice".
+// slips lists the ceremonies and the mistakes that are possible in each. A schedule names a combination such as
+// "restore-twice".
 var slips = []struct {
 	ceremony string
 	with     func(slip) action
@@ -52,11 +53,12 @@ func init() {
 	}
 }
 
-// lasts is about how long the commands take that make several changes. An interruption falls anywhere within that.
-var lasts = map[string]time.Duration{"restore": 30 * time.Millisecond, "merge": 25 * time.Millisecond,
+// commandDurations holds the approximate durations of the commands that make several changes. An interruption happens
+// at a random time within that duration.
+var commandDurations = map[string]time.Duration{"restore": 30 * time.Millisecond, "merge": 25 * time.Millisecond,
 	"remove": 10 * time.Millisecond, "demote": 10 * time.Millisecond, "replace": 10 * time.Millisecond}
 
-// holders hand key shares to a call.
+// holders supplies key shares to a call.
 type holders func(call func([]kms.SensitiveString) error) error
 
 func (r *run) rightShares(call func([]kms.SensitiveString) error) error {
@@ -64,10 +66,11 @@ func (r *run) rightShares(call func([]kms.SensitiveString) error) error {
 	return err
 }
 
-// wrongShares returns holders who bring too few shares, one twice, those of another set, or a mixture.
+// wrongShares returns holders who supply too few shares, the same share twice, shares of another set, or a mixture of
+// sets.
 func (r *run) wrongShares() holders {
 	var one, other []kms.SensitiveString
-	r.note(func(*check.History) { one, other = pick(r.rng, r.shares...), pick(r.rng, r.shares...) })
+	r.withLock(func(*check.History) { one, other = pick(r.rng, r.shares...), pick(r.rng, r.shares...) })
 	choices := [][]kms.SensitiveString{one[:1], {one[0], one[0]}}
 	if one[0] != other[0] {
 		choices = append(choices, other, other, []kms.SensitiveString{one[0], other[1]})
@@ -76,33 +79,34 @@ func (r *run) wrongShares() holders {
 	return func(call func([]kms.SensitiveString) error) error { return call(shares) }
 }
 
-// command is one command of the operator, sent to one node. It runs beside the director.
+// command is one operator command, sent to one node. It may run concurrently with the director.
 type command func(context.Context, holders) error
 
-// ending is how the calls of a ceremony ended.
-type ending []error
+// callResults holds the errors with which the calls of a ceremony ended.
+type callResults []error
 
-func (e ending) any(o check.Outcome) bool {
+func (e callResults) any(o check.Outcome) bool {
 	return slices.ContainsFunc(e, func(err error) bool { return outcome(err) == o })
 }
 
-// perform gives a command with one of the slips that all ceremonies share. It counts the slip if that came about: a
-// command that is over before its interruption was not interrupted. The error is the world's.
-func (r *run) perform(ceremony string, how slip, n *node, do command) (calls ending, err error) {
+// perform runs a command with one of the slips that all ceremonies share. It counts the slip only if it really
+// happened; for example, a command that finishes before its interruption was not interrupted. The returned error comes
+// from the world, not from the command.
+func (r *run) perform(ceremony string, how slip, n *node, do command) (calls callResults, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 4*timeout)
 	defer cancel()
 	var came bool
 	switch how {
 	case twice:
-		calls = ending{do(ctx, r.rightShares)}
-		err = r.pass(pick(r.rng, 0, 0, time.Second))
+		calls = callResults{do(ctx, r.rightShares)}
+		err = r.runFor(pick(r.rng, 0, 0, time.Second))
 		calls = append(calls, do(ctx, r.rightShares))
 		came = calls.any(check.Done)
 	case wrongShares:
-		calls = ending{do(ctx, r.wrongShares())}
-		came = calls[0] != nil && answeredByChoice(calls[0])
+		calls = callResults{do(ctx, r.wrongShares())}
+		came = calls[0] != nil && wasDecided(calls[0])
 	case interrupted:
-		moment := time.Duration(r.rng.Int64N(int64(cmp.Or(lasts[ceremony], 4*time.Millisecond))))
+		moment := time.Duration(r.rng.Int64N(int64(cmp.Or(commandDurations[ceremony], 4*time.Millisecond))))
 		done := make(chan error, 1)
 		go func() { done <- do(ctx, r.rightShares) }()
 		time.Sleep(moment)
@@ -110,44 +114,44 @@ func (r *run) perform(ceremony string, how slip, n *node, do command) (calls end
 			if came = true; r.rng.IntN(2) == 0 {
 				cancel()
 			} else {
-				err = r.finish(n, pick(r.rng, Kill, PowerCut, TornWrite, KillAtAnswer))
+				err = r.beginShutdown(n, pick(r.rng, Kill, PowerCut, TornWrite, KillAtAnswer))
 			}
 		}
-		calls = ending{<-done}
+		calls = callResults{<-done}
 	default:
-		calls = ending{do(ctx, r.rightShares)}
-		came = answeredByChoice(calls[0])
+		calls = callResults{do(ctx, r.rightShares)}
+		came = wasDecided(calls[0])
 	}
 	for _, call := range calls {
-		if r.say("operator: %s %s: %v", ceremony, how, call); codeOf(call) == kms.CodeInternal {
-			r.note(func(h *check.History) { h.Internal = "the operator's " + ceremony + ": " + call.Error() })
+		if r.tracef("operator: %s %s: %v", ceremony, how, call); codeOf(call) == kms.CodeInternal {
+			r.withLock(func(h *check.History) { h.Internal = "the operator's " + ceremony + ": " + call.Error() })
 		}
 	}
 	if came {
-		r.slipped(ceremony, how)
+		r.countSlip(ceremony, how)
 	}
 	return calls, err
 }
 
-// answeredByChoice reports whether a call was judged, and did not just meet a fault.
-func answeredByChoice(err error) bool {
+// wasDecided reports whether the cluster decided on a call, as opposed to the call failing because of a fault.
+func wasDecided(err error) bool {
 	faults := []kms.Code{kms.CodeSealed, kms.CodeNoLease, kms.CodeNoQuorum, kms.CodeCannotConfirm, kms.CodeUnavailable}
 	return err == nil || codeOf(err) != "" && outcome(err) != check.Unknown && !slices.Contains(faults, codeOf(err))
 }
 
-func (r *run) slipped(ceremony string, how slip) {
+func (r *run) countSlip(ceremony string, how slip) {
 	if how != noSlip {
 		r.count("slip " + ceremony + "-" + string(how))
 	}
 }
 
 func (r *run) misreport(format string, args ...any) {
-	r.note(func(h *check.History) { h.Misreport = fmt.Sprintf(format, args...) })
+	r.withLock(func(h *check.History) { h.Misreport = fmt.Sprintf(format, args...) })
 }
 
-// pausing sends users and other operators away for a ceremony after which a retry of theirs would rightly be applied a
-// second time, or be refused.
-func (r *run) pausing(f func() error) error {
+// withUsersPaused runs f while users and other operators are stopped. It is for ceremonies after which their retries
+// would legitimately be applied twice or be refused.
+func (r *run) withUsersPaused(f func() error) error {
 	r.operator.stop()
 	r.users.stop()
 	r.paused = true
@@ -158,12 +162,12 @@ func (r *run) pausing(f func() error) error {
 	return err
 }
 
-// settle ends all faults, and gives calls whose outcome is unknown the time to take effect.
-func (r *run) settle(calls ending) error {
+// settle ends all faults, and gives calls with an unknown outcome time to take effect.
+func (r *run) settle(calls callResults) error {
 	if calls.any(check.Unknown) {
-		if err := errors.Join(r.repair(), r.pass(time.Second)); err != nil {
+		if err := errors.Join(r.repair(), r.runFor(time.Second)); err != nil {
 			return err
 		}
 	}
-	return r.mend()
+	return r.healAll()
 }

@@ -5,7 +5,8 @@ import (
 	"sync"
 )
 
-// Trace keeps what many goroutines write. Every run should have one: a rare failure may not happen again.
+// Trace collects the output of many goroutines. Every run should have a Trace, because a rare failure may not be
+// reproducible.
 type Trace struct {
 	mu   sync.Mutex
 	text strings.Builder

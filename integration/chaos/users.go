@@ -15,30 +15,31 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// users are the applications and administrators of a run. They share few objects, so that their changes meet.
+// users simulates the applications and administrators of a run. They share only a few objects, so that their changes
+// conflict.
 type users struct {
 	*run
-	crew
+	taskGroup
 	root   *identity
-	key    string // is described, rotated, and used all the time
+	key    string // the key that is constantly described, rotated and used
 	probe  string // a key that only the robot changes
 	rights []*right
-	bound  time.Duration // at the outset
+	bound  time.Duration // the initial revocation bound
 	serial atomic.Int64
 
-	keys        []string     // guarded by mu: that were created
-	ciphertexts []ciphertext // guarded by mu: all that were returned
+	keys        []string     // ids of the keys created so far; guarded by mu
+	ciphertexts []ciphertext // every ciphertext that the cluster returned; guarded by mu
 }
 
 type ciphertext struct {
 	blob, plaintext []byte
 	key             string
 	made            time.Duration
-	byRoot          bool // so under a key that is never disabled
-	lasting         bool // under one that was made at the outset and is never rotated
+	byRoot          bool // whether root encrypted it, and so under a key that is never disabled
+	lasting         bool // whether its key was created at the start and is never rotated
 }
 
-// The objects of the history, beside rights and created keys.
+// Names of the objects in the history, other than rights. The prefix created is for the names of new keys.
 const (
 	description = "description"
 	rotations   = "rotations"
@@ -53,7 +54,7 @@ const (
 
 func (u *users) unique() string { return fmt.Sprint(u.serial.Add(1)) }
 
-// prepare makes what the users work on.
+// prepare creates the keys and rights that the users work on.
 func (u *users) prepare() (err error) {
 	rng := newRand(u.schedule.Seed, 4)
 	u.bound = pick(rng, time.Second, 2*time.Second, 2*time.Second, 3*time.Second)
@@ -67,9 +68,9 @@ func (u *users) prepare() (err error) {
 	return err
 }
 
-// arrange makes a change that is no part of the history.
+// arrange makes a change that is not recorded in the history.
 func (u *users) arrange(f change) error {
-	return u.insist(context.Background(), newRand(0, 0), manyAttempts, &check.Op{}, f)
+	return u.retryChange(context.Background(), newRand(0, 0), manyAttempts, &check.Op{}, f)
 }
 
 func newKey(description string, id *string) change {
@@ -84,7 +85,8 @@ func newKey(description string, id *string) change {
 
 func (u *users) setBound(ctx context.Context, rng *rand.Rand, bound time.Duration, waitAll bool) error {
 	op := check.Op{Object: check.Bound, Verb: check.Write, Value: bound.String(), WaitAll: waitAll}
-	return u.insist(ctx, rng, someAttempts, &op, func(ctx context.Context, c *client.Client, o ...client.Option) error {
+	return u.retryChange(ctx, rng, someAttempts, &op, func(ctx context.Context, c *client.Client,
+		o ...client.Option) error {
 		_, err := c.PutSetting(ctx, &kms.PutSettingRequest{Name: kms.SettingRevocationBound, Value: op.Value}, o...)
 		return err
 	})
@@ -99,9 +101,10 @@ func (u *users) start() {
 	u.do(func(ctx context.Context) { u.arrive(ctx, rng) })
 }
 
-// arrive has users come at random times, often two at once, whether or not those before have their answers.
+// arrive starts user operations at random times, often two at once, without waiting for earlier operations to finish.
 func (u *users) arrive(ctx context.Context, rng *rand.Rand) {
-	changing := make(chan struct{}, 4) // each open change doubles the orders that the checker may have to try
+	// Limit concurrent changes, because each doubles the orderings that the checker may have to try.
+	changing := make(chan struct{}, 4)
 	for transport.Pause(ctx, time.Duration(pick(rng, 0, 1)*rng.IntN(400_000))*time.Microsecond) {
 		rng := fork(rng)
 		n := pick(rng, u.members()...)
@@ -116,11 +119,13 @@ func (u *users) arrive(ctx context.Context, rng *rand.Rand) {
 			u.Go(func() { _ = u.read(ctx, n, check.Op{Object: pick(rng, description, rotations, alias)}) })
 		default:
 			do, seed := pick(rng, u.describeKey, u.describeKey, u.rotate, u.createAlias, u.deleteAlias, u.createKey, u.createKey), rng.Uint64()
-			for rival := range min(pick(rng, 1, 1, 2), cap(changing)-len(changing)) { // two may want the same at the same moment
+			// Sometimes two users make the same change at the same moment.
+			for rival := range min(pick(rng, 1, 1, 2), cap(changing)-len(changing)) {
 				changing <- struct{}{}
 				u.Go(func() {
 					object, err := do(ctx, newRand(seed, uint64(rival)))
-					if <-changing; err == nil && object != "" { // any node must show it now
+					// Once the change is acknowledged, any node must show it.
+					if <-changing; err == nil && object != "" {
 						_ = u.read(ctx, n, check.Op{Object: object})
 					}
 				})
@@ -129,15 +134,16 @@ func (u *users) arrive(ctx context.Context, rng *rand.Rand) {
 	}
 }
 
-// anyKey is the one that is rotated, or the newest.
+// anyKey returns either the key that is rotated or the newest key.
 func (u *users) anyKey(rng *rand.Rand) (id string) {
-	u.note(func(*check.History) { id = pick(rng, u.key, u.keys[len(u.keys)-1]) })
+	u.withLock(func(*check.History) { id = pick(rng, u.key, u.keys[len(u.keys)-1]) })
 	return id
 }
 
 func (u *users) describeKey(ctx context.Context, rng *rand.Rand) (string, error) {
 	op := check.Op{Object: description, Verb: check.Write, Value: u.unique()}
-	return op.Object, u.insist(ctx, rng, someAttempts, &op, func(ctx context.Context, c *client.Client, o ...client.Option) error {
+	return op.Object, u.retryChange(ctx, rng, someAttempts, &op, func(ctx context.Context, c *client.Client,
+		o ...client.Option) error {
 		_, err := c.UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionRequest{KeyID: u.key, Description: op.Value}, o...)
 		return err
 	})
@@ -145,7 +151,8 @@ func (u *users) describeKey(ctx context.Context, rng *rand.Rand) (string, error)
 
 func (u *users) rotate(ctx context.Context, rng *rand.Rand) (string, error) {
 	op := check.Op{Object: rotations, Verb: check.Add}
-	return op.Object, u.insist(ctx, rng, someAttempts, &op, func(ctx context.Context, c *client.Client, o ...client.Option) error {
+	return op.Object, u.retryChange(ctx, rng, someAttempts, &op, func(ctx context.Context, c *client.Client,
+		o ...client.Option) error {
 		_, err := c.RotateKeyOnDemand(ctx, &kms.KeyRequest{KeyID: u.key}, o...)
 		return err
 	})
@@ -153,25 +160,28 @@ func (u *users) rotate(ctx context.Context, rng *rand.Rand) (string, error) {
 
 func (u *users) deleteAlias(ctx context.Context, rng *rand.Rand) (string, error) {
 	op := check.Op{Object: alias, Verb: check.Change}
-	return op.Object, u.insist(ctx, rng, someAttempts, &op, func(ctx context.Context, c *client.Client, o ...client.Option) error {
+	return op.Object, u.retryChange(ctx, rng, someAttempts, &op, func(ctx context.Context, c *client.Client,
+		o ...client.Option) error {
 		return c.DeleteAlias(ctx, &kms.DeleteAliasRequest{AliasName: alias}, o...)
 	})
 }
 
 func (u *users) createAlias(ctx context.Context, rng *rand.Rand) (string, error) {
 	op := check.Op{Object: alias, Verb: check.Create, Value: pick(rng, u.key, u.probe)}
-	return op.Object, u.insist(ctx, rng, someAttempts, &op, func(ctx context.Context, c *client.Client, o ...client.Option) error {
+	return op.Object, u.retryChange(ctx, rng, someAttempts, &op, func(ctx context.Context, c *client.Client,
+		o ...client.Option) error {
 		_, err := c.CreateAlias(ctx, &kms.CreateAliasRequest{AliasName: alias, TargetKeyID: op.Value}, o...)
 		return err
 	})
 }
 
-// createKey gives each key a description of its own. The last look counts them, so a key that is lost or made twice shows.
+// createKey creates a key with a unique description. The final check counts the descriptions, which reveals a lost or
+// duplicated key.
 func (u *users) createKey(ctx context.Context, rng *rand.Rand) (string, error) {
 	op, id := check.Op{Object: created + u.unique(), Verb: check.Add}, ""
-	err := u.insist(ctx, rng, someAttempts, &op, newKey(op.Object, &id))
+	err := u.retryChange(ctx, rng, someAttempts, &op, newKey(op.Object, &id))
 	if err == nil {
-		u.note(func(*check.History) { u.keys = append(u.keys, id) })
+		u.withLock(func(*check.History) { u.keys = append(u.keys, id) })
 	}
 	return "", err
 }
@@ -179,7 +189,7 @@ func (u *users) createKey(ctx context.Context, rng *rand.Rand) (string, error) {
 func (u *users) read(ctx context.Context, n *node, op check.Op) error {
 	c := u.root.at(n)
 	op.Verb = check.Read
-	return u.once(n, &op, func(o ...client.Option) error {
+	return u.callOnce(n, &op, func(o ...client.Option) error {
 		switch op.Object {
 		case rotations:
 			a, err := c.ListKeyRotations(ctx, &kms.ListKeyRotationsRequest{KeyID: u.key}, o...)
@@ -203,7 +213,7 @@ func (u *users) read(ctx context.Context, n *node, op check.Op) error {
 	})
 }
 
-// encrypt goes through either door, and keeps the ciphertext.
+// encrypt encrypts a value through either the REST door or the AWS door, and records the ciphertext.
 func (u *users) encrypt(ctx context.Context, rng *rand.Rand, n *node, who *identity, key string) (err error) {
 	c := ciphertext{key: key, plaintext: []byte(u.unique()), lasting: key == u.probe || who != u.root}
 	if rng.IntN(4) == 0 {
@@ -220,15 +230,15 @@ func (u *users) encrypt(ctx context.Context, rng *rand.Rand, n *node, who *ident
 		})
 	}
 	if c.made, c.byRoot = u.now(), who == u.root; err == nil {
-		u.note(func(*check.History) { u.ciphertexts = append(u.ciphertexts, c) })
+		u.withLock(func(*check.History) { u.ciphertexts = append(u.ciphertexts, c) })
 	}
 	return err
 }
 
-// decrypt brings the newest ciphertext to a node, which may not have heard of its key yet.
+// decrypt sends root's newest ciphertext to a node, which may not know of its key yet.
 func (u *users) decrypt(ctx context.Context, rng *rand.Rand, n *node) {
 	var c ciphertext
-	u.note(func(*check.History) {
+	u.withLock(func(*check.History) {
 		for i := len(u.ciphertexts) - 1; i >= 0 && !c.byRoot; i-- {
 			c = u.ciphertexts[i]
 		}
@@ -263,7 +273,7 @@ func (r *run) verdict(n *node, c ciphertext, got []byte, refusal error) check.De
 }
 
 func (u *users) decrypted(d check.Decryption) {
-	u.note(func(h *check.History) {
+	u.withLock(func(h *check.History) {
 		h.Decryptions = append(h.Decryptions, d)
 		u.counts["call decryption-checked"]++
 	})

@@ -1,6 +1,7 @@
-// Package chaos plays schedules of faults and operators' actions against a whole cluster while users work, and has package check judge
-// what they saw. It knows the cluster only from outside: by its API, its messages and its files. So the same schedule runs on
-// simulated machines (package simulated) and on real processes (package processes). docs/design/reliability.md is the manual.
+// Package chaos runs schedules of faults and operator actions against a whole cluster while simulated users work, and
+// passes the users' observations to package check. It knows the cluster only from the outside, through its API, its
+// messages and its files. The same schedule can therefore run on simulated machines (package simulated) and on real
+// processes (package processes). docs/design/reliability.md is the manual.
 package chaos
 
 import (
@@ -10,61 +11,64 @@ import (
 	"time"
 )
 
-// World is the machines of one run and the network between them. Machines are numbered from 0. One goroutine calls all methods of the
-// world and its machines, except Dial. A fault that a world cannot cause is errors.ErrUnsupported, and its step is skipped.
+// World holds the machines of one run and the network between them. Machines are numbered from 0. All methods of the
+// world and its machines, except Dial, are called from one goroutine. If a world cannot cause a fault, the method
+// returns errors.ErrUnsupported and the step is skipped.
 type World interface {
 	Machine(i int) Machine
-	// Link sets what happens to packets from one machine to another. Users always reach every machine.
+	// Link sets the faults for packets from one machine to another. Users can always reach every machine.
 	Link(from, to int, l Link) error
 	// Dial connects a user to host:port.
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// Simulation is a World that has power over time, and over commands that work on the files of a stopped node.
+// Simulation is a World that can also control time, and interrupt commands that work on the files of a stopped node.
 type Simulation interface {
-	// Skip moves all clocks of all machines ahead, those that count from boot too, as if that time had passed.
+	// Skip advances all clocks of all machines, including boot clocks, as if the time d had passed.
 	Skip(d time.Duration)
 	// Interrupt runs a command on a machine whose node is down, and cuts the power at the command's nth fsync.
 	Interrupt(machine, nth int, command func() error) error
 }
 
-// Link is one direction between two machines. The zero value is a good one.
+// Link describes the network in one direction between two machines. The zero value is a healthy link.
 type Link struct {
-	Cut   bool          // nothing arrives
-	Delay time.Duration // each packet takes up to so much longer, so that connections overtake each other
-	Loss  int           // percent of the packets
+	Cut   bool          // whether all packets are dropped
+	Delay time.Duration // maximum extra delay per packet, which lets connections overtake each other
+	Loss  int           // percentage of packets that are dropped
 }
 
 // Machine runs one node.
 type Machine interface {
-	// Dir is the root of the machine's disk. The node's files are in DataDir and AuditDir below it, where the run reads and changes
-	// them while the node is down.
+	// Dir returns the root of the machine's disk. The node's files are in DataDir and AuditDir below it. The run reads
+	// and changes them while the node is down.
 	Dir() string
-	// Addrs returns the URL of the API, https unless it is on loopback, and host:port for the other nodes.
+	// Addrs returns the URL of the API and the host:port for peers. The URL uses https unless it is on loopback.
 	Addrs() (api, peer string)
 
-	// Start starts the node with these flags of 'lockstep server', as that release. It does not wait for the outcome.
+	// Start runs 'lockstep server' of the given release with the given flags. It does not wait for the node to come up.
 	Start(flags map[string]string, release int) error
-	// Down reports whether the process is gone and has let go of its files. If it ended by itself, why is what it said last.
+	// Down reports whether the process has exited and released its files. If it exited by itself, why is its last
+	// message.
 	Down() (down bool, why string)
-	// Panic returns the first line in the logs of the machine's nodes that TellsOfPanic, or "". A node survives some panics.
+	// Panic returns the first line in the machine's logs for which MentionsPanic is true, or "". A node survives some
+	// panics.
 	Panic() string
-	// End ends the node, if it runs, frozen or not. Down tells when it is over.
+	// End ends the node if it is running, even if it is frozen. Down reports when it has exited.
 	End(how Ending) error
-	// Freeze stops the process where it is, or lets it go on.
+	// Freeze suspends or resumes the process.
 	Freeze(frozen bool) error
 	// Reset breaks all connections of the machine.
 	Reset() error
-	// Disk sets the state of the disk. It outlasts the process.
+	// Disk sets the state of the disk. The state persists when the process exits.
 	Disk(d Disk) error
-	// Clock moves the wall clock, and lets all clocks run fast or slow by ppm from now on.
+	// Clock shifts the wall clock by jump, and makes all clocks run fast or slow by ppm from now on.
 	Clock(jump time.Duration, ppm int) error
-	// Image returns the files of DataDir at one moment, also while the node runs.
+	// Image returns a point-in-time copy of the files in DataDir, even while the node is running.
 	Image() (Files, error)
 }
 
-// TellsOfPanic reports whether a line of a node's log does.
-func TellsOfPanic(line string) bool { return strings.Contains(line, "panic") }
+// MentionsPanic reports whether a line of a node's log mentions a panic.
+func MentionsPanic(line string) bool { return strings.Contains(line, "panic") }
 
 // The directories of a node on its machine's disk.
 const (
@@ -75,13 +79,13 @@ const (
 // Ending is a way for a node to end.
 type Ending int
 
-// The last two wait for their moment, for a second at most.
+// The ways to end a node. TornWrite and KillAtAnswer wait up to a second for their trigger.
 const (
 	Stop         Ending = iota // SIGTERM
 	Kill                       // SIGKILL
-	PowerCut                   // and what was not synced is lost
+	PowerCut                   // SIGKILL, and unsynced data is lost
 	TornWrite                  // a power cut in the middle of one of the next writes
-	KillAtAnswer               // SIGKILL just as an answer has left
+	KillAtAnswer               // SIGKILL just after a response has been sent
 )
 
 // Disk is the state of a disk.
@@ -91,15 +95,15 @@ type Disk int
 const (
 	DiskWell    Disk = iota
 	DiskSlow         // a write takes up to a quarter of a second
-	DiskHangs        // until it is in another state
-	DiskLow          // less is free than a node keeps in reserve
+	DiskHangs        // writes block until the state changes
+	DiskLow          // free space is below the node's reserve
 	DiskFull         // ENOSPC
-	DiskFailing      // EIO; the way to another state may kill the node
+	DiskFailing      // EIO; leaving this state may kill the node
 )
 
-// AWSClient is a World that brings its own client for the AWS door. Many goroutines call it.
+// AWSClient is implemented by a World that has its own client for the AWS door. It is called concurrently.
 type AWSClient interface {
-	// CallAWS sends one call of AWS KMS, once. An error means that there was no answer.
+	// CallAWS sends one AWS KMS call, without retries. An error means that there was no response.
 	CallAWS(ctx context.Context, c AWSCall) (AWSAnswer, error)
 }
 
@@ -111,15 +115,15 @@ type AWSCall struct {
 	Request             AWSMessage
 }
 
-// AWSAnswer is what a node answered.
+// AWSAnswer is a node's response to an AWSCall.
 type AWSAnswer struct {
 	RequestID string
 	Error     string // the name of the exception, or ""
-	Message   string // of the exception
+	Message   string // the exception's message
 	AWSMessage
 }
 
-// AWSMessage has the members of requests and answers that users need, under AWS's names.
+// AWSMessage holds the request and response fields that the users need, under AWS's names.
 type AWSMessage struct {
 	KeyID          string                        `json:"KeyId,omitempty"`
 	Plaintext      []byte                        `json:",omitempty"`

@@ -9,19 +9,20 @@ import (
 	"time"
 )
 
-// Link is one direction between two hosts. The zero value is a good one.
+// Link describes the faults in one direction between two hosts. The zero value is a healthy link.
 type Link struct {
-	Loss          int           // percent of the packets; 100 cuts the link
-	Delay, Jitter time.Duration // each packet takes Delay longer, and up to Jitter more
+	Loss          int           // percentage of packets lost; 100 cuts the link
+	Delay, Jitter time.Duration // each packet is delayed by Delay plus up to Jitter
 }
 
 func (l Link) slow() bool { return l.Delay+l.Jitter > 0 }
 
-// Link sets what happens to packets from one host to another, also on open connections. Calls must not overlap.
+// Link sets the faults for packets from one host to another, including packets of open connections. It must not be
+// called concurrently.
 func (n *Network) Link(from, to *Host, l Link) (err error) {
 	was := n.link(from, to)
 	n.mu.Lock()
-	n.between[[2]*Host{from, to}] = l
+	n.links[[2]*Host{from, to}] = l
 	n.mu.Unlock()
 	switch {
 	case l.slow() && !was.slow():
@@ -38,10 +39,11 @@ func (n *Network) Link(from, to *Host, l Link) (err error) {
 func (n *Network) link(from, to *Host) Link {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.between[[2]*Host{from, to}]
+	return n.links[[2]*Host{from, to}]
 }
 
-// filter replaces a host's rules in one step. Packets are dropped as they arrive: a sender would be told of a drop on its own side.
+// filter atomically replaces a host's packet filter rules. Packets are dropped on arrival, because a sender would get
+// an error for a drop on its own side.
 func (n *Network) filter(to *Host) error {
 	rules := "add table ip faults\nadd chain ip faults arriving { type filter hook input priority 0; }\nflush chain ip faults arriving\n"
 	for _, from := range n.Hosts {
@@ -52,23 +54,25 @@ func (n *Network) filter(to *Host) error {
 	return to.ns.run(rules, "nft", "--file", "-")
 }
 
-// openLane makes the TUN device by which delayed packets leave and arrive, since not every kernel has netem.
-func (h *Host) openLane() (err error) {
-	if h.lane, err = openTUN("lane"); err != nil {
+// openDelayTUN creates the TUN device through which delayed packets leave and arrive. It replaces netem, which not
+// every kernel has.
+func (h *Host) openDelayTUN() (err error) {
+	if h.delayTUN, err = openTUN("lane"); err != nil {
 		return fmt.Errorf("%w (%w): load the kernel's module tun", ErrUnavailable, err)
 	}
-	for _, device := range []string{"all", "default", "lane"} { // an answer may take another way than its question
+	for _, device := range []string{"all", "default", "lane"} { // A reply may take a different route than its request.
 		err = errors.Join(err, os.WriteFile("/proc/sys/net/ipv4/conf/"+device+"/rp_filter", []byte("0"), 0))
 	}
 	return err
 }
 
-// delay carries packets from a host's lane to those of their receivers, until the network is closed.
+// delay forwards packets from a host's TUN device to their receivers' devices after the link's delay, until the network
+// is closed.
 func (n *Network) delay(from *Host) {
-	const header = 20 // of IPv4, which ends with the receiver's address
+	const header = 20 // size of the IPv4 header, which ends with the destination address
 	buffer := make([]byte, 1<<16)
 	for {
-		size, err := from.lane.Read(buffer)
+		size, err := from.delayTUN.Read(buffer)
 		if err != nil {
 			return
 		}
@@ -78,7 +82,8 @@ func (n *Network) delay(from *Host) {
 		for _, to := range n.Hosts {
 			if to.IP.As4() == [4]byte(buffer[header-4:]) {
 				l, packet := n.link(from, to), bytes.Clone(buffer[:size])
-				time.AfterFunc(l.Delay+rand.N(l.Jitter+1), func() { _, _ = to.lane.Write(packet) }) // or it is lost
+				// If the write fails, the packet is lost.
+				time.AfterFunc(l.Delay+rand.N(l.Jitter+1), func() { _, _ = to.delayTUN.Write(packet) })
 			}
 		}
 	}

@@ -1,6 +1,9 @@
-// Package netns makes hosts on one Linux machine: each is a network namespace with one address, on a bridge in a further namespace.
-// No device or route connects them to the machine's own network, so any number of networks can use the same addresses side by side.
-// The namespaces have no names and their programs die with this process, so nothing is left however it ends.
+// Package netns simulates hosts on one Linux machine. Each host is a network namespace with one address, attached to a
+// bridge in another namespace.
+//
+// No device or route connects the hosts to the machine's own network, so any number of networks can use the same
+// addresses at the same time. The namespaces are unnamed and their programs die with this process, so nothing is left
+// behind, however the process exits.
 package netns
 
 import (
@@ -15,39 +18,40 @@ import (
 	"sync"
 )
 
-// ErrUnavailable says that this machine or user cannot make a network. The error that wraps it has the remedy.
+// ErrUnavailable means that this machine or user cannot create a network. The error that wraps it says how to fix that.
 var ErrUnavailable = errors.New("cannot make hosts in network namespaces")
 
-const mostHosts = 254
+const maxHosts = 254
 
-// Network is some hosts that reach each other and nothing else.
+// Network is a set of hosts that can reach each other and nothing else.
 type Network struct {
 	Hosts []*Host
 
-	bridge  namespace
-	lanes   sync.WaitGroup
-	mu      sync.Mutex
-	between map[[2]*Host]Link // guarded by mu; by sender and receiver
+	bridge   namespace
+	delayers sync.WaitGroup
+	mu       sync.Mutex
+	links    map[[2]*Host]Link // guarded by mu; by sender and receiver
 }
 
-// Host has a loopback device and eth0.
+// Host is one network namespace, with a loopback device and eth0.
 type Host struct {
 	IP netip.Addr
 
-	ns   namespace
-	lane *os.File // the device for delayed packets
+	ns       namespace
+	delayTUN *os.File // the device for delayed packets
 }
 
-// New makes a network. More than 32 hosts that all talk to each other need a higher net.ipv4.neigh.default.gc_thresh3 than Linux's default.
+// New creates a network. If more than 32 hosts all talk to each other, net.ipv4.neigh.default.gc_thresh3 must be raised
+// above the Linux default.
 func New(hosts int) (*Network, error) {
-	if hosts < 1 || hosts > mostHosts {
-		return nil, fmt.Errorf("a network has 1 to %d hosts, not %d", mostHosts, hosts)
+	if hosts < 1 || hosts > maxHosts {
+		return nil, fmt.Errorf("a network has 1 to %d hosts, not %d", maxHosts, hosts)
 	}
 	bridge, err := newNamespace()
 	if err != nil {
 		return nil, fmt.Errorf("%w (%w): run as root on Linux, and in a container with --privileged", ErrUnavailable, err)
 	}
-	n := &Network{bridge: bridge, between: map[[2]*Host]Link{}}
+	n := &Network{bridge: bridge, links: map[[2]*Host]Link{}}
 	err = errors.Join(Need("ip", "iproute2"), Need("ss", "iproute2"), Need("nft", "nftables"))
 	if err == nil {
 		err = bridge.ip("link add hub up type bridge")
@@ -60,12 +64,12 @@ func New(hosts int) (*Network, error) {
 		return nil, err
 	}
 	for _, h := range n.Hosts {
-		n.lanes.Go(func() { n.delay(h) })
+		n.delayers.Go(func() { n.delay(h) })
 	}
 	return n, nil
 }
 
-// Need returns ErrUnavailable if a program, which comes in that package of Debian's, is missing.
+// Need returns ErrUnavailable if program is not installed. The error names the Debian package that provides it.
 func Need(program, debian string) error {
 	if _, err := exec.LookPath(program); err != nil {
 		return fmt.Errorf("%w: %s is missing; install the package %s", ErrUnavailable, program, debian)
@@ -80,7 +84,7 @@ func (n *Network) addHost() (err error) {
 		return err
 	}
 	n.Hosts = append(n.Hosts, h)
-	if err := h.Do(h.openLane); err != nil {
+	if err := h.Do(h.openDelayTUN); err != nil {
 		return err
 	}
 	err = n.bridge.ip(fmt.Sprintf("link add port%d up master hub type veth peer name eth0 netns /proc/%d/fd/%d", number, os.Getpid(), h.ns.Fd()))
@@ -90,26 +94,28 @@ func (n *Network) addHost() (err error) {
 	return h.ns.ip(fmt.Sprintf("address add %s/24 dev eth0", h.IP), "link set eth0 up", "link set lo up", "link set lane up")
 }
 
-// Close lets go of the network. The kernel removes each host when its last program and connection have ended.
+// Close releases the network. The kernel removes each host once its last program and connection have ended.
 func (n *Network) Close() {
 	for _, h := range n.Hosts {
-		h.lane.Close()
+		h.delayTUN.Close()
 		h.ns.Close()
 	}
 	n.bridge.Close()
-	n.lanes.Wait()
+	n.delayers.Wait()
 }
 
-// Do calls f inside the host. The sockets that f opens stay there; the goroutines that it starts are outside.
+// Do calls f inside the host's namespace. Sockets that f opens stay in the namespace, but goroutines that f starts run
+// outside it.
 func (h *Host) Do(f func() error) error { return h.ns.do(f) }
 
-// Start is cmd.Start inside the host. The program is killed when this process ends.
+// Start calls cmd.Start inside the host's namespace. The program is killed when this process exits.
 func (h *Host) Start(cmd *exec.Cmd) error {
 	endWithParent(cmd)
 	return h.Do(cmd.Start)
 }
 
-// Dial opens a TCP connection from the host to IP:port. It takes no names, since other goroutines would resolve them, outside.
+// Dial opens a TCP connection from the host to IP:port. It does not accept host names, because other goroutines would
+// resolve them outside the namespace.
 func (h *Host) Dial(ctx context.Context, addr string) (conn net.Conn, err error) {
 	if _, err := netip.ParseAddrPort(addr); err != nil {
 		return nil, err
@@ -121,12 +127,13 @@ func (h *Host) Dial(ctx context.Context, addr string) (conn net.Conn, err error)
 	return conn, err
 }
 
-// Reset aborts the host's TCP connections and tells their other ends. It needs a kernel with CONFIG_INET_DIAG_DESTROY.
+// Reset aborts the host's TCP connections and sends a reset to their peers. It needs a kernel with
+// CONFIG_INET_DIAG_DESTROY.
 func (h *Host) Reset() error {
 	return h.ns.run("", "ss", "--kill", "--tcp", "--numeric", "state", "established")
 }
 
-// namespace keeps a network namespace alive.
+// namespace is an open file that keeps a network namespace alive.
 type namespace struct{ *os.File }
 
 func (ns namespace) ip(commands ...string) error {

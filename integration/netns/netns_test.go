@@ -19,7 +19,7 @@ func must(t *testing.T, err error) {
 }
 
 func twoHosts(t *testing.T) (n *Network, a, b *Host) {
-	t.Parallel() // all networks have the same addresses
+	t.Parallel() // Every network uses the same addresses.
 	n, err := New(2)
 	if errors.Is(err, ErrUnavailable) && os.Getenv("CI") == "" {
 		t.Skip(err)
@@ -38,7 +38,7 @@ func socket(t *testing.T, h *Host) (c net.PacketConn) {
 	return c
 }
 
-// send sends 100 packets and counts those that arrive. It is patient until it has the least that is expected.
+// send sends 100 packets and counts those that arrive. It waits longer until at least least packets have arrived.
 func send(t *testing.T, from, to *Host, least int) (arrived int, first time.Duration) {
 	out, in, began := socket(t, from), socket(t, to), time.Now()
 	for range 100 {

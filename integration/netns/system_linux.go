@@ -9,35 +9,36 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const ofThread = "/proc/thread-self/ns/net"
+const threadNamespacePath = "/proc/thread-self/ns/net"
 
 func newNamespace() (ns namespace, err error) {
-	err = visit(func() error { return unix.Unshare(unix.CLONE_NEWNET) }, func() (err error) {
-		ns.File, err = os.Open(ofThread)
+	err = runInNamespace(func() error { return unix.Unshare(unix.CLONE_NEWNET) }, func() (err error) {
+		ns.File, err = os.Open(threadNamespacePath)
 		return err
 	})
 	return ns, err
 }
 
-func (ns namespace) do(f func() error) error { return visit(ns.enter, f) }
+func (ns namespace) do(f func() error) error { return runInNamespace(ns.enter, f) }
 
 func (ns namespace) enter() (err error) {
 	raw, err := ns.SyscallConn()
 	if err != nil {
 		return err
 	}
-	// Control keeps a concurrent Close from freeing the number, which could then name another namespace.
+	// Control keeps a concurrent Close from freeing the descriptor, which could then be reused for another namespace.
 	if closed := raw.Control(func(fd uintptr) { err = unix.Setns(int(fd), unix.CLONE_NEWNET) }); closed != nil {
 		return closed
 	}
 	return err
 }
 
-// visit calls f on a thread that enter has moved. The thread is brought back and not discarded: its end would kill the programs it started.
-func visit(enter, f func() error) error {
+// runInNamespace calls f on a thread that enter has moved to another namespace. The thread is moved back afterwards
+// rather than discarded, because its exit would kill the programs that it started.
+func runInNamespace(enter, f func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	home, err := os.Open(ofThread)
+	home, err := os.Open(threadNamespacePath)
 	if err != nil {
 		return err
 	}
@@ -67,7 +68,8 @@ func openTUN(name string) (*os.File, error) {
 		return nil, err
 	}
 	request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI)
-	fd, err := unix.Open(path, unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0) // not os.Open: it cannot be polled before it has a device
+	// Avoid os.Open, because the file cannot be polled before a device is attached.
+	fd, err := unix.Open(path, unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: path, Err: err}
 	}

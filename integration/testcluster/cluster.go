@@ -1,6 +1,6 @@
-// Package testcluster starts real clusters for tests: nodes inside the test process, made by server.New
-// with hooks for faults, or processes of the binary that can be killed. Nothing is wired twice: both
-// kinds run the same server from the same configuration.
+// Package testcluster starts real clusters for tests. The nodes run either inside the test process, created by
+// server.New with test hooks for faults, or as separate processes that can be killed. Both kinds run the same server
+// from the same configuration.
 package testcluster
 
 import (
@@ -29,26 +29,26 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// Options shape a cluster. The zero value is three nodes inside the test process, initialized with 5
-// shares, threshold 3, and unsealed.
+// Options configures a cluster. The zero value gives three unsealed nodes inside the test process, initialized with 5
+// shares and a threshold of 3.
 type Options struct {
 	Nodes     int
-	Processes bool     // nodes are processes of the binary, which Kill kills with SIGKILL
-	Binary    string   // the program that processes begin with; "" is the one of this tree
-	Sealed    bool     // initialized, not unsealed
-	Empty     bool     // not initialized
-	Stopped   bool     // not even started
-	TLS       bool     // the API is served over TLS, with the nodes' certificates
-	Env       []string // added to the environment of processes, NAME=value
+	Processes bool     // run the nodes as separate processes, which Kill ends with SIGKILL
+	Binary    string   // the binary that the processes start with; "" builds this source tree
+	Sealed    bool     // initialize the cluster, but do not unseal it
+	Empty     bool     // do not initialize the cluster
+	Stopped   bool     // do not start the nodes
+	TLS       bool     // serve the API over TLS, with the nodes' certificates
+	Env       []string // NAME=value entries added to the environment of the processes
 	Config    func(i int, c *server.Config)
-	Hooks     func(i int, s *server.TestHooks) // inside the test process only
+	Hooks     func(i int, s *server.TestHooks) // only for nodes inside the test process
 }
 
 // Cluster is a running cluster.
 type Cluster struct {
 	TB    testing.TB
 	Nodes []*Node
-	Net   *Network // of nodes inside the test process
+	Net   *Network // network between the nodes inside the test process
 	CA    *transport.CA
 
 	Shares          []string
@@ -62,10 +62,10 @@ type Cluster struct {
 // Node is one node of a Cluster, running or not.
 type Node struct {
 	Name    string
-	Dir     string // holds data, audit.jsonl, server.log
+	Dir     string // holds data, audit.jsonl and server.log
 	APIAddr string
 	Config  server.Config
-	Binary  string // the program that the next Start runs as a process; "" is the one of this tree
+	Binary  string // the binary that the next Start runs as a process; "" builds this source tree
 
 	c       *Cluster
 	i       int
@@ -74,9 +74,9 @@ type Node struct {
 
 	mu     sync.Mutex
 	cancel context.CancelFunc // guarded by mu; nil when not running
-	done   chan struct{}      // guarded by mu; closed when the node ended
-	err    error              // how it ended; valid once done is closed
-	child  *launch.Process    // guarded by mu; of a process
+	done   chan struct{}      // guarded by mu; closed when the node has exited
+	err    error              // result of Wait; valid once done is closed
+	child  *launch.Process    // guarded by mu; set if the node is a separate process
 	renew  func()             // guarded by mu; nil when not running
 }
 
@@ -115,7 +115,8 @@ func Start(tb testing.TB, o Options) *Cluster {
 	return c
 }
 
-// tempDir is tb.TempDir with a short name, removed when the test passed.
+// tempDir is like tb.TempDir, but with a short name. It keeps the directory of a failed test if LOCKSTEP_TEST_KEEP is
+// set.
 func tempDir(tb testing.TB) string {
 	dir, err := os.MkdirTemp("", "lockstep-test-")
 	must(tb, err)
@@ -176,19 +177,21 @@ func (n *Node) configure() {
 	n.Configure(c)
 }
 
-// Configure gives the node another configuration, from its next start on.
+// Configure sets the configuration that the node uses from its next start on.
 func (n *Node) Configure(c server.Config) {
 	n.c.TB.Helper()
 	n.Config = c
-	raw, err := settings(c)
+	raw, err := marshalConfig(c)
 	must(n.c.TB, err)
 	must(n.c.TB, os.WriteFile(n.file("config.yaml"), raw, 0o600))
 }
 
-// settings returns c as a file of what differs from the defaults, as users write it: an earlier release refuses a file that
-// names later settings.
-func settings(c server.Config) ([]byte, error) {
-	defaults, _ := server.LoadConfig("", func(string) (string, bool) { return "", false }, map[string]string{"dev": strconv.FormatBool(c.Dev)}) // the error: nothing is named yet
+// marshalConfig returns c as a YAML file with only the settings that differ from the defaults, as users write it. An
+// earlier release would reject a file that names newer settings.
+func marshalConfig(c server.Config) ([]byte, error) {
+	// Ignore the validation error, because the required settings are missing here.
+	defaults, _ := server.LoadConfig("", func(string) (string, bool) { return "", false },
+		map[string]string{"dev": strconv.FormatBool(c.Dev)})
 	defaults.Dev = false
 	var all, usual map[string]any
 	for from, to := range map[*server.Config]*map[string]any{&c: &all, &defaults: &usual} {
@@ -200,17 +203,17 @@ func settings(c server.Config) ([]byte, error) {
 			return nil, err
 		}
 	}
-	return yaml.Marshal(without(all, usual))
+	return yaml.Marshal(withoutDefaults(all, usual))
 }
 
-// without returns what stands in all and not in usual.
-func without(all, usual map[string]any) map[string]any {
+// withoutDefaults returns the entries of all that differ from those in usual.
+func withoutDefaults(all, usual map[string]any) map[string]any {
 	left := map[string]any{}
 	for name, value := range all {
 		group, isGroup := value.(map[string]any)
 		common, _ := usual[name].(map[string]any)
 		if isGroup {
-			value = without(group, common)
+			value = withoutDefaults(group, common)
 		}
 		if !reflect.DeepEqual(value, usual[name]) && !(isGroup && len(value.(map[string]any)) == 0) {
 			left[name] = value
@@ -233,7 +236,7 @@ func (n *Node) Start() {
 	must(n.c.TB, n.TryStart())
 }
 
-// TryStart starts the node and returns what kept it from starting.
+// TryStart starts the node and returns any startup error.
 func (n *Node) TryStart() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -252,12 +255,13 @@ func (n *Node) TryStart() error {
 	if n.c.o.Processes {
 		return n.startProcess(log)
 	}
-	return n.startInside(log)
+	return n.startInProcess(log)
 }
 
-// startInside needs mu.
-func (n *Node) startInside(log *os.File) error {
-	hooks := server.TestHooks{Version: "test", Logger: newTestLogger(log), Dial: n.c.Net.DialFrom(n.peer), Timing: FastTiming}
+// startInProcess starts the node inside the test process. The caller holds mu.
+func (n *Node) startInProcess(log *os.File) error {
+	hooks := server.TestHooks{Version: "test", Logger: newTestLogger(log), Dial: n.c.Net.DialFrom(n.peer),
+		Timing: FastTiming}
 	if n.c.o.Hooks != nil {
 		n.c.o.Hooks(n.i, &hooks)
 	}
@@ -271,18 +275,18 @@ func (n *Node) startInside(log *os.File) error {
 	n.cancel, n.done, n.renew = cancel, done, s.Renew
 	go func() {
 		defer log.Close()
-		n.ended(s.Run(ctx), done)
+		n.markExited(s.Run(ctx), done)
 	}()
 	return nil
 }
 
-// FastTiming shortens what tests would otherwise wait for.
+// FastTiming shortens the intervals that tests would otherwise wait for.
 func FastTiming(t *cluster.Timing) {
 	t.Join, t.Stable, t.Duty = 50*time.Millisecond, 500*time.Millisecond, 50*time.Millisecond
 	t.Contact = 1500 * time.Millisecond
 }
 
-// startProcess needs mu.
+// startProcess starts the node as a separate process. The caller holds mu.
 func (n *Node) startProcess(log *os.File) error {
 	defer log.Close()
 	binary := n.Binary
@@ -300,18 +304,18 @@ func (n *Node) startProcess(log *os.File) error {
 	n.child, n.done = child, done
 	n.cancel = func() { child.Signal(os.Interrupt) }
 	n.renew = func() { child.Signal(syscall.SIGHUP) }
-	go func() { n.ended(child.Wait(), done) }()
+	go func() { n.markExited(child.Wait(), done) }()
 	return nil
 }
 
-func (n *Node) ended(err error, done chan struct{}) {
+func (n *Node) markExited(err error, done chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.err, n.cancel, n.child, n.renew = err, nil, nil, nil
 	close(done)
 }
 
-// Stop stops the node in order and returns how it ended.
+// Stop shuts the node down gracefully and returns its exit error.
 func (n *Node) Stop() error {
 	n.mu.Lock()
 	cancel, done := n.cancel, n.done
@@ -337,24 +341,24 @@ func (n *Node) Kill() {
 	<-done
 }
 
-// Done is closed when the node has ended; Err tells how.
+// Done returns a channel that is closed when the node has exited. Err then returns its exit error.
 func (n *Node) Done() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.done
 }
 
-// Err is how the node ended, once Done is closed.
+// Err returns the node's exit error. It is valid once Done is closed.
 func (n *Node) Err() error { return n.err }
 
-// Renew has a running node look whether its certificates were renewed.
+// Renew makes a running node check whether its certificates were renewed.
 func (n *Node) Renew() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.renew()
 }
 
-// PID is the process id of a running process.
+// PID returns the node's process id, or 0 if it is not running as a process.
 func (n *Node) PID() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -374,7 +378,7 @@ func (n *Node) Running() bool {
 // PeerAddr is where the other nodes reach this one.
 func (n *Node) PeerAddr() string { return n.peer }
 
-// Wipe removes the data directory of a node that does not run.
+// Wipe removes the data directory of a stopped node.
 func (n *Node) Wipe() { must(n.c.TB, os.RemoveAll(n.DataDir())) }
 
 // Stop stops every node.
@@ -405,7 +409,7 @@ func (c *Cluster) Kill() {
 	}
 }
 
-// Init initializes the cluster through the first node that takes it.
+// Init initializes the cluster through the first node, retrying until it succeeds.
 func (c *Cluster) Init() {
 	c.TB.Helper()
 	c.Eventually(30*time.Second, "init", func(ctx context.Context) error {
@@ -426,10 +430,10 @@ func (c *Cluster) keep(a *client.InitAnswer) {
 	c.AccessKeyID, c.SecretAccessKey = a.AccessKeyID, string(a.SecretAccessKey)
 }
 
-// Keep remembers the answer of an init that the test made itself.
+// Keep stores the shares and access key from an init that the test performed itself.
 func (c *Cluster) Keep(a *client.InitAnswer) { c.keep(a) }
 
-// Unseal unseals every running node, each with its own shares, and waits until all serve.
+// Unseal submits shares to every running node separately, and waits until all of them serve.
 func (c *Cluster) Unseal() {
 	c.TB.Helper()
 	for _, n := range c.Nodes {
@@ -444,7 +448,7 @@ func (c *Cluster) Unseal() {
 	}
 }
 
-// Unseal gives this node alone its shares.
+// Unseal submits shares to this node only.
 func (n *Node) Unseal() {
 	n.c.TB.Helper()
 	n.c.Eventually(30*time.Second, "unsealing "+n.Name, func(ctx context.Context) error {
@@ -504,7 +508,7 @@ func (c *Cluster) Leader() *Node {
 	return leader
 }
 
-// Followers returns the running nodes but the leader.
+// Followers returns all running nodes except the leader.
 func (c *Cluster) Followers() []*Node {
 	leader := c.Leader()
 	var rest []*Node
@@ -516,7 +520,7 @@ func (c *Cluster) Followers() []*Node {
 	return rest
 }
 
-// Eventually polls f until it returns nil; after limit the test fails with its last error.
+// Eventually polls f until it returns nil. After limit, the test fails with f's last error.
 func (c *Cluster) Eventually(limit time.Duration, what string, f func(ctx context.Context) error) {
 	c.TB.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
@@ -536,7 +540,7 @@ func (c *Cluster) Eventually(limit time.Duration, what string, f func(ctx contex
 	}
 }
 
-// logs returns the end of every node's log, for a failure's message.
+// logs returns the end of every node's log, for a failure message.
 func (c *Cluster) logs() string {
 	var b strings.Builder
 	for _, n := range c.Nodes {
@@ -553,7 +557,7 @@ var binary struct {
 	err  error
 }
 
-// Binary builds the product once a test run and returns its path.
+// Binary builds the product once per test run and returns its path.
 func Binary(tb testing.TB) string {
 	tb.Helper()
 	binary.Do(func() {
@@ -569,7 +573,7 @@ func Binary(tb testing.TB) string {
 	return binary.path
 }
 
-// RemoveBinary removes what Binary built; TestMain calls it last.
+// RemoveBinary removes the binary that Binary built. TestMain calls it last.
 func RemoveBinary() {
 	if binary.path != "" {
 		os.RemoveAll(filepath.Dir(binary.path))

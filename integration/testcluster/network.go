@@ -9,11 +9,11 @@ import (
 	"sync"
 )
 
-// Network is what nodes inside the test process dial each other through. It can cut any pair.
-// Addresses are the nodes' peer addresses.
+// Network carries the connections between nodes inside the test process, and can partition any pair of nodes. It
+// identifies nodes by their peer addresses.
 type Network struct {
 	mu    sync.Mutex
-	cut   map[[2]string]bool // guarded by mu; from, to
+	cut   map[[2]string]bool // guarded by mu; keyed by {from, to}
 	conns map[*conn]struct{} // guarded by mu
 }
 
@@ -23,7 +23,7 @@ type conn struct {
 	from, to string
 }
 
-// NewNetwork returns a network without cuts.
+// NewNetwork returns a network without partitions.
 func NewNetwork() *Network {
 	return &Network{cut: map[[2]string]bool{}, conns: map[*conn]struct{}{}}
 }
@@ -66,7 +66,7 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// Cut cuts a and b off from each other, connections that exist included.
+// Cut partitions a from b, and closes their existing connections.
 func (w *Network) Cut(a, b *Node) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -80,7 +80,7 @@ func (w *Network) Cut(a, b *Node) {
 	}
 }
 
-// Isolate cuts a node off from every other one.
+// Isolate partitions a node from all other nodes.
 func (w *Network) Isolate(n *Node) {
 	for _, other := range n.c.Nodes {
 		if other != n {
@@ -89,7 +89,7 @@ func (w *Network) Isolate(n *Node) {
 	}
 }
 
-// Heal ends every cut.
+// Heal removes all partitions.
 func (w *Network) Heal() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

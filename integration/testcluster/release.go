@@ -12,19 +12,20 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 )
 
-// The commits of the releases, whose formats and public interfaces every later release keeps.
+// These are the commits of past releases. Every later release stays compatible with their formats and public
+// interfaces.
 const (
 	Release1 = "3ab29cbae8ffb851302d8258ba0b9acfe22f172d"
 	Release2 = "35f0dffa2f17c49c54e2611e2f4922d3cb75071c"
 )
 
-// Commits has the commit of each release, by its number.
+// Commits maps each release number to its commit.
 var Commits = map[int]string{1: Release1, 2: Release2}
 
 // ErrNoHistory says that an earlier release cannot be built from this copy of the source.
 var ErrNoHistory = errors.New("the source of an earlier release is missing")
 
-// Release is BuildRelease for a test. Without the history the test is skipped, and fails in CI.
+// Release is BuildRelease for a test. If the git history is missing, the test is skipped, except in CI, where it fails.
 func Release(tb testing.TB, commit string) string {
 	tb.Helper()
 	path, err := BuildRelease(released.Source(tb), commit)
@@ -35,8 +36,8 @@ func Release(tb testing.TB, commit string) string {
 	return path
 }
 
-// BuildRelease builds the product as it was at a commit of the repository in root and returns its path. What was built is kept
-// in the user's cache directory under the commit, for later runs.
+// BuildRelease builds the product at a commit of the repository in root, and returns the binary's path. The binary is
+// cached by commit in the user's cache directory, for later runs.
 func BuildRelease(root, commit string) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -62,7 +63,8 @@ func BuildRelease(root, commit string) (string, error) {
 	if err := run(source, "go", "build", "-ldflags", "-X main.version="+commit[:12], "-o", built, "./cmd/lockstep"); err != nil {
 		return "", err
 	}
-	return path, os.Rename(built, path) // whole or not at all: other test processes may look for it
+	// The rename is atomic, because other test processes may be looking for the binary.
+	return path, os.Rename(built, path)
 }
 
 // checkout puts the files of a commit of the repository in root into the empty directory to.

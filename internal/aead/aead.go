@@ -1,14 +1,15 @@
-// Package aead is the one authenticated encryption of the product. Records, wrapped keys and ciphertexts all have its form, so there is one
-// construction to review.
+// Package aead implements the only authenticated encryption scheme in Lockstep. Records, wrapped keys and ciphertexts
+// all use it, so there is only one construction to review.
 //
-// It promises confidentiality and integrity of the plaintext, and integrity of label, info and aad, under a 32-byte key and for any number
-// of messages, since each has its own derived key. It also promises commitment: a body opens under one key only. It does not hide the
-// plaintext's length, and it does not notice a replay: label, info and aad say what a body may be used for.
+// It provides confidentiality and integrity of the plaintext, and integrity of label, info and aad. A 32-byte key can
+// encrypt any number of messages, because each message has its own derived key. The scheme is also key-committing: a
+// body decrypts under only one key. It does not hide the plaintext's length or detect replays. Use label, info and aad
+// to restrict what a body may be used for.
 //
-// The invariant that matters most: a body that was changed in any bit, and a body under another key, label, info or aad, all give the same
-// ErrOpen and no plaintext.
+// The most important invariant is that all failures look the same. A modified body, or a wrong key, label, info or aad,
+// gives ErrOpen and no plaintext.
 //
-// A body, all lengths in bytes:
+// A body has this layout, with lengths in bytes:
 //
 //	+---------+---------------+-------+-----------------+--------+
 //	| salt 32 | commitment 32 | iv 12 | ciphertext      | tag 16 |
@@ -19,9 +20,9 @@
 //	commitment         = derived[32:64]
 //	ciphertext and tag = AES-256-GCM(encryption key, iv, aad, plaintext)
 //
-// SealCompact has a second form for a protocol without room for these, with its own promises.
+// The salt and iv are random. A label contains no zero byte, so label | 0x00 | info is unambiguous.
 //
-// Salt and iv are random. A label has no zero byte, so label | 0x00 | info reads one way only.
+// SealCompact produces a shorter format with weaker guarantees, for a protocol that has no space for these fields.
 package aead
 
 import (
@@ -46,18 +47,18 @@ const (
 	Overhead = prefixSize + ivSize + tagSize
 )
 
-// ErrOpen is the one error of Open for every body that does not open.
+// ErrOpen is the error that Open returns for every body that fails to decrypt.
 var ErrOpen = errors.New("aead: body does not open")
 
-// Errors of wrong use, which no input from outside can cause.
+// These errors indicate a programming mistake. External input cannot cause them.
 var (
 	errKeySize = errors.New("aead: the key is not 32 bytes")
 	errLabel   = errors.New("aead: a label is empty or has a zero byte")
 )
 
-// Seal encrypts plaintext under key and appends the body to dst, Overhead longer than plaintext. The
-// label names the purpose (domain separation), info what the derived key is bound to, aad what is
-// authenticated beside the plaintext. plaintext and aad must not overlap the spare capacity of dst.
+// Seal encrypts plaintext with key and appends the body to dst. The body is Overhead bytes longer than plaintext. label
+// names the purpose, for domain separation. info is bound to the derived key, and aad is authenticated along with the
+// plaintext. plaintext and aad must not overlap the spare capacity of dst.
 func Seal(dst, key []byte, label string, info, aad, plaintext []byte) ([]byte, error) {
 	if len(key) != KeySize {
 		return nil, errKeySize
@@ -80,8 +81,8 @@ func Seal(dst, key []byte, label string, info, aad, plaintext []byte) ([]byte, e
 	return gcm.Seal(dst, nil, plaintext, aad), nil
 }
 
-// Open decrypts a body that Seal made with the same key, label, info and aad and appends the
-// plaintext to dst. A body that does not open gives ErrOpen and nothing else.
+// Open decrypts a body that Seal produced with the same key, label, info and aad, and appends the plaintext to dst. If
+// the body fails to decrypt, the error is always ErrOpen.
 func Open(dst, key []byte, label string, info, aad, body []byte) ([]byte, error) {
 	if len(key) != KeySize {
 		return nil, errKeySize
@@ -108,8 +109,8 @@ func Open(dst, key []byte, label string, info, aad, body []byte) ([]byte, error)
 	return out, nil
 }
 
-// newGCM returns AES-256-GCM that draws a random iv for each Seal and puts it before the
-// ciphertext; this form alone is allowed under GODEBUG=fips140=only.
+// newGCM returns an AES-256-GCM cipher that generates a random iv for each Seal and prepends it to the ciphertext. This
+// is the only form that GODEBUG=fips140=only allows.
 func newGCM(key []byte) (cipher.AEAD, error) {
 	block, err := aes.NewCipher(key)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// hexBytes is bytes that are hexadecimal in JSON.
+// hexBytes is a byte slice that is encoded as hexadecimal in JSON.
 type hexBytes []byte
 
 func (h hexBytes) MarshalText() ([]byte, error) { return []byte(hex.EncodeToString(h)), nil }
@@ -36,8 +36,7 @@ type vector struct {
 	Body      hexBytes `json:"body"`
 }
 
-// goldenVectors returns bodies made by the first release. They open for ever and are never made
-// anew.
+// goldenVectors returns bodies made by the first release. They must always decrypt and are never regenerated.
 func goldenVectors(t testing.TB) []vector { return readVectors(t, "testdata/bodies.json") }
 
 func readVectors(t testing.TB, file string) []vector {
@@ -59,15 +58,14 @@ func TestGoldenVectors(t *testing.T) {
 		if err != nil || !bytes.Equal(got, v.Plaintext) {
 			t.Errorf("%q: %x, %v", v.Label, got, err)
 		}
-		if again := sealByTheBook(t, v); !bytes.Equal(again, v.Body) {
+		if again := referenceSeal(t, v); !bytes.Equal(again, v.Body) {
 			t.Errorf("%q: the drawn format gives\n%x, not\n%x", v.Label, again, v.Body)
 		}
 	}
 }
 
-// sealByTheBook makes v's body a second time from the package comment alone, with the salt and iv
-// that v has.
-func sealByTheBook(t *testing.T, v vector) []byte {
+// referenceSeal rebuilds v's body from the description in the package comment alone, with v's salt and iv.
+func referenceSeal(t *testing.T, v vector) []byte {
 	if fips140.Enforced() {
 		t.Log("the mode refuses chosen ivs; the body is not made a second time")
 		return v.Body
@@ -135,8 +133,7 @@ func TestEveryBodyIsDifferent(t *testing.T) {
 	}
 }
 
-// TestChangedBodies shows that whatever is changed, the error is the same one and no plaintext
-// comes back.
+// TestChangedBodies checks that every modification gives the same error and no plaintext.
 func TestChangedBodies(t *testing.T) {
 	v := goldenVectors(t)[1]
 	refused := func(name string, v vector) {

@@ -16,9 +16,9 @@ const (
 	CompactOverhead = CompactCommitmentSize + CompactIVSize + CompactTagSize
 )
 
-// SealCompact is Seal for a protocol that has no room for a body: it appends CompactOverhead bytes more than
-// plaintext has, to which info and label are bound as in Seal, and
-// aad | commitment is what AES-256-GCM authenticates beside the plaintext:
+// SealCompact is like Seal, for a protocol that has no space for a full body. Its output is CompactOverhead bytes
+// longer than plaintext. label and info are bound as in Seal, and AES-256-GCM authenticates aad | commitment along with
+// the plaintext:
 //
 //	+---------------+--------+-------+------------+--------+
 //	| commitment 15 | salt 4 | iv 12 | ciphertext | tag 16 |
@@ -29,8 +29,9 @@ const (
 //	commitment         = derived[32:47]
 //	ciphertext and tag = AES-256-GCM(encryption key, iv, aad | commitment, plaintext)
 //
-// What it costs: salt and iv are 16 random bytes together, so that one of 2^48 messages under a key repeats both
-// with a probability of 2^-33; a body that opens under two keys takes 2^60 work to make, not 2^128.
+// The guarantees are weaker. The salt and iv have only 16 random bytes together, so among 2^48 messages under one key,
+// both repeat with a probability of 2^-33. Constructing a body that decrypts under two keys takes 2^60 work instead of
+// 2^128.
 func SealCompact(dst, key []byte, label string, info, aad, plaintext []byte) ([]byte, error) {
 	if len(key) != KeySize {
 		return nil, errKeySize
@@ -53,7 +54,7 @@ func SealCompact(dst, key []byte, label string, info, aad, plaintext []byte) ([]
 	return gcm.Seal(dst, nil, plaintext, slices.Concat(aad, commitment)), nil
 }
 
-// OpenCompact is Open for what SealCompact made.
+// OpenCompact is like Open, for a body that SealCompact produced.
 func OpenCompact(dst, key []byte, label string, info, aad, body []byte) ([]byte, error) {
 	if len(key) != KeySize {
 		return nil, errKeySize

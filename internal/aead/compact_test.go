@@ -12,8 +12,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// compactVectors returns compact bodies that an implementation of the drawing in another language made.
-// They open for ever and are never made anew.
+// compactVectors returns compact bodies made by an implementation of the format diagram in another language. They must
+// always decrypt and are never regenerated.
 func compactVectors(t testing.TB) []vector { return readVectors(t, "testdata/compact.json") }
 
 func TestCompactGoldenVectors(t *testing.T) {
@@ -27,15 +27,15 @@ func TestCompactGoldenVectors(t *testing.T) {
 			t.Fatal(err)
 		}
 		for what, body := range map[string][]byte{"golden": v.Body, "new": sealed} {
-			if again := compactByTheBook(t, v, body); !bytes.Equal(again, body) {
+			if again := referenceSealCompact(t, v, body); !bytes.Equal(again, body) {
 				t.Errorf("%q, %s: the drawn format gives\n%x, not\n%x", v.Label, what, again, body)
 			}
 		}
 	}
 }
 
-// compactByTheBook makes v's compact body from the comment of SealCompact alone, with the salt and iv of body.
-func compactByTheBook(t *testing.T, v vector, body []byte) []byte {
+// referenceSealCompact builds v's compact body from the comment of SealCompact alone, with the salt and iv of body.
+func referenceSealCompact(t *testing.T, v vector, body []byte) []byte {
 	if fips140.Enforced() {
 		t.Log("the mode refuses chosen ivs; the body is not made a second time")
 		return body
@@ -76,7 +76,7 @@ func TestCompactRoundTrip(t *testing.T) {
 	})
 }
 
-// TestCompactChangedBodies shows for compact bodies what TestChangedBodies shows.
+// TestCompactChangedBodies is TestChangedBodies for compact bodies.
 func TestCompactChangedBodies(t *testing.T) {
 	v := compactVectors(t)[1]
 	refused := func(name string, v vector) {

@@ -1,7 +1,8 @@
-// Package awsenv reads how to reach AWS's services, and others with the same API, from the variables that AWS's own tools use.
+// Package awsenv configures access to AWS services, and to services with the same API, from the environment variables
+// that AWS's own tools use.
 //
-// It promises that credentials come from the variables, a web identity token file or a profile. It never asks the
-// machine's or the container's metadata address.
+// Credentials come from the variables, a web identity token file or a profile. The package never contacts the instance
+// or container metadata service.
 package awsenv
 
 import (
@@ -18,20 +19,21 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
-// Env returns the value of a variable, "" when it is not set.
+// Env returns the value of an environment variable, or "" if it is not set.
 type Env func(name string) string
 
-// Region returns the region, by default us-east-1.
+// Region returns the configured region, or us-east-1 by default.
 func (env Env) Region() string {
 	return cmp.Or(env("AWS_REGION"), env("AWS_DEFAULT_REGION"), "us-east-1")
 }
 
-// Endpoint returns the URL of a service, which AWS's tools call "S3" or "KMS"; "" when it is AWS's own.
+// Endpoint returns the custom URL of a service such as "S3" or "KMS". It returns "" if AWS's own endpoint is to be
+// used.
 func (env Env) Endpoint(service string) string {
 	return cmp.Or(env("AWS_ENDPOINT_URL_"+service), env("AWS_ENDPOINT_URL"))
 }
 
-// checkEndpoint refuses the URL of a service that gets or gives secrets, unless it has TLS or is on this machine.
+// checkEndpoint validates the URL of a service that handles secrets. The URL must use TLS or point to this machine.
 func checkEndpoint(service, endpoint string) error {
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Host == "" || u.User != nil || u.Scheme != "https" && u.Scheme != "http" {
@@ -43,10 +45,10 @@ func checkEndpoint(service, endpoint string) error {
 	return nil
 }
 
-// noRedirect keeps a client from following a redirect, which would take a key or a token to somebody else.
+// noRedirect keeps a client from following redirects, which could send a key or a token to another host.
 func noRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 
-// Client returns a client that trusts the CAs of AWS_CA_BUNDLE, or the machine's.
+// Client returns an HTTP client that trusts the CAs in AWS_CA_BUNDLE, or the system's CAs if that is not set.
 func (env Env) Client() (*awshttp.BuildableClient, error) {
 	client, file := awshttp.NewBuildableClient(), env("AWS_CA_BUNDLE")
 	if file == "" {

@@ -27,15 +27,16 @@ const (
 	renewAhead    = 5 * time.Minute // Credentials are renewed this long before they expire.
 	rereadAfter   = time.Minute     // Credentials without an expiry are read again, because a file may be replaced.
 	renewTimeout  = time.Minute
-	maxCredential = 1 << 20 // bytes of a token, of a file of profiles, and of a program's output
+	maxCredential = 1 << 20 // size limit for a token, a profile file or a program's output
 )
 
-// ErrNoCredentials says that no source of credentials is configured.
+// ErrNoCredentials is returned when no source of credentials is configured.
 var ErrNoCredentials = errors.New("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not set, nor is " +
 	"AWS_WEB_IDENTITY_TOKEN_FILE, and no profile has credentials")
 
-// Credentials returns credentials that renew themselves. They come from the first of these that is configured: the
-// access key in the variables, a web identity token file, the profile. Every error wraps fs.ErrPermission.
+// Credentials returns a provider of credentials that are renewed automatically. It uses the first configured source, in
+// this order: the access key in the environment, a web identity token file, the profile. Every error wraps
+// fs.ErrPermission.
 func (env Env) Credentials() aws.CredentialsProvider {
 	return aws.NewCredentialsCache(aws.CredentialsProviderFunc(func(ctx context.Context) (aws.Credentials, error) {
 		ctx, cancel := context.WithTimeout(ctx, renewTimeout)
@@ -44,7 +45,7 @@ func (env Env) Credentials() aws.CredentialsProvider {
 		switch {
 		case errors.Is(err, ErrNoCredentials):
 			return c, fmt.Errorf("%w: %w", fs.ErrPermission, err)
-		case err != nil: // The cause is not wrapped, or a refusal by STS would be taken for one by the store.
+		case err != nil: // Do not wrap the cause, so that a refusal by STS is not mistaken for a refusal by the store.
 			return c, fmt.Errorf("%w: %s", fs.ErrPermission, err.Error())
 		case c.CanExpire:
 			c.Expires = c.Expires.Add(-min(renewAhead, time.Until(c.Expires)/2))
@@ -59,7 +60,8 @@ func (env Env) retrieve(ctx context.Context) (aws.Credentials, error) {
 	variables := func(name string) string { return env(strings.ToUpper(name)) }
 	if c := accessKey(variables); c.HasKeys() {
 		return c, nil
-	} else if c.AccessKeyID != "" || c.SecretAccessKey != "" { // Going on would sign as somebody else than was meant.
+	} else if c.AccessKeyID != "" || c.SecretAccessKey != "" {
+		// Falling back to another source would sign as an unintended identity.
 		return aws.Credentials{}, errors.New("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not set together")
 	}
 	if file := env("AWS_WEB_IDENTITY_TOKEN_FILE"); file != "" {
@@ -91,7 +93,8 @@ func accessKey(setting func(string) string) aws.Credentials {
 		SessionToken: setting("aws_session_token")}
 }
 
-// tokenFile is read at each renewal, because whoever issues the token replaces it.
+// tokenFile is the path of a web identity token. The file is read at each renewal, because the token's issuer replaces
+// it.
 type tokenFile string
 
 // GetIdentityToken implements stscreds.IdentityTokenRetriever.
@@ -131,7 +134,7 @@ func (env Env) webIdentity(ctx context.Context, file, role, session string) (c a
 	}
 	transport := client.GetTransport()
 	transport.DisableKeepAlives = true
-	o.HTTPClient = &http.Client{Transport: transport, Timeout: patience, CheckRedirect: noRedirect}
+	o.HTTPClient = &http.Client{Transport: transport, Timeout: callTimeout, CheckRedirect: noRedirect}
 	c, err = stscreds.NewWebIdentityRoleProvider(sts.New(o), role, tokenFile(file),
 		func(o *stscreds.WebIdentityRoleOptions) { o.RoleSessionName = cmp.Or(session, "lockstep") }).Retrieve(ctx)
 	if err != nil {
@@ -140,19 +143,19 @@ func (env Env) webIdentity(ctx context.Context, file, role, session string) (c a
 	return c, nil
 }
 
-// runProcess runs a credential_process as the AWS CLI does, without a shell. The program gets no standard input,
-// which may carry shares or a backup, and none of Lockstep's own variables, which hold secrets.
+// runProcess runs a credential_process without a shell, as the AWS CLI does. The program gets neither standard input,
+// which may carry shares or a backup, nor Lockstep's own environment variables, which hold secrets.
 func runProcess(ctx context.Context, line string) (aws.Credentials, error) {
 	args, err := splitCommand(line)
 	if err != nil {
 		return aws.Credentials{}, fmt.Errorf("credential_process: %w", err)
 	}
 	var cmd *exec.Cmd
-	complaint := &head{}
+	complaint := &prefixWriter{}
 	build := processcreds.NewCommandBuilderFunc(func(ctx context.Context) (*exec.Cmd, error) {
 		cmd = exec.CommandContext(ctx, args[0], args[1:]...)
 		cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "LOCKSTEP_") })
-		cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &limit{left: maxCredential}, complaint, time.Second
+		cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &limitWriter{left: maxCredential}, complaint, time.Second
 		return cmd, nil
 	})
 	c, err := processcreds.NewProviderCommand(build).Retrieve(ctx)
@@ -165,23 +168,23 @@ func runProcess(ctx context.Context, line string) (aws.Credentials, error) {
 		said := kms.Printable(strings.TrimSpace(string(complaint.text)))
 		return c, fmt.Errorf("credential_process %s: %s: %s", args[0], cmd.ProcessState, cmp.Or(said, "no message"))
 	}
-	// The SDK's error quotes the output, and so the secret in it.
+	// Do not return the SDK's error, because it quotes the output, including the secret.
 	return c, fmt.Errorf("credential_process %s printed no JSON with Version 1, AccessKeyId, SecretAccessKey and "+
 		"an Expiration, if any, in RFC 3339", args[0])
 }
 
-// head keeps the start of what is written to it.
-type head struct{ text []byte }
+// prefixWriter keeps only the first bytes that are written to it.
+type prefixWriter struct{ text []byte }
 
-func (h *head) Write(p []byte) (int, error) {
+func (h *prefixWriter) Write(p []byte) (int, error) {
 	h.text = append(h.text, p[:min(len(p), 200-len(h.text))]...)
 	return len(p), nil
 }
 
-// limit fails once too much was written to it.
-type limit struct{ left int }
+// limitWriter fails once more than a given number of bytes have been written to it.
+type limitWriter struct{ left int }
 
-func (l *limit) Write(p []byte) (int, error) {
+func (l *limitWriter) Write(p []byte) (int, error) {
 	if l.left -= len(p); l.left < 0 {
 		return 0, errors.New("the output is too long")
 	}

@@ -27,7 +27,8 @@ func write(t *testing.T, path, content string) string {
 	return path
 }
 
-// The sessions of this STS have expired when they arrive, so every use renews them with the token of that moment.
+// TestWebIdentityIsRenewed uses an STS whose sessions have already expired when they arrive, so every use renews them
+// with the current token.
 func TestWebIdentityIsRenewed(t *testing.T) {
 	sts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		fmt.Fprintf(w, `<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>
@@ -65,7 +66,7 @@ func TestProcessIsRunAgainBeforeExpiry(t *testing.T) {
 			if c, err := credentials.Retrieve(t.Context()); err != nil || c.AccessKeyID != want {
 				t.Errorf("after %d minutes: %q, %v", i*28, c.AccessKeyID, err)
 			}
-			time.Sleep(28 * time.Minute) // This is the bubble's clock.
+			time.Sleep(28 * time.Minute) // This advances synctest's fake clock.
 		}
 		write(t, output, `{"SecretAccessKey":"hunter2"`)
 		time.Sleep(time.Hour)
@@ -101,7 +102,7 @@ func FuzzProfile(f *testing.F) {
 				t.Errorf("%q gives %q, %v", value, args, err)
 			}
 		}
-		// Whatever comes before a section does not keep it from being read.
+		// No preceding text prevents a section from being read.
 		if got := section(file+"\n[last]\nKey = a=b\n", "last")["key"]; got != "a=b" {
 			t.Errorf("the last section has %q", got)
 		}

@@ -20,20 +20,20 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-const patience = 10 * time.Second // with one call
+const callTimeout = 10 * time.Second // timeout of one call
 
-// KMS makes signed calls to AWS KMS, or to what speaks like it.
+// KMS makes signed calls to AWS KMS or to a compatible service.
 type KMS struct {
 	Endpoint    string
 	Credentials aws.CredentialsProvider
 
-	region    string
-	maxAnswer int64
-	env       Env
-	kept      *http.Client // nil: each request has a client of its own
+	region       string
+	maxAnswer    int64
+	env          Env
+	sharedClient *http.Client // shared client; if nil, each request creates its own
 }
 
-// KMS returns a client for a region that takes answers of less than maxAnswer bytes. It does not connect.
+// KMS returns a client for a region. Responses must be shorter than maxAnswer bytes. KMS does not open a connection.
 func (env Env) KMS(region string, maxAnswer int64) (*KMS, error) {
 	k := &KMS{Endpoint: env.Endpoint("KMS"), region: region, maxAnswer: maxAnswer, env: env}
 	k.Credentials = env.Credentials()
@@ -49,15 +49,16 @@ func (env Env) KMS(region string, maxAnswer int64) (*KMS, error) {
 	return k, nil
 }
 
-// KeepConnections prepares k for many calls. Without it, each reads AWS_CA_BUNDLE anew, so that a node can start before that file exists.
+// KeepConnections makes k reuse its connections, for a large number of calls. Without it, each call reads AWS_CA_BUNDLE
+// again, so that a node can start before that file exists.
 func (k *KMS) KeepConnections() (err error) {
-	k.kept, err = k.client(true)
+	k.sharedClient, err = k.client(true)
 	return err
 }
 
 func (k *KMS) client(keepAlive bool) (*http.Client, error) {
-	if k.kept != nil {
-		return k.kept, nil
+	if k.sharedClient != nil {
+		return k.sharedClient, nil
 	}
 	client, err := k.env.Client()
 	if err != nil {
@@ -65,10 +66,10 @@ func (k *KMS) client(keepAlive bool) (*http.Client, error) {
 	}
 	transport := client.GetTransport()
 	transport.DisableKeepAlives = !keepAlive
-	return &http.Client{Transport: transport, Timeout: patience, CheckRedirect: noRedirect}, nil
+	return &http.Client{Transport: transport, Timeout: callTimeout, CheckRedirect: noRedirect}, nil
 }
 
-// Do sends a request as it is.
+// Do sends a request unchanged, without signing it.
 func (k *KMS) Do(q *http.Request) (*http.Response, error) {
 	c, err := k.client(false)
 	if err != nil {
@@ -77,7 +78,8 @@ func (k *KMS) Do(q *http.Request) (*http.Response, error) {
 	return c.Do(q)
 }
 
-// Call makes one request, and leaves retries to the caller. If the service refuses, the error wraps a *Refusal.
+// Call makes one request and leaves retries to the caller. If the service responds with an error, the returned error
+// wraps a *Refusal.
 func (k *KMS) Call(ctx context.Context, operation string, request, answer any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
@@ -107,12 +109,13 @@ func (k *KMS) Call(ctx context.Context, operation string, request, answer any) e
 func (k *KMS) exchange(q *http.Request, answer any) error {
 	got, err := k.Do(q)
 	if u, ok := errors.AsType[*url.Error](err); ok {
-		return u.Err // without the URL, which Call names
+		return u.Err // Drop the URL, because Call adds it.
 	} else if err != nil {
 		return err
 	}
 	defer got.Body.Close()
-	raw := bytes.NewBuffer(make([]byte, 0, 16<<10)) // an answer with a plaintext fits, so growing leaves no copy of one
+	// The buffer is large enough for a response with a plaintext, so it never grows and leaves a copy behind.
+	raw := bytes.NewBuffer(make([]byte, 0, 16<<10))
 	n, err := raw.ReadFrom(io.LimitReader(got.Body, k.maxAnswer))
 	defer clear(raw.Bytes())
 	switch {
@@ -121,24 +124,24 @@ func (k *KMS) exchange(q *http.Request, answer any) error {
 	case n == k.maxAnswer:
 		return errors.New("the answer is too long")
 	case got.StatusCode != http.StatusOK:
-		return refusal(got, raw.Bytes())
+		return parseRefusal(got, raw.Bytes())
 	case json.Unmarshal(raw.Bytes(), answer) != nil:
 		return errors.New("the answer is not one of AWS KMS")
 	}
 	return nil
 }
 
-// Refusal is an answer other than success.
+// Refusal is an error response from the service.
 type Refusal struct {
 	Status int
-	Type   string // such as "AccessDeniedException"; "" if the answer names none
+	Type   string // such as "AccessDeniedException"; empty if the response has no type
 	text   string
 }
 
-// Error says what the service says.
+// Error returns the service's error message.
 func (r *Refusal) Error() string { return r.text }
 
-func refusal(got *http.Response, body []byte) *Refusal {
+func parseRefusal(got *http.Response, body []byte) *Refusal {
 	var said struct {
 		Type    string `json:"__type"`
 		Message string `json:"message"`

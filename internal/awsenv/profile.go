@@ -10,8 +10,8 @@ import (
 	"unicode"
 )
 
-// profile returns a profile's settings from AWS's config and credentials files, of which the second wins. The SDK's
-// module config would do this too, but it links in the client of the instance metadata address.
+// profile returns a profile's settings from AWS's config and credentials files. The credentials file takes precedence.
+// The SDK's config module could do this too, but it would link in the client for the instance metadata service.
 func (env Env) profile(name string) (map[string]string, error) {
 	settings := map[string]string{}
 	for _, f := range []struct{ variable, file, section string }{
@@ -35,7 +35,7 @@ func (env Env) profile(name string) (map[string]string, error) {
 	return settings, nil
 }
 
-// section returns the settings of one section of an INI file, without those that are nested under another setting.
+// section returns the settings of one section of an INI file. It skips settings that are nested under another setting.
 func section(file, name string) map[string]string {
 	settings := map[string]string{}
 	inside, nested := false, false
@@ -56,7 +56,7 @@ func section(file, name string) map[string]string {
 	return settings
 }
 
-// splitCommand splits a command line at blanks outside quotes. It expands nothing.
+// splitCommand splits a command line at whitespace outside quotes. It does not expand variables or patterns.
 func splitCommand(line string) (args []string, err error) {
 	var word strings.Builder
 	var quote rune

@@ -1,5 +1,6 @@
-// Package connlimit bounds what connections hold while the node waits for their other end. Refusing newcomers would let one slow
-// source keep out all others, so a full room takes from the source that holds most.
+// Package connlimit limits the resources that connections hold while the node waits for their other end. Refusing new
+// connections would let one slow source lock out all others, so a full budget instead evicts from the source that holds
+// the most.
 package connlimit
 
 import (
@@ -8,8 +9,8 @@ import (
 	"sync"
 )
 
-// Source is who is behind an address, with or without a port. For IPv6 that is the /64, since whoever has one address of it has them
-// all. What is no IP address is one source.
+// Source returns the source that an address, with or without a port, is accounted to. For IPv6 this is the /64, because
+// a client with one address in a /64 has them all. All addresses that are not IP addresses count as one source.
 func Source(addr string) netip.Prefix {
 	at, err := netip.ParseAddrPort(addr)
 	ip := at.Addr()
@@ -17,18 +18,18 @@ func Source(addr string) netip.Prefix {
 		ip, _ = netip.ParseAddr(addr)
 	}
 	ip = ip.Unmap()
-	p, _ := ip.Prefix(min(ip.BitLen(), 64)) // the bits fit
+	p, _ := ip.Prefix(min(ip.BitLen(), 64)) // The prefix length is always valid.
 	return p
 }
 
-// Room is safe for concurrent use.
+// Budget shares a fixed capacity among connections. It is safe for concurrent use.
 type Budget struct {
 	capacity int
 
-	mu     sync.Mutex
-	guests []*holder            // guarded by mu: oldest first
-	of     map[netip.Prefix]int // guarded by mu: their sizes by source, without zeros
-	taken  int                  // guarded by mu: the sum
+	mu       sync.Mutex
+	holders  []*holder            // oldest first; guarded by mu
+	bySource map[netip.Prefix]int // total size by source, with no zero entries; guarded by mu
+	taken    int                  // total size of all holders; guarded by mu
 }
 
 type holder struct {
@@ -37,23 +38,24 @@ type holder struct {
 	evict func()
 }
 
-// New returns an empty room.
-func New(capacity int) *Budget { return &Budget{capacity: capacity, of: map[netip.Prefix]int{}} }
+// New returns an empty budget with the given capacity.
+func New(capacity int) *Budget { return &Budget{capacity: capacity, bySource: map[netip.Prefix]int{}} }
 
-// Enter always lets in. To make room it evicts the oldest guests of the source that holds most. evict must end what its guest
-// waits for, without waiting itself. It is called at most once, and never after leave has returned.
+// Admit adds a holder of the given size, and never refuses. To make room, it evicts the oldest holders of the source
+// that holds the most. evict must interrupt its holder's wait without blocking. It is called at most once, and never
+// after leave has returned.
 func (r *Budget) Admit(from netip.Prefix, size int, evict func()) (leave func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.of[from] += size
+	r.bySource[from] += size
 	r.taken += size
-	for r.taken > r.capacity && len(r.guests) > 0 {
-		out := slices.MaxFunc(r.guests, func(a, b *holder) int { return r.of[a.from] - r.of[b.from] })
+	for r.taken > r.capacity && len(r.holders) > 0 {
+		out := slices.MaxFunc(r.holders, func(a, b *holder) int { return r.bySource[a.from] - r.bySource[b.from] })
 		r.remove(out)
 		out.evict()
 	}
 	g := &holder{from, size, evict}
-	r.guests = append(r.guests, g)
+	r.holders = append(r.holders, g)
 	return func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -62,18 +64,18 @@ func (r *Budget) Admit(from netip.Prefix, size int, evict func()) (leave func())
 }
 
 func (r *Budget) remove(g *holder) {
-	i := slices.Index(r.guests, g)
+	i := slices.Index(r.holders, g)
 	if i < 0 {
 		return
 	}
-	r.guests = slices.Delete(r.guests, i, i+1)
+	r.holders = slices.Delete(r.holders, i, i+1)
 	r.taken -= g.size
-	if r.of[g.from] -= g.size; r.of[g.from] == 0 {
-		delete(r.of, g.from)
+	if r.bySource[g.from] -= g.size; r.bySource[g.from] == 0 {
+		delete(r.bySource, g.from)
 	}
 }
 
-// Taken returns how much the guests hold.
+// Taken returns the total size of all holders.
 func (r *Budget) Taken() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()

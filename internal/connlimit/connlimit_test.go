@@ -16,7 +16,7 @@ func TestWhoHoldsMostMakesRoom(t *testing.T) {
 		{"d", "2001:db8::3", 4, ""},
 		{"e", "2001:db8::4", 1, "b"},
 		{"f", "10.0.0.2:80", 4, "cd"},
-		{"g", "10.0.0.3", 11, "fae"}, // too large, so it is alone
+		{"g", "10.0.0.3", 11, "fae"}, // This one exceeds the budget, so all others are evicted.
 	} {
 		evicted = ""
 		leaves = append(leaves, r.Admit(Source(g.from), g.size, func() { evicted += g.name }))
@@ -27,7 +27,7 @@ func TestWhoHoldsMostMakesRoom(t *testing.T) {
 	for _, leave := range leaves {
 		leave()
 	}
-	if r.Taken() != 0 || len(r.of) != 0 || len(r.guests) != 0 {
+	if r.Taken() != 0 || len(r.bySource) != 0 || len(r.holders) != 0 {
 		t.Errorf("after all have left: %+v", r)
 	}
 }

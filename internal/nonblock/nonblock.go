@@ -1,7 +1,8 @@
-// Package nonblock writes to standard error and standard output for processes that must go on when nobody reads them.
+// Package nonblock writes to standard error and standard output for processes that must keep running even if nobody
+// reads those streams.
 //
-// It promises that a Write never waits, whatever happens to the reader, and that what is lost is counted and reported. The invariant that
-// matters most: no lock is held while a reader is waited for.
+// A Write never blocks, whatever happens to the reader, and lost lines are counted and reported. The most important
+// invariant is that no lock is held while waiting for the reader.
 package nonblock
 
 import (
@@ -15,29 +16,30 @@ import (
 )
 
 const (
-	maxQueue  = 1 << 20         // bytes that wait for the reader
-	keepQueue = 64 << 10        // bytes; a larger buffer is not kept
-	maxWrite  = 4096            // bytes; so much goes into a pipe as one piece, also when others write to it: pipe(7)
-	lastWait  = 2 * time.Second // for the reader, when the process ends
+	maxQueue       = 1 << 20         // bytes that may be queued for the reader
+	maxReusedQueue = 64 << 10        // bytes; a larger buffer is not reused
+	maxWrite       = 4096            // bytes that a pipe writes atomically, even with other writers; see pipe(7)
+	closeTimeout   = 2 * time.Second // how long to wait for the reader when the process exits
 )
 
-// Writer hands what is written to a goroutine of its own. It is safe for concurrent use. Each Write is of whole lines.
+// Writer queues its input for a background goroutine to write. It is safe for concurrent use. Each Write must consist
+// of whole lines.
 type Writer struct {
 	to     io.Writer
-	notice func(lost uint64) []byte // a line that tells of lost ones; nil: none
+	notice func(lost uint64) []byte // formats the line that reports lost lines; may be nil
 	lost   atomic.Uint64
 	wake   chan struct{} // buffered 1
-	done   chan struct{} // closed when everything is written after Close
+	done   chan struct{} // closed when the queue has been drained after Close
 
 	mu      sync.Mutex
 	queue   []byte // guarded by mu
-	dropped uint64 // guarded by mu: lines for which queue had no room; none is taken behind them until it is emptied
+	dropped uint64 // guarded by mu: lines that did not fit; later lines are dropped too until the queue is drained
 	closed  bool   // guarded by mu
 }
 
-// New returns a Writer to a stream of this process. From now on a stream whose reader has gone is an error of the write, where it
-// would end the process if its descriptor is 1 or 2: see os/signal. notice, when not nil, makes the line that tells how many
-// were lost, which stands where they are missing.
+// New returns a Writer for one of this process's streams. It makes the process ignore SIGPIPE, so that writing to
+// descriptor 1 or 2 without a reader returns an error instead of killing the process (see os/signal). If notice is not
+// nil, it formats a line with the number of lost lines, which is written in their place.
 func New(to io.Writer, notice func(lost uint64) []byte) *Writer {
 	signal.Ignore(syscall.SIGPIPE)
 	w := &Writer{to: to, notice: notice, wake: make(chan struct{}, 1), done: make(chan struct{})}
@@ -45,11 +47,11 @@ func New(to io.Writer, notice func(lost uint64) []byte) *Writer {
 	return w
 }
 
-// Write implements io.Writer. It returns at once and has no error: what cannot be written is counted.
+// Write implements io.Writer. It never blocks or fails; lines that cannot be written are counted as lost.
 func (w *Writer) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	if w.closed || w.dropped > 0 || len(w.queue)+len(p) > maxQueue {
-		w.dropped += w.lose(p)
+		w.dropped += w.countLost(p)
 	} else {
 		w.queue = append(w.queue, p...)
 	}
@@ -61,13 +63,13 @@ func (w *Writer) Write(p []byte) (int, error) {
 // Lost returns how many lines were lost so far.
 func (w *Writer) Lost() uint64 { return w.lost.Load() }
 
-// Close waits until everything is written, two seconds at most. What is written later is lost.
+// Close waits up to two seconds for the queue to drain. Later writes are lost.
 func (w *Writer) Close() error {
 	w.mu.Lock()
 	w.closed = true
 	w.mu.Unlock()
 	w.signal()
-	late := time.NewTimer(lastWait)
+	late := time.NewTimer(closeTimeout)
 	defer late.Stop()
 	select {
 	case <-w.done:
@@ -83,33 +85,33 @@ func (w *Writer) signal() {
 	}
 }
 
-// lose counts the lines of text as lost.
-func (w *Writer) lose(text []byte) uint64 {
+// countLost counts the lines of text as lost and returns their number.
+func (w *Writer) countLost(text []byte) uint64 {
 	n := uint64(bytes.Count(text, []byte{'\n'}))
 	w.lost.Add(n)
 	return n
 }
 
-// run is the goroutine that waits for the reader.
+// run is the goroutine that writes the queue and may block on the reader.
 func (w *Writer) run() {
 	defer close(w.done)
 	var spare []byte
-	var untold uint64 // lines that are missing behind what was written last
+	var unreported uint64 // lost lines that have not been reported yet
 	for range w.wake {
 		for {
 			w.mu.Lock()
 			text, dropped, closed := w.queue, w.dropped, w.closed
 			w.queue, w.dropped = spare[:0], 0
 			w.mu.Unlock()
-			failed := untold > 0 && !w.tell(untold)
+			failed := unreported > 0 && !w.writeNotice(unreported)
 			if !failed {
-				untold = 0
+				unreported = 0
 			}
-			untold += w.write(text) + dropped
-			if spare = text; cap(spare) > keepQueue {
+			unreported += w.write(text) + dropped
+			if spare = text; cap(spare) > maxReusedQueue {
 				spare = nil
 			}
-			if len(text) > 0 || untold > 0 && !failed {
+			if len(text) > 0 || unreported > 0 && !failed {
 				continue
 			}
 			if closed {
@@ -120,8 +122,8 @@ func (w *Writer) run() {
 	}
 }
 
-// tell reports whether the stream took the line about lost ones.
-func (w *Writer) tell(lost uint64) bool {
+// writeNotice writes the line that reports lost lines, and returns whether that succeeded.
+func (w *Writer) writeNotice(lost uint64) bool {
 	if w.notice == nil {
 		return true
 	}
@@ -129,7 +131,7 @@ func (w *Writer) tell(lost uint64) bool {
 	return err == nil
 }
 
-// write writes lines, as many at a time as a pipe takes as one piece, and returns how many were lost.
+// write writes lines in chunks that a pipe accepts atomically, and returns the number of lines that were lost.
 func (w *Writer) write(text []byte) (lost uint64) {
 	for len(text) > 0 {
 		n := bytes.LastIndexByte(text[:min(len(text), maxWrite)], '\n') + 1
@@ -140,15 +142,15 @@ func (w *Writer) write(text []byte) (lost uint64) {
 			n = len(text)
 		}
 		if _, err := w.to.Write(text[:n]); err != nil {
-			lost += w.lose(text[:n])
+			lost += w.countLost(text[:n])
 		}
 		text = text[n:]
 	}
 	return lost
 }
 
-// Brief returns a stream for what a process says when it ends: a write waits for the reader, but when the process has made a Writer,
-// which means that it outlives its readers, for two seconds at most.
+// Brief returns a writer for a process's final messages. A write normally blocks until the reader accepts it. If the
+// process has created a Writer, and so expects to outlive its readers, a write waits at most two seconds.
 func Brief(to io.Writer) io.Writer { return brief{to} }
 
 type brief struct{ to io.Writer }

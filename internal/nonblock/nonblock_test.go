@@ -16,10 +16,10 @@ import (
 
 func notice(lost uint64) []byte { return fmt.Appendf(nil, "lost %d\n", lost) }
 
-// reader is a stream that is read when, and as long as, a test wants it.
+// reader is a stream whose writes block until the test lets them proceed.
 type reader struct {
 	bytes.Buffer
-	more chan error // what each write returns; closed: nil for all
+	more chan error // the result of each write; once closed, all writes succeed
 }
 
 func (r *reader) Write(p []byte) (int, error) {
@@ -29,7 +29,8 @@ func (r *reader) Write(p []byte) (int, error) {
 	return r.Buffer.Write(p)
 }
 
-// Nobody who writes waits for a reader that does not read; once it reads again it is told how many lines are missing, and where.
+// TestNobodyReads checks that writers never block on a stalled reader. Once the reader resumes, it is told how many
+// lines are missing, and where.
 func TestNobodyReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &reader{more: make(chan error)}
@@ -59,7 +60,7 @@ func TestNobodyReads(t *testing.T) {
 	})
 }
 
-// A stream that fails loses lines, and whoever reads it next is told.
+// TestFailingStream checks that a failing stream loses lines, and that its next reader is told so.
 func TestFailingStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &reader{more: make(chan error, 10)}
@@ -78,22 +79,22 @@ func TestFailingStream(t *testing.T) {
 	})
 }
 
-// The end of the process waits for the reader, but not for ever.
+// TestCloseWaits checks that Close waits for the reader, but only for a limited time.
 func TestCloseWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &reader{more: make(chan error)}
 		w := New(r, nil)
 		io.WriteString(w, "last words\n")
 		begun := time.Now()
-		time.AfterFunc(lastWait/2, func() { close(r.more) })
-		if w.Close(); r.String() != "last words\n" || time.Since(begun) != lastWait/2 {
+		time.AfterFunc(closeTimeout/2, func() { close(r.more) })
+		if w.Close(); r.String() != "last words\n" || time.Since(begun) != closeTimeout/2 {
 			t.Errorf("%q after %v", r.String(), time.Since(begun))
 		}
 		stuck := &reader{more: make(chan error)}
 		w = New(stuck, nil)
 		io.WriteString(w, "unheard\n")
 		begun = time.Now()
-		if w.Close(); time.Since(begun) != lastWait {
+		if w.Close(); time.Since(begun) != closeTimeout {
 			t.Errorf("it took %v", time.Since(begun))
 		}
 		io.WriteString(w, "too late\n")
@@ -104,7 +105,7 @@ func TestCloseWaits(t *testing.T) {
 	})
 }
 
-// What goes into a pipe together with lines of others goes in as whole lines.
+// TestWholeLines checks that only whole lines are written, because other processes may write to the same pipe.
 func TestWholeLines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var writes []string
@@ -138,12 +139,12 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
-// A process lives on when the reader of its standard error, or output, goes away.
+// TestReaderGoesAway checks that a process survives when the reader of its standard error or output goes away.
 func TestReaderGoesAway(t *testing.T) {
 	if stream := os.Getenv("STREAM_TEST"); stream != "" {
 		to := map[string]*os.File{"1": os.Stdout, "2": os.Stderr}[stream]
 		w := New(to, nil)
-		io.Copy(io.Discard, os.Stdin) // until the reader has gone
+		io.Copy(io.Discard, os.Stdin) // wait until the reader has gone
 		fmt.Fprintln(w, "a line")
 		w.Close()
 		_, err := fmt.Fprintln(to, "what does not go through a Writer")
@@ -180,7 +181,7 @@ func TestReaderGoesAway(t *testing.T) {
 	}
 }
 
-// What a process says at its end is written before Write returns, or given up when nobody reads.
+// TestBrief checks that the last output of a process is written before Write returns, or dropped if nobody reads it.
 func TestBrief(t *testing.T) {
 	New(io.Discard, nil).Close()
 	synctest.Test(t, func(t *testing.T) {
@@ -191,7 +192,7 @@ func TestBrief(t *testing.T) {
 		}
 		stuck := &reader{more: make(chan error)}
 		begun := time.Now()
-		if fmt.Fprintln(Brief(stuck), "the end"); time.Since(begun) != lastWait {
+		if fmt.Fprintln(Brief(stuck), "the end"); time.Since(begun) != closeTimeout {
 			t.Errorf("it took %v", time.Since(begun))
 		}
 		close(stuck.more)

@@ -1,4 +1,4 @@
-// Package parallel lets other cores work ahead of a loop that needs its items in order.
+// Package parallel processes the items of a sequence on several cores while preserving their order.
 package parallel
 
 import (
@@ -6,8 +6,9 @@ import (
 	"runtime"
 )
 
-// Map yields f of each item, in the order of the items, so the outcome is that of a plain loop if f depends on its item alone. items runs on
-// the caller's goroutine, a few items ahead of the loop. No call of f outlasts the loop.
+// Map calls f on the items concurrently and yields the results in the order of the items. If f depends only on its
+// item, the outcome is the same as that of a plain loop. items runs on the caller's goroutine, a few items ahead of the
+// loop. All calls of f have returned when the loop ends.
 func Map[T, R any](items iter.Seq[T], f func(T) R) iter.Seq[R] {
 	return func(yield func(R) bool) {
 		var begun []chan R // oldest first

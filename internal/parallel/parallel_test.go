@@ -9,7 +9,7 @@ import (
 
 func TestMapKeepsTheOrderAndLeavesNothingRunning(t *testing.T) {
 	for _, want := range []int{1, 500, 999, 1000} {
-		synctest.Test(t, func(t *testing.T) { // which fails if a goroutine is left
+		synctest.Test(t, func(t *testing.T) { // synctest.Test fails if a goroutine is left running.
 			got := 0
 			items := func(yield func(int) bool) {
 				for i := 0; i < 1000 && yield(i); i++ {

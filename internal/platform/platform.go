@@ -1,8 +1,10 @@
-// Package platform is what operating systems do differently: memory that is locked and not dumped, a clock that runs through
-// suspension, file locks and identities, signals between a process and its children. There is one file for each system.
+// Package platform hides the differences between operating systems: memory that is locked and excluded from dumps, a
+// clock that keeps running during suspend, file locks and file identities, and signals between a process and its
+// children. There is one file for each system.
 //
-// It promises the same functions everywhere, and that a protection which a system does not have is left out in silence here and named in
-// docs/design/security.md. The invariant that matters most: LockFile never lets two processes have one file.
+// Every system has the same functions. If a system lacks a protection, the function silently omits it, and
+// docs/design/security.md lists the omission. The most important invariant is that LockFile never lets two processes
+// hold the same file.
 package platform
 
 import (
@@ -12,28 +14,30 @@ import (
 	"path/filepath"
 )
 
-// Sync is fsync for a node's data directory and audit files. Only the simulator replaces it, before any node starts, to learn what a power
-// cut would leave.
+// Sync is the fsync function for a node's data directory and audit files. Only the simulator replaces it, before any
+// node starts, to track which data would survive a power cut.
 var Sync = (*os.File).Sync
 
-// ErrHeld says that another process has the lock.
+// ErrHeld reports that another process holds the lock.
 var ErrHeld = errors.New("another process holds the lock")
 
-// File is which file it is, whatever its name, and how long.
+// File identifies a file independently of its name, and holds its size.
 type File struct {
 	Device, Number uint64
 	Size           int64
 }
 
-// Same reports whether both are one file.
+// Same reports whether f and other are the same file.
 func (f File) Same(other File) bool { return f.Device == other.Device && f.Number == other.Number }
 
-// MakeDirs makes a directory and those above it that are missing, with mode 0700, so that they survive a power cut.
+// MakeDirs creates a directory and any missing parents with mode 0700, and syncs them so that they survive a power cut.
 func MakeDirs(path string) error {
 	parent := filepath.Dir(path)
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) || parent == path {
-		_ = SyncDir(parent)             // who made it may have died first; the parent need not be ours to read
-		return os.MkdirAll(path, 0o700) // says what is wrong, if it is no directory
+		// The directory's creator may have died before syncing. Ignore errors, because this process may not be allowed
+		// to read the parent.
+		_ = SyncDir(parent)
+		return os.MkdirAll(path, 0o700) // MkdirAll reports an error if path is not a directory.
 	}
 	if err := MakeDirs(parent); err != nil {
 		return err

@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const running = unix.CLOCK_MONOTONIC // goes on while the machine sleeps: clock_gettime(3)
+const running = unix.CLOCK_MONOTONIC // keeps running while the machine sleeps; see clock_gettime(3)
 
-// Hide does nothing: macOS has no way to leave pages out of a dump, and Harden forbids the dump.
-func Hide([]byte) error { return nil }
+// ExcludeFromDumps does nothing. macOS cannot exclude pages from a core dump, but Harden disables core dumps.
+func ExcludeFromDumps([]byte) error { return nil }
 
 func undumpable() error {
 	if err := unix.PtraceDenyAttach(); err != nil {
@@ -20,14 +20,15 @@ func undumpable() error {
 	return nil
 }
 
-// BootID names the time since the machine was started; "" where the system does not.
+// BootID returns an id that is unique to the current boot of the machine, or "" if the system provides none.
 func BootID() string {
 	id, _ := unix.Sysctl("kern.bootsessionuuid")
 	return id
 }
 
-// Born returns when the file at path was made, in Unix nanoseconds; 0 where the file system does not say.
-func Born(path string) (int64, error) {
+// CreationTime returns the creation time of the file at path in Unix nanoseconds, or 0 if the file system does not
+// record it.
+func CreationTime(path string) (int64, error) {
 	var s syscall.Stat_t
 	if err := syscall.Stat(path, &s); err != nil {
 		return 0, err
@@ -35,7 +36,7 @@ func Born(path string) (int64, error) {
 	return s.Birthtimespec.Nano(), nil
 }
 
-// Space returns how many bytes of the file system that holds path are free for this process, and how many it has.
+// Space returns the bytes available to this process, and the total size, of the file system that holds path.
 func Space(path string) (free, size uint64, err error) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(path, &s); err != nil {
@@ -44,12 +45,13 @@ func Space(path string) (free, size uint64, err error) {
 	return s.Bavail * uint64(s.Bsize), s.Blocks * uint64(s.Bsize), nil
 }
 
-// Forget does nothing: what was read stays cached until the memory is needed.
-func Forget(uintptr) {}
+// DropCache does nothing on macOS, so the file's data stays cached until the memory is needed.
+func DropCache(uintptr) {}
 
-// BoundUnacked bounds how long a TCP socket sends again what nobody acknowledges, in whole seconds: tcp(4).
+// BoundUnacked limits how long a TCP socket retransmits unacknowledged data. The limit is rounded up to whole seconds;
+// see tcp(4).
 func BoundUnacked(fd uintptr, limit time.Duration) error {
 	return unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_RXT_CONNDROPTIME, int((limit+time.Second-1)/time.Second))
 }
 
-func endWithParent(*syscall.SysProcAttr) {} // the child notices the end of its standard input
+func endWithParent(*syscall.SysProcAttr) {} // The child exits when its standard input closes.

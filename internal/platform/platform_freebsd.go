@@ -10,12 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const running = unix.CLOCK_MONOTONIC // there is no clock that is said to go on while the machine is suspended
+const running = unix.CLOCK_MONOTONIC // No FreeBSD clock is documented to keep running during suspend.
 
-// Hide leaves the pages of mem out of core dumps.
-func Hide(mem []byte) error { return unix.Madvise(mem, unix.MADV_NOCORE) }
+// ExcludeFromDumps excludes the pages of mem from core dumps.
+func ExcludeFromDumps(mem []byte) error { return unix.Madvise(mem, unix.MADV_NOCORE) }
 
-// undumpable also refuses debuggers: procctl(2).
+// undumpable disables core dumps and also blocks debuggers; see procctl(2).
 func undumpable() error {
 	const (
 		pid          = 0 // P_PID
@@ -29,22 +29,23 @@ func undumpable() error {
 	return nil
 }
 
-// BootID names the time since the machine was started; "" where the system does not.
+// BootID returns an id that is unique to the current boot of the machine, or "" if the system provides none.
 func BootID() string {
 	id, _ := unix.Sysctl("kern.boot_id")
 	return id
 }
 
-// Born returns when the file at path was made, in Unix nanoseconds; 0 where the file system does not say.
-func Born(path string) (int64, error) {
+// CreationTime returns the creation time of the file at path in Unix nanoseconds, or 0 if the file system does not
+// record it.
+func CreationTime(path string) (int64, error) {
 	var s syscall.Stat_t
 	if err := syscall.Stat(path, &s); err != nil {
 		return 0, err
 	}
-	return max(0, s.Birthtimespec.Nano()), nil // -1 s: the file system does not say
+	return max(0, s.Birthtimespec.Nano()), nil // A file system that records no birth time reports -1 s.
 }
 
-// Space returns how many bytes of the file system that holds path are free for this process, and how many it has.
+// Space returns the bytes available to this process, and the total size, of the file system that holds path.
 func Space(path string) (free, size uint64, err error) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(path, &s); err != nil {
@@ -53,10 +54,11 @@ func Space(path string) (free, size uint64, err error) {
 	return uint64(max(0, s.Bavail)) * s.Bsize, s.Blocks * s.Bsize, nil
 }
 
-// Forget has the system read a file, which was synced, from the disk the next time. It is no error when it does not.
-func Forget(fd uintptr) { _ = unix.Fadvise(int(fd), 0, 0, unix.FADV_DONTNEED) }
+// DropCache drops a synced file from the page cache, so that the next read comes from the disk. Failures are ignored.
+func DropCache(fd uintptr) { _ = unix.Fadvise(int(fd), 0, 0, unix.FADV_DONTNEED) }
 
-// BoundUnacked bounds how long a TCP connection that sends may make no progress, in whole seconds: tcp(4).
+// BoundUnacked limits how long a sending TCP connection may make no progress. The limit is rounded up to whole seconds;
+// see tcp(4).
 func BoundUnacked(fd uintptr, limit time.Duration) error {
 	const maxUnackTime = 68 // TCP_MAXUNACKTIME
 	return unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, maxUnackTime, int((limit+time.Second-1)/time.Second))

@@ -12,10 +12,10 @@ import (
 
 const running = unix.CLOCK_BOOTTIME
 
-// Hide leaves the pages of mem out of core dumps.
-func Hide(mem []byte) error { return unix.Madvise(mem, unix.MADV_DONTDUMP) }
+// ExcludeFromDumps excludes the pages of mem from core dumps.
+func ExcludeFromDumps(mem []byte) error { return unix.Madvise(mem, unix.MADV_DONTDUMP) }
 
-// undumpable also refuses ptrace and /proc/PID/mem to other processes of the same user.
+// undumpable disables core dumps, and also denies ptrace and /proc/PID/mem to other processes of the same user.
 func undumpable() error {
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
 		return fmt.Errorf("make the process not dumpable: %w", err)
@@ -23,7 +23,7 @@ func undumpable() error {
 	return nil
 }
 
-// BootID names the time since the machine was started; "" where the system does not.
+// BootID returns an id that is unique to the current boot of the machine, or "" if the system provides none.
 func BootID() string {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id") // random(4)
 	if err != nil {
@@ -32,8 +32,9 @@ func BootID() string {
 	return strings.TrimSpace(string(b))
 }
 
-// Born returns when the file at path was made, in Unix nanoseconds; 0 where the file system does not say.
-func Born(path string) (int64, error) {
+// CreationTime returns the creation time of the file at path in Unix nanoseconds, or 0 if the file system does not
+// record it.
+func CreationTime(path string) (int64, error) {
 	var stat unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BTIME, &stat); err != nil {
 		return 0, err
@@ -44,7 +45,7 @@ func Born(path string) (int64, error) {
 	return stat.Btime.Sec*1e9 + int64(stat.Btime.Nsec), nil
 }
 
-// Space returns how many bytes of the file system that holds path are free for this process, and how many it has.
+// Space returns the bytes available to this process, and the total size, of the file system that holds path.
 func Space(path string) (free, size uint64, err error) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(path, &s); err != nil {
@@ -53,10 +54,10 @@ func Space(path string) (free, size uint64, err error) {
 	return s.Bavail * uint64(s.Bsize), s.Blocks * uint64(s.Bsize), nil
 }
 
-// Forget has the system read a file, which was synced, from the disk the next time. It is no error when it does not.
-func Forget(fd uintptr) { _ = unix.Fadvise(int(fd), 0, 0, unix.FADV_DONTNEED) }
+// DropCache drops a synced file from the page cache, so that the next read comes from the disk. Failures are ignored.
+func DropCache(fd uintptr) { _ = unix.Fadvise(int(fd), 0, 0, unix.FADV_DONTNEED) }
 
-// BoundUnacked bounds how long what a TCP socket sent may be unacknowledged: tcp(7).
+// BoundUnacked limits how long data sent on a TCP socket may remain unacknowledged; see tcp(7).
 func BoundUnacked(fd uintptr, limit time.Duration) error {
 	return unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(limit.Milliseconds()))
 }

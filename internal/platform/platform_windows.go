@@ -12,7 +12,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// PrivateModes says that the mode of a file tells who may read it. Here its folder's access list does.
+// PrivateModes reports whether a file's mode determines who may read it. On Windows, the folder's access list does
+// instead.
 const PrivateModes = false
 
 // Map returns n zeroed bytes, rounded up to whole pages, outside the Go heap.
@@ -26,7 +27,7 @@ func Map(n int) ([]byte, error) {
 	return unsafe.Slice(*(**byte)(unsafe.Pointer(&at)), n), nil
 }
 
-// Unmap gives back what Map returned.
+// Unmap releases memory that Map returned.
 func Unmap(mem []byte) error {
 	return windows.VirtualFree(uintptr(unsafe.Pointer(unsafe.SliceData(mem))), 0, windows.MEM_RELEASE)
 }
@@ -36,25 +37,27 @@ func Lock(mem []byte) error {
 	return windows.VirtualLock(uintptr(unsafe.Pointer(unsafe.SliceData(mem))), uintptr(len(mem)))
 }
 
-// Hide does nothing: see Harden.
-func Hide([]byte) error { return nil }
+// ExcludeFromDumps does nothing on Windows; see Harden.
+func ExcludeFromDumps([]byte) error { return nil }
 
-// Harden keeps Windows Error Reporting from making a dump when the process crashes. Who may debug the process can read its memory.
+// Harden keeps Windows Error Reporting from making a dump when the process crashes. A user who may debug the process
+// can still read its memory.
 func Harden() error {
 	windows.SetErrorMode(windows.SEM_FAILCRITICALERRORS | windows.SEM_NOGPFAULTERRORBOX)
 	return nil
 }
 
-// Running is the time since the machine was started, with what it was suspended for.
-func Running() time.Duration { return windows.DurationSinceBoot() }
+// BootClock returns the time since the machine started, including time spent suspended.
+func BootClock() time.Duration { return windows.DurationSinceBoot() }
 
-// BootID names the time since the machine was started; "" where the system does not.
+// BootID returns "", because Windows provides no boot id.
 func BootID() string { return "" }
 
-// lockAt is a byte that no file has: what is locked nobody else can read.
+// lockAt is the offset of the byte that LockFile locks. It lies beyond the end of any file, because other processes
+// cannot read a locked range.
 var lockAt = windows.Overlapped{OffsetHigh: 1 << 30}
 
-// LockFile takes the lock of f without waiting; ErrHeld when another process has it.
+// LockFile locks f without waiting. It returns ErrHeld if another process holds the lock.
 func LockFile(f *os.File) error {
 	at := lockAt
 	err := windows.LockFileEx(windows.Handle(f.Fd()), windows.LOCKFILE_EXCLUSIVE_LOCK|windows.LOCKFILE_FAIL_IMMEDIATELY, 0, 1, 0, &at)
@@ -64,16 +67,16 @@ func LockFile(f *os.File) error {
 	return err
 }
 
-// UnlockFile gives the lock back.
+// UnlockFile releases the lock on f.
 func UnlockFile(f *os.File) error {
 	at := lockAt
 	return windows.UnlockFileEx(windows.Handle(f.Fd()), 0, 1, 0, &at)
 }
 
-// SyncDir does nothing: folders cannot be synced, and NTFS logs what happens to names.
+// SyncDir does nothing. Windows cannot sync a folder, and NTFS journals changes to names.
 func SyncDir(string) error { return nil }
 
-// FileOf says which file info is about, by the time at which it was made.
+// FileOf returns the identity of the file that info describes. On Windows, the identity is the file's creation time.
 func FileOf(info fs.FileInfo) (File, bool) {
 	s, ok := info.Sys().(*syscall.Win32FileAttributeData)
 	if !ok {
@@ -82,8 +85,8 @@ func FileOf(info fs.FileInfo) (File, bool) {
 	return File{Number: uint64(s.CreationTime.Nanoseconds()), Size: info.Size()}, true
 }
 
-// Look says which file the path names.
-func Look(path string) (File, error) {
+// StatFile returns the identity and size of the file at path.
+func StatFile(path string) (File, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return File{}, err
@@ -92,24 +95,25 @@ func Look(path string) (File, error) {
 	return f, nil
 }
 
-// Mine reports whether the file belongs to the user of this process; it is asked where PrivateModes is true.
-func Mine(fs.FileInfo) bool { return true }
+// OwnedByUser reports whether the file belongs to this process's user. On Windows it always returns true, and callers
+// use it only where PrivateModes is true.
+func OwnedByUser(fs.FileInfo) bool { return true }
 
-// DiskFull reports whether err says that there is no room.
+// DiskFull reports whether err means that the disk or the quota is full.
 func DiskFull(err error) bool {
 	return errors.Is(err, windows.ERROR_DISK_FULL) || errors.Is(err, windows.ERROR_HANDLE_DISK_FULL) || errors.Is(err, windows.ERROR_DISK_QUOTA_EXCEEDED)
 }
 
-// DiskTrouble reports whether err is one of the disk, which may be over by itself.
+// DiskTrouble reports whether err is a disk error that may go away by itself.
 func DiskTrouble(err error) bool { return DiskFull(err) || errors.Is(err, windows.ERROR_WRITE_PROTECT) }
 
-// Born returns when the file at path was made, in Unix nanoseconds.
-func Born(path string) (int64, error) {
-	f, err := Look(path)
+// CreationTime returns the creation time of the file at path in Unix nanoseconds.
+func CreationTime(path string) (int64, error) {
+	f, err := StatFile(path)
 	return int64(f.Number), err
 }
 
-// Space returns how many bytes of the volume that holds path are free for this process, and how many it has.
+// Space returns the bytes available to this process, and the total size, of the volume that holds path.
 func Space(path string) (free, size uint64, err error) {
 	name, err := windows.UTF16PtrFromString(path)
 	if err != nil {
@@ -119,15 +123,15 @@ func Space(path string) (free, size uint64, err error) {
 	return free, size, err
 }
 
-// Forget does nothing: what was read stays cached until the memory is needed.
-func Forget(uintptr) {}
+// DropCache does nothing on Windows, so the file's data stays cached until the memory is needed.
+func DropCache(uintptr) {}
 
-// BoundUnacked bounds how long a TCP socket sends again what nobody acknowledges.
+// BoundUnacked limits how long a TCP socket retransmits unacknowledged data.
 func BoundUnacked(fd uintptr, limit time.Duration) error {
 	return windows.SetsockoptInt(windows.Handle(fd), windows.IPPROTO_TCP, windows.TCP_MAXRT, int((limit+time.Second-1)/time.Second))
 }
 
-// Stdout returns a handle of its own for standard output.
+// Stdout returns a duplicate handle for standard output.
 func Stdout() (*os.File, error) {
 	var own windows.Handle
 	self := windows.CurrentProcess()
@@ -137,7 +141,8 @@ func Stdout() (*os.File, error) {
 	return os.NewFile(uintptr(own), "stdout"), nil
 }
 
-// Apart keeps Ctrl-C at the terminal from a child, which notices the end of its standard input when this process ends.
-func Apart(cmd *exec.Cmd) {
+// DetachChild shields a child process from Ctrl-C at the terminal. The child detects this process's exit when its
+// standard input closes.
+func DetachChild(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{CreationFlags: windows.CREATE_NEW_PROCESS_GROUP}
 }

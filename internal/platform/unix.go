@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// PrivateModes says that the mode of a file tells who may read it.
+// PrivateModes reports whether a file's mode determines who may read it.
 const PrivateModes = true
 
 // Map returns n zeroed bytes, rounded up to whole pages, outside the Go heap.
@@ -23,13 +23,13 @@ func Map(n int) ([]byte, error) {
 	return unix.Mmap(-1, 0, (n+page-1)/page*page, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
 }
 
-// Unmap gives back what Map returned.
+// Unmap releases memory that Map returned.
 func Unmap(mem []byte) error { return unix.Munmap(mem) }
 
 // Lock keeps the pages of mem out of swap.
 func Lock(mem []byte) error { return unix.Mlock(mem) }
 
-// Harden forbids core dumps, and other processes of this user to read the memory.
+// Harden disables core dumps and keeps other processes of the same user from reading this process's memory.
 func Harden() error {
 	if err := unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{}); err != nil {
 		return fmt.Errorf("forbid core dumps: %w", err)
@@ -37,16 +37,17 @@ func Harden() error {
 	return undumpable()
 }
 
-// Running is the time since some fixed moment, with what the machine was suspended for.
-func Running() time.Duration {
+// BootClock returns the time since a fixed moment, including time that the machine spent suspended.
+func BootClock() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(running, &ts); err != nil {
-		panic("the kernel lacks a clock that this program needs: " + err.Error()) // Linux before 2.6.39
+		// This happens only on Linux before 2.6.39.
+		panic("the kernel lacks a clock that this program needs: " + err.Error())
 	}
 	return time.Duration(ts.Nano())
 }
 
-// LockFile takes the lock of f without waiting; ErrHeld when another process has it.
+// LockFile locks f without waiting. It returns ErrHeld if another process holds the lock.
 func LockFile(f *os.File) error {
 	err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
@@ -55,7 +56,7 @@ func LockFile(f *os.File) error {
 	return err
 }
 
-// UnlockFile gives the lock back.
+// UnlockFile releases the lock on f.
 func UnlockFile(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_UN) }
 
 // SyncDir makes renames and new names in dir durable.
@@ -67,7 +68,7 @@ func SyncDir(dir string) error {
 	return errors.Join(Sync(f), f.Close())
 }
 
-// FileOf says which file info is about.
+// FileOf returns the identity and size of the file that info describes.
 func FileOf(info fs.FileInfo) (File, bool) {
 	s, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
@@ -76,8 +77,8 @@ func FileOf(info fs.FileInfo) (File, bool) {
 	return fileOf(s), true
 }
 
-// Look says which file the path names. It takes half a microsecond and no memory.
-func Look(path string) (File, error) {
+// StatFile returns the identity and size of the file at path. It takes about half a microsecond and does not allocate.
+func StatFile(path string) (File, error) {
 	var s syscall.Stat_t
 	if err := syscall.Stat(path, &s); err != nil {
 		return File{}, err
@@ -89,21 +90,21 @@ func fileOf(s *syscall.Stat_t) File {
 	return File{Device: uint64(s.Dev), Number: s.Ino, Size: s.Size}
 }
 
-// Mine reports whether the file belongs to the user of this process.
-func Mine(info fs.FileInfo) bool {
+// OwnedByUser reports whether the file belongs to the user of this process.
+func OwnedByUser(info fs.FileInfo) bool {
 	s, ok := info.Sys().(*syscall.Stat_t)
 	return ok && int(s.Uid) == os.Geteuid()
 }
 
-// DiskFull reports whether err says that there is no room.
+// DiskFull reports whether err means that the disk or the quota is full.
 func DiskFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
-// DiskTrouble reports whether err is one of the disk, which may be over by itself.
+// DiskTrouble reports whether err is a disk error that may go away by itself.
 func DiskTrouble(err error) bool {
 	return DiskFull(err) || errors.Is(err, unix.EIO) || errors.Is(err, unix.EROFS) || errors.Is(err, unix.ESTALE)
 }
 
-// Stdout returns a descriptor of its own for standard output.
+// Stdout returns a duplicate descriptor for standard output.
 func Stdout() (*os.File, error) {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
@@ -115,8 +116,9 @@ func Stdout() (*os.File, error) {
 	return os.NewFile(uintptr(fd), "stdout"), nil
 }
 
-// Apart keeps signals that are typed at the terminal from a child, and has it end with this process where the system can.
-func Apart(cmd *exec.Cmd) {
+// DetachChild shields a child process from signals typed at the terminal. Where the system supports it, the child is
+// also killed when this process exits.
+func DetachChild(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	endWithParent(cmd.SysProcAttr)
 }

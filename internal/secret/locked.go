@@ -9,17 +9,17 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/platform"
 )
 
-// Locked is a page-aligned memory region outside the Go heap, locked into RAM and left out of core
-// dumps. It never moves, so wiping it wipes the only copy. Every region costs at least one page of
-// the process's RLIMIT_MEMLOCK: put related secrets into one region. A Locked is not safe for
-// concurrent use; whoever shares it synchronizes Wipe and Close with the readers.
+// Locked is a page-aligned memory region outside the Go heap, locked into RAM and excluded from core dumps. It never
+// moves, so wiping it wipes the only copy. Every region uses at least one page of the process's RLIMIT_MEMLOCK, so put
+// related secrets into one region. A Locked is not safe for concurrent use. Code that shares it must synchronize Wipe
+// and Close with its readers.
 type Locked struct {
-	mem  []byte // the whole mapping, whole pages; nil once closed
-	size int    // what the caller asked for
+	mem  []byte // the entire mapping, in whole pages; nil once closed
+	size int    // the size that the caller requested
 }
 
-// NewLocked maps a zeroed region of n bytes, n > 0. With allowUnlocked a region that cannot be
-// locked is returned unlocked; without it, the error says what the operator can do.
+// NewLocked maps a zeroed region of n bytes, where n > 0. If the region cannot be locked, NewLocked returns it unlocked
+// when allowUnlocked is true, and otherwise returns an error that tells the operator what to do.
 func NewLocked(n int, allowUnlocked bool) (*Locked, error) {
 	if n <= 0 {
 		return nil, fmt.Errorf("secret: a region of %d bytes was asked for", n)
@@ -35,7 +35,7 @@ func NewLocked(n int, allowUnlocked bool) (*Locked, error) {
 }
 
 func protect(mem []byte, allowUnlocked bool) error {
-	if err := platform.Hide(mem); err != nil {
+	if err := platform.ExcludeFromDumps(mem); err != nil {
 		return fmt.Errorf("secret: exclude key memory from core dumps: %w", err)
 	}
 	if err := platform.Lock(mem); err != nil && !allowUnlocked {
@@ -46,7 +46,7 @@ func protect(mem []byte, allowUnlocked bool) error {
 	return nil
 }
 
-// Bytes returns the region, n bytes long; nil once closed. The slice must not be used after Close.
+// Bytes returns the region at its requested length, or nil after Close. The slice must not be used after Close.
 func (l *Locked) Bytes() []byte {
 	if l.mem == nil {
 		return nil
@@ -54,10 +54,10 @@ func (l *Locked) Bytes() []byte {
 	return l.mem[:l.size:l.size]
 }
 
-// Wipe overwrites the region with zeros; it stays usable.
+// Wipe overwrites the region with zeros. The region stays usable.
 func (l *Locked) Wipe() { clear(l.mem) }
 
-// Close wipes the region and gives it back. A second Close does nothing.
+// Close wipes and unmaps the region. A second Close does nothing.
 func (l *Locked) Close() error {
 	if l.mem == nil {
 		return nil
@@ -74,13 +74,13 @@ func (l *Locked) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, redacted
 // LogValue returns a fixed text.
 func (l *Locked) LogValue() slog.Value { return slog.StringValue(redacted) }
 
-// probeSize is what Harden tries to lock: more than the regions of one node's root key, keyring and
-// unseal attempts.
+// probeSize is the amount of memory that Harden tries to lock. It exceeds the regions that a node needs for its root
+// key, keyring and unseal attempts.
 const probeSize = 64 << 10
 
-// Harden makes the process keep its memory to itself: no core dumps, not read by other processes of the same
-// user where the system can refuse that, and, unless allowUnlocked, proven able to lock memory. Call it first thing in a
-// server. The error says what the operator can do.
+// Harden protects the process's memory. It disables core dumps and, where the system supports it, keeps other processes
+// of the same user from reading the memory. Unless allowUnlocked is true, it also checks that memory can be locked.
+// Call it at the very start of a server. The error tells the operator what to do.
 func Harden(allowUnlocked bool) error {
 	if err := platform.Harden(); err != nil {
 		return fmt.Errorf("secret: %w", err)

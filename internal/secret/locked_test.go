@@ -49,8 +49,8 @@ func TestLocked(t *testing.T) {
 	}
 }
 
-// childMode makes the test binary run one of the children below instead of its tests: hardening is
-// for a whole process and cannot be undone.
+// childMode makes the test binary run one of the child functions below instead of its tests, because hardening affects
+// the whole process and cannot be undone.
 const childMode = "LOCKSTEP_SECRET_TEST_CHILD"
 
 func TestMain(m *testing.M) {

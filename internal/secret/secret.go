@@ -1,15 +1,16 @@
-// Package secret holds what must not leak: bytes that redact themselves, memory that is neither
-// swapped nor dumped, and the hardening of the process around them.
+// Package secret protects data that must not leak. It provides bytes that redact themselves, memory that is neither
+// swapped nor dumped, and process hardening.
 //
-// It promises that a value of its types never shows its bytes through fmt, log/slog, encoding/json
-// or a text encoding, and that a Locked region is outside the Go heap, wiped before it is given
-// back, and (unless the operator allowed otherwise) locked into memory. It does not promise that
-// Go keeps no copy: key schedules of ciphers, strings, and what a caller copied stay until the
-// collector reuses them. fmt cannot call methods on unexported struct fields, so a struct that
-// holds Bytes in one must redact itself.
+// A value of this package's types never shows its bytes through fmt, log/slog, encoding/json or a text encoding. A
+// Locked region is outside the Go heap, is wiped before it is unmapped, and is locked into memory unless the operator
+// has allowed otherwise.
 //
-// The invariant that matters most: no code path turns a secret into text except an explicit string(b) or copy, which a reviewer can search
-// for.
+// The package cannot guarantee that Go keeps no copy: cipher key schedules, strings and a caller's own copies remain
+// until the garbage collector reuses their memory. fmt cannot call methods on unexported struct fields, so a struct
+// with Bytes in an unexported field must redact itself.
+//
+// The most important invariant is that a secret becomes text only through an explicit string(b) or copy, which a
+// reviewer can search for.
 package secret
 
 import (
@@ -20,8 +21,8 @@ import (
 
 const redacted = "[redacted]"
 
-// Bytes is a secret on the heap. Its length is not a secret. Convert it with []byte(b) or
-// string(b) where the bytes themselves are meant.
+// Bytes is a secret on the heap. Its length is not secret. Convert it with []byte(b) or string(b) where the actual
+// bytes are needed.
 type Bytes []byte
 
 // Wipe overwrites the bytes with zeros.

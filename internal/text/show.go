@@ -6,9 +6,10 @@ import (
 	"unicode/utf8"
 )
 
-// Hidden reports whether a reader does not see r, but what r does: control characters move the cursor and name windows of terminals,
-// others end lines, turn the direction of writing, or have no width. Joiners are none: Persian and pictures of people need them.
-// Only marks that four digits can name are hidden.
+// Hidden reports whether r is invisible but affects the display. Control characters move the cursor or set a terminal's
+// title, and format characters end lines, change the writing direction or have no width. Zero-width joiners and
+// non-joiners are allowed, because Persian text and emoji need them. Only runes that fit in four hex digits count as
+// hidden.
 func Hidden(r rune) bool {
 	switch {
 	case r < 0x7f:
@@ -20,9 +21,10 @@ func Hidden(r rune) bool {
 	}
 }
 
-// Shown returns b with \u and four digits for what is hidden, which means the same in JSON. Tabs and the ends of lines stay.
+// Shown returns b with each hidden rune replaced by a \uXXXX escape, which has the same meaning in JSON. Tabs and line
+// endings are kept.
 func Shown(b []byte) []byte {
-	var out []byte // nil as long as all is shown as it stands
+	var out []byte // nil until something has to be replaced
 	start := 0
 	for i := 0; i < len(b); {
 		r, size := rune(b[i]), 1
@@ -35,7 +37,7 @@ func Shown(b []byte) []byte {
 			switch {
 			case wrong:
 				out = utf8.AppendRune(out, r)
-			case r == '\r': // a line that would be written over
+			case r == '\r': // A lone carriage return would overwrite the line.
 				out = append(out, '\n')
 			default:
 				out = fmt.Appendf(out, `\u%04x`, r)

@@ -28,7 +28,7 @@ func TestShown(t *testing.T) {
 	}
 }
 
-// FuzzShown holds what is shown to what was meant: JSON means the same.
+// FuzzShown checks that escaping JSON for display does not change its meaning.
 func FuzzShown(f *testing.F) {
 	f.Add("\u202e\x1b[2J\n\r\t\"\\")
 	f.Fuzz(func(t *testing.T, s string) {

@@ -1,8 +1,10 @@
-// Package text reads what people wrote and saved: policies, shares, certificates and keys in PEM, base64, configuration. Editors, Windows
-// and spreadsheets put a byte order mark in front of it, save it in UTF-16, or glue files together so that other readers silently skip a
-// part. Data that is encrypted, signed or imported as bytes is no text, and does not go through this package.
+// Package text reads files that people have written and saved: policies, shares, PEM certificates and keys, base64 and
+// configuration. Editors, Windows and spreadsheets add byte order marks, save as UTF-16, or concatenate files in ways
+// that make other parsers silently skip a part. Data that is encrypted, signed or imported as raw bytes is not text and
+// does not pass through this package.
 //
-// Shown is for the other direction: it makes text safe to print, since a terminal obeys some of what people type.
+// Shown works in the other direction. It makes text safe to print, because a terminal interprets some characters as
+// commands.
 package text
 
 import (
@@ -17,11 +19,11 @@ import (
 	"unicode/utf8"
 )
 
-// mark is the byte-order mark in UTF-8.
-var mark = []byte("\uFEFF")
+// byteOrderMark is the byte order mark in UTF-8.
+var byteOrderMark = []byte("\uFEFF")
 
-// Decode returns text in UTF-8 without byte-order marks, which also stand inside of files that were put together of several.
-// UTF-16 is known by its mark. The error says what to do, for whoever names the file.
+// Decode converts raw to UTF-8 and removes byte order marks, including those in the middle of concatenated files.
+// UTF-16 is recognized by its byte order mark. The error message suggests a fix and is meant to follow the file's name.
 func Decode(raw []byte) ([]byte, error) {
 	var order binary.ByteOrder
 	switch {
@@ -46,9 +48,9 @@ func Decode(raw []byte) ([]byte, error) {
 		}
 		clear(units)
 	}
-	raw = bytes.TrimPrefix(raw, mark)
-	if bytes.Contains(raw, mark) {
-		raw = bytes.ReplaceAll(raw, append([]byte("\n"), mark...), []byte("\n"))
+	raw = bytes.TrimPrefix(raw, byteOrderMark)
+	if bytes.Contains(raw, byteOrderMark) {
+		raw = bytes.ReplaceAll(raw, append([]byte("\n"), byteOrderMark...), []byte("\n"))
 	}
 	return raw, nil
 }
@@ -56,21 +58,22 @@ func Decode(raw []byte) ([]byte, error) {
 var (
 	begin, end = []byte("-----BEGIN "), []byte("-----END ")
 
-	// glued is where a file without a final newline was joined to the next one.
-	glued = regexp.MustCompile("-----[" + blanks + "]*-----BEGIN ")
+	// gluedBlocks matches the point where a file without a final newline was joined to the next file.
+	gluedBlocks = regexp.MustCompile("-----[" + blanks + "]*-----BEGIN ")
 )
 
-// blanks are what editors and web pages leave around a line.
+// blanks holds the characters that editors and web pages leave around a line.
 const blanks = " \t\u00a0\uFEFF"
 
-// PEM is Decode for PEM blocks. It lays them out as RFC 7468 has them, with nothing around a line and each block on lines of its own,
-// because encoding/pem skips any other block without a word. It leaves damaged blocks in place: what is stored must stay readable.
+// PEM is like Decode, but also normalizes PEM blocks to the layout of RFC 7468, with no blanks around a line and each
+// block on its own lines. This matters because encoding/pem silently skips any other block. Damaged blocks are left in
+// place, so that stored data stays readable.
 func PEM(raw []byte) ([]byte, error) {
 	decoded, err := Decode(raw)
 	if err != nil || !bytes.Contains(decoded, begin) {
 		return decoded, err
 	}
-	decoded = glued.ReplaceAll(decoded, []byte("-----\n-----BEGIN "))
+	decoded = gluedBlocks.ReplaceAll(decoded, []byte("-----\n-----BEGIN "))
 	decoded = bytes.ReplaceAll(decoded, []byte("\r\n"), []byte("\n"))
 	lines := bytes.Split(bytes.ReplaceAll(decoded, []byte("\r"), []byte("\n")), []byte("\n"))
 	for i, line := range lines {
@@ -79,7 +82,8 @@ func PEM(raw []byte) ([]byte, error) {
 	return bytes.Join(lines, []byte("\n")), nil
 }
 
-// WholePEM is PEM for new input. It refuses a damaged block, which would otherwise be missed only on the day when it is needed.
+// WholePEM is like PEM, but for new input. It rejects a damaged block, whose loss would otherwise go unnoticed until
+// the block is needed.
 func WholePEM(raw []byte) ([]byte, error) {
 	blocks, err := PEM(raw)
 	if err != nil {
@@ -93,33 +97,34 @@ func WholePEM(raw []byte) ([]byte, error) {
 		switch {
 		case bytes.HasPrefix(line, begin):
 			if start >= 0 {
-				return nil, damaged(number, "has no END line")
+				return nil, errDamagedBlock(number, "has no END line")
 			}
 			start = at
 		case bytes.HasPrefix(line, end):
 			if start < 0 {
-				return nil, damaged(number, "has no BEGIN line")
+				return nil, errDamagedBlock(number, "has no BEGIN line")
 			}
 			block, _ := pem.Decode(blocks[start : at+len(line)])
 			if block == nil {
-				return nil, damaged(number, "is not base64 between matching BEGIN and END lines")
+				return nil, errDamagedBlock(number, "is not base64 between matching BEGIN and END lines")
 			}
-			clear(block.Bytes) // it may be a private key
+			clear(block.Bytes) // The block may be a private key.
 			number, start = number+1, -1
 		}
 		at += len(line)
 	}
 	if start >= 0 {
-		return nil, damaged(number, "has no END line")
+		return nil, errDamagedBlock(number, "has no END line")
 	}
 	return blocks, nil
 }
 
-func damaged(number int, how string) error {
+func errDamagedBlock(number int, how string) error {
 	return fmt.Errorf("is damaged: PEM block %d %s; copy it again, or take it out", number, how)
 }
 
-// ReadPEM is PEM of a file. It does not refuse damaged blocks: a node warns of them, and starts.
+// ReadPEM reads a file and normalizes it with PEM. It does not reject damaged blocks, so that a node can warn about
+// them and still start.
 func ReadPEM(file string) ([]byte, error) {
 	raw, err := os.ReadFile(file)
 	if err != nil {

@@ -44,7 +44,8 @@ func TestDecode(t *testing.T) {
 	}
 }
 
-// Every block of a bundle is found, however it was saved: one that is skipped is missed when it is needed only.
+// TestPEM checks that every block of a bundle is found, however the file was saved. A skipped block would go unnoticed
+// until it is needed.
 func TestPEM(t *testing.T) {
 	one := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: bytes.Repeat([]byte("one"), 40)}))
 	two := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: bytes.Repeat([]byte("two"), 40)}))
@@ -81,7 +82,7 @@ func TestPEM(t *testing.T) {
 	}
 }
 
-// A damaged block is named, and not skipped in favour of the others.
+// TestDamagedBlocks checks that a damaged block is reported instead of being skipped.
 func TestDamagedBlocks(t *testing.T) {
 	good := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: bytes.Repeat([]byte("one"), 40)}))
 	for name, c := range map[string]struct{ content, says string }{

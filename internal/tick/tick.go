@@ -1,7 +1,8 @@
-// Package tick times what a node does again and again. Waking a process costs far more than any of its periodic looks, so all of them fall on
-// multiples of their period by the wall clock: one wake-up serves many, and the calls of nodes whose clocks agree arrive together.
+// Package tick schedules a node's periodic work. Waking a process costs far more than any of its periodic checks, so
+// all ticks fall on multiples of their period by the wall clock. One wake-up then serves many tasks, and calls from
+// nodes whose clocks agree arrive together.
 //
-// The wall clock only chooses the phase. However it is set, no wait is noticeably longer than its period.
+// The wall clock only sets the phase. However the clock is set, no wait is noticeably longer than its period.
 package tick
 
 import (
@@ -9,8 +10,8 @@ import (
 	"time"
 )
 
-// Until returns the time until the next multiple of period. One that is all but there is skipped: a timer that fires a moment early, by
-// the wall clock, must not make two beats of one.
+// Until returns the time until the next multiple of period. It skips a multiple that is only a moment away, so that a
+// timer that fires slightly early by the wall clock does not tick twice.
 func Until(period time.Duration) time.Duration {
 	now := time.Now()
 	return now.Add(period + period/64).Truncate(period).Sub(now)
@@ -19,7 +20,7 @@ func Until(period time.Duration) time.Duration {
 // Next returns a channel that receives at the next multiple of period.
 func Next(period time.Duration) <-chan time.Time { return time.After(Until(period)) }
 
-// Wait waits for the next multiple of period; false when ctx ended first.
+// Wait waits for the next multiple of period. It returns false if ctx ends first.
 func Wait(ctx context.Context, period time.Duration) bool {
 	select {
 	case <-Next(period):

@@ -1,13 +1,14 @@
-// Package trace names the request, and its caller's trace, for which something is done: in log lines, audit records and the calls that
-// nodes make for a request.
+// Package trace carries a request's ID and its caller's trace ID into log lines, audit records and the calls that nodes
+// make on behalf of the request.
 //
-// A trace is W3C Trace Context, level 1 (https://www.w3.org/TR/trace-context-1/). Lockstep makes no spans and exports none. It reads the
-// header traceparent, names the trace's id wherever it names the request, and passes trace and parent on to other nodes unchanged.
+// Traces follow W3C Trace Context, level 1 (https://www.w3.org/TR/trace-context-1/). Lockstep neither creates nor
+// exports spans. It reads the traceparent header, records the trace ID wherever it records the request ID, and forwards
+// the trace and parent to other nodes unchanged.
 //
-// The header tracestate is dropped, since only programs that add to it need it. The issuers of web identities get neither header: one fetch
-// serves every request that waits for it, and the traces are no business of theirs.
+// The tracestate header is dropped, because only programs that add to it need it. Neither header is sent to the issuers
+// of web identities, because one fetch serves all waiting requests and issuers have no need to see traces.
 //
-// It promises that a malformed traceparent counts as none.
+// A malformed traceparent header is treated as absent.
 package trace
 
 import (
@@ -15,33 +16,34 @@ import (
 	"encoding/hex"
 )
 
-// ID is the trace that a request is part of, and the caller's span in it. The zero value is none.
+// ID identifies the trace that a request belongs to and the caller's span in that trace. The zero value means no trace.
 type ID struct {
 	Trace  [16]byte
 	Parent [8]byte
-	Flags  byte // bit 0: the caller may have recorded it
+	Flags  byte // bit 0 is the sampled flag
 }
 
-// The form of traceparent, version 00:
+// Version 00 of traceparent has this form:
 //
 //	00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01
 //	version 2 | trace id 32 | parent id 16 | flags 2     lower-case hexadecimal digits between hyphens
 //
-// A later version begins with the same four fields; what follows them begins with a hyphen.
+// Later versions start with the same four fields, and any further data starts with a hyphen.
 const (
-	length   = 55
-	atTrace  = 3
-	atParent = 36
-	atFlags  = 53
+	length       = 55
+	traceOffset  = 3
+	parentOffset = 36
+	flagsOffset  = 53
 )
 
-// Parse reads the value of a traceparent header; ok is false for one that has to be ignored.
+// Parse parses the value of a traceparent header. It returns false if the header must be ignored.
 func Parse(s string) (id ID, ok bool) {
-	if len(s) < length || s[2] != '-' || s[atParent-1] != '-' || s[atFlags-1] != '-' {
+	if len(s) < length || s[2] != '-' || s[parentOffset-1] != '-' || s[flagsOffset-1] != '-' {
 		return ID{}, false
 	}
 	var version, flags [1]byte
-	if !digits(version[:], s[:2]) || !digits(id.Trace[:], s[atTrace:atParent-1]) || !digits(id.Parent[:], s[atParent:atFlags-1]) || !digits(flags[:], s[atFlags:length]) {
+	if !decodeHex(version[:], s[:2]) || !decodeHex(id.Trace[:], s[traceOffset:parentOffset-1]) ||
+		!decodeHex(id.Parent[:], s[parentOffset:flagsOffset-1]) || !decodeHex(flags[:], s[flagsOffset:length]) {
 		return ID{}, false
 	}
 	switch {
@@ -54,10 +56,10 @@ func Parse(s string) (id ID, ok bool) {
 	return id, true
 }
 
-// digits decodes lower-case hexadecimal digits.
-func digits(to []byte, s string) bool {
+// decodeHex decodes lower-case hexadecimal digits into to, and reports whether they were valid.
+func decodeHex(to []byte, s string) bool {
 	for i := range to {
-		high, low := digit(s[2*i]), digit(s[2*i+1])
+		high, low := hexValue(s[2*i]), hexValue(s[2*i+1])
 		if high > 15 || low > 15 {
 			return false
 		}
@@ -66,7 +68,7 @@ func digits(to []byte, s string) bool {
 	return true
 }
 
-func digit(c byte) byte {
+func hexValue(c byte) byte {
 	switch {
 	case c >= '0' && c <= '9':
 		return c - '0'
@@ -77,7 +79,7 @@ func digit(c byte) byte {
 	}
 }
 
-// String returns the trace's id in 32 digits, "" for none.
+// String returns the trace ID as 32 hex digits, or "" if there is no trace.
 func (id ID) String() string {
 	if id.Trace == [16]byte{} {
 		return ""
@@ -85,14 +87,14 @@ func (id ID) String() string {
 	return hex.EncodeToString(id.Trace[:])
 }
 
-// Request is a request as log lines name it.
+// Request identifies a request in log lines.
 type Request struct {
-	ID    string // as the answer has it; "": another node's call
+	ID    string // the request ID sent in the response; "" for a call from another node
 	Trace ID
 }
 
-// served is a context in which a request is served.
-type served struct {
+// requestContext is a context that carries a Request.
+type requestContext struct {
 	context.Context
 	Request Request
 }
@@ -100,17 +102,17 @@ type served struct {
 type key struct{}
 
 // Value implements context.Context.
-func (c *served) Value(k any) any {
+func (c *requestContext) Value(k any) any {
 	if k == (key{}) {
 		return &c.Request
 	}
 	return c.Context.Value(k)
 }
 
-// With returns ctx as the context of a request.
-func With(ctx context.Context, r Request) context.Context { return &served{ctx, r} }
+// With returns a copy of ctx that carries r.
+func With(ctx context.Context, r Request) context.Context { return &requestContext{ctx, r} }
 
-// From returns the request that is served in ctx; the zero value when none is.
+// From returns the Request that ctx carries, or the zero value if there is none.
 func From(ctx context.Context) Request {
 	if r, ok := ctx.Value(key{}).(*Request); ok {
 		return *r

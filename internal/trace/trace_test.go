@@ -58,7 +58,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// What is taken is what was said, and nothing else begins with it.
+// FuzzParse checks that an accepted value matches the input that it was parsed from.
 func FuzzParse(f *testing.F) {
 	f.Add(right)
 	f.Add("cc" + right[2:] + "-more")

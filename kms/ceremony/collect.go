@@ -12,7 +12,7 @@ import (
 // Kind names a ceremony for which key shares can be collected.
 type Kind string
 
-// The ceremonies that take a threshold of key shares.
+// The ceremonies that require a threshold of key shares.
 const (
 	KindRekey          Kind = "rekey"
 	KindRekeyFinish    Kind = "rekey-finish"
@@ -23,64 +23,71 @@ const (
 	KindMerge          Kind = "snapshot-merge"
 )
 
-// TicketPrefix begins every ticket. No key share begins with it.
+// TicketPrefix is the prefix of every ticket. No key share has this prefix.
 const TicketPrefix = "ticket:"
 
 // The messages with which holders submit their key shares one by one.
 type (
-	// CollectRequest submits key shares for one ceremony. It has the parameters of that ceremony, and the shares count
-	// only for a request with the same ones.
+	// CollectRequest submits key shares for one ceremony. It includes the ceremony's parameters, and the shares are
+	// valid only for a request with the same parameters.
 	CollectRequest struct {
 		Ceremony  Kind                     `json:"ceremony"`
 		KeyShares []redact.SensitiveString `json:"key_shares"`
-		Preview   bool                     `json:"preview,omitempty"` // answer the terms, and do not count the shares
+		// return the terms without counting the submitted shares
+		Preview bool `json:"preview,omitempty"`
 
 		// AgreedTerms are the terms that a preview returned. If they are given, the shares count only for these terms.
 		AgreedTerms []Term `json:"agreed_terms,omitempty"`
 
-		Shares     int      `json:"shares,omitempty"`      // of a rekey
-		Threshold  int      `json:"threshold,omitempty"`   // of a rekey
-		SharesOnly bool     `json:"shares_only,omitempty"` // of a rekey
-		Recipients []string `json:"recipients,omitempty"`  // of a rekey
+		Shares     int      `json:"shares,omitempty"`      // the number of new key shares, for a rekey
+		Threshold  int      `json:"threshold,omitempty"`   // the number of new key shares needed to unseal, for a rekey
+		SharesOnly bool     `json:"shares_only,omitempty"` // whether a rekey keeps the root key and the keyring
+		Recipients []string `json:"recipients,omitempty"`  // the public keys of the new shares' holders, for a rekey
 
-		KeyID  string `json:"key_id,omitempty"` // whose policy is reset; an alias name is the operator account's
-		Region string `json:"region,omitempty"` // of that key; by default the first one that is served
+		// KeyID is the key whose policy is to be reset. An alias name is looked up in the operator account.
+		KeyID string `json:"key_id,omitempty"`
+		// Region is the region of the key whose policy is to be reset. The default is the first region that the cluster
+		// serves.
+		Region string `json:"region,omitempty"`
 
-		Proof      []byte   `json:"proof,omitempty"`       // of a backup: its manifest and the MAC
-		SealConfig []byte   `json:"seal_config,omitempty"` // of a backup: the record that shares are checked against
-		Drill      bool     `json:"drill,omitempty"`       // the shares count for a drill or a dry run only
-		Keys       []string `json:"keys,omitempty"`        // that a merge names
-		Secrets    []string `json:"secrets,omitempty"`     // that a merge names
+		Proof []byte `json:"proof,omitempty"` // the backup's manifest and its MAC, for a restore or merge
+		// the backup's seal configuration, against which the shares are checked
+		SealConfig []byte   `json:"seal_config,omitempty"`
+		Drill      bool     `json:"drill,omitempty"`   // whether the shares are valid only for a drill or a dry run
+		Keys       []string `json:"keys,omitempty"`    // the keys to which a merge is limited
+		Secrets    []string `json:"secrets,omitempty"` // the secrets to which a merge is limited
 
-		InitToken redact.SensitiveString `json:"init_token,omitempty"` // while the cluster has no keys
+		// the node's init token, needed while the cluster is not initialized
+		InitToken redact.SensitiveString `json:"init_token,omitempty"`
 	}
 
-	// Collection is the key shares that were submitted for one ceremony so far.
+	// Collection is the set of key shares submitted so far for one ceremony.
 	Collection struct {
-		ID        string     `json:"collection_id,omitempty"` // cancels it; shown to holders and in the rekey status
-		Label     string     `json:"label,omitempty"`         // names it in the audit trail
+		// ID is the identifier needed to cancel the collection. It is shown to share holders and in the rekey status.
+		ID        string     `json:"collection_id,omitempty"`
+		Label     string     `json:"label,omitempty"` // the name of the collection in the audit trail
 		Ceremony  Kind       `json:"ceremony"`
 		Terms     []Term     `json:"terms"`
 		Threshold int        `json:"threshold"`
 		Progress  int        `json:"progress"`
-		Submitted []int      `json:"submitted"`            // the numbers of the shares
-		Node      string     `json:"node,omitempty"`       // that holds them in memory
-		ExpiresAt *time.Time `json:"expires_at,omitempty"` // nil before the first share
+		Submitted []int      `json:"submitted"`            // the numbers of the shares submitted so far
+		Node      string     `json:"node,omitempty"`       // the node that holds the submitted shares in memory
+		ExpiresAt *time.Time `json:"expires_at,omitempty"` // when the collection expires; absent before the first share
 	}
 
-	// Term is one thing that holders agree to.
+	// Term is one parameter of a ceremony that the share holders agree to.
 	Term struct {
 		Name  string `json:"name"`
 		Value string `json:"value"`
 	}
 
-	// CollectAnswer says how far a collection is.
+	// CollectAnswer reports the progress of a collection of key shares.
 	CollectAnswer struct {
 		Collection
-		Warning string `json:"warning,omitempty"` // what a holder should know before agreeing
+		Warning string `json:"warning,omitempty"` // a warning that share holders should read before they agree
 
-		// Ticket is set once a threshold is reached. As the only element of key_shares it stands for the shares, in
-		// the request that has these terms, until that request succeeds.
+		// Ticket is a substitute for the collected shares, set once the threshold is reached. Send it as the only
+		// element of key_shares in a request with the same terms. It stays valid until that request succeeds.
 		Ticket redact.SensitiveString `json:"ticket,omitempty"`
 	}
 
@@ -90,14 +97,14 @@ type (
 	}
 )
 
-// Terms are a ceremony with all of its parameters. What holders are shown is what is compared, so nothing that is left
-// out here is agreed to.
+// Terms describes a ceremony and all of its parameters. The same list is shown to the share holders and compared with
+// the final request, so the holders' agreement covers only the parameters listed here.
 type Terms struct {
 	Kind Kind
 	List []Term
 }
 
-// Equal reports whether both are the same ceremony with the same parameters.
+// Equal reports whether t and other describe the same ceremony with the same parameters.
 func (t Terms) Equal(other Terms) bool {
 	return t.Kind == other.Kind && slices.Equal(t.List, other.List)
 }
@@ -114,22 +121,22 @@ func (t Terms) Lines() []string {
 // String returns the parameters in one line.
 func (t Terms) String() string { return strings.Join(t.Lines(), "; ") }
 
-// RekeyTerms are those of a rekey. The order of the recipients, who are given by their names, does not matter.
+// RekeyTerms returns the terms of a rekey. The recipients are given by name, in any order.
 func RekeyTerms(threshold, shares int, sharesOnly bool, recipients []string) Terms {
-	list := newSet(threshold, shares, sharesOnly, recipients)
+	list := shareSetTerms(threshold, shares, sharesOnly, recipients)
 	if len(recipients) == 0 {
 		list = append(list, Term{"recipient", "none: whoever submits the last share sees all new ones"})
 	}
 	return Terms{KindRekey, list}
 }
 
-// FinishTerms are those of finishing a rekey.
+// FinishTerms returns the terms for finishing a pending rekey.
 func FinishTerms(p *PendingRekey) Terms {
-	set := newSet(p.Threshold, p.Shares, p.SharesOnly, p.Recipients)
+	set := shareSetTerms(p.Threshold, p.Shares, p.SharesOnly, p.Recipients)
 	return Terms{KindRekeyFinish, append([]Term{{"rekey", p.RekeyID}}, set...)}
 }
 
-func newSet(threshold, shares int, sharesOnly bool, recipients []string) []Term {
+func shareSetTerms(threshold, shares int, sharesOnly bool, recipients []string) []Term {
 	list := []Term{{"new shares", fmt.Sprintf("any %d of %d", threshold, shares)}, {"root key", "is replaced"}}
 	if sharesOnly {
 		list[1].Value = "stays"
@@ -140,7 +147,7 @@ func newSet(threshold, shares int, sharesOnly bool, recipients []string) []Term 
 	return list
 }
 
-// RootAccessKeyTerms are those of replacing the access keys of an account's root.
+// RootAccessKeyTerms returns the terms for replacing the access keys of an account's root user.
 func RootAccessKeyTerms(account string) Terms {
 	return Terms{KindRootAccessKey, []Term{
 		{"account", account},
@@ -149,12 +156,13 @@ func RootAccessKeyTerms(account string) Terms {
 	}}
 }
 
-// AutoUnsealTerms are those of letting a provider, as a node's setting auto_unseal names it, unseal the cluster.
+// AutoUnsealTerms returns the terms for letting a provider unseal the cluster. The provider is named as in a node's
+// auto_unseal setting.
 func AutoUnsealTerms(provider string) Terms {
 	return Terms{KindAutoUnsealAdd, []Term{{"provider", provider}}}
 }
 
-// ResetTerms are those of giving a key its default policy.
+// ResetTerms returns the terms for resetting a key's policy to the default.
 func ResetTerms(arn string) Terms {
 	return Terms{KindResetKeyPolicy, []Term{{"key", arn}, {"new policy", "the default one of its account"}}}
 }

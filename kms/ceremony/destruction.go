@@ -2,68 +2,76 @@ package ceremony
 
 import "time"
 
-// The messages about what is left of deleted keys.
+// The messages that report the remaining copies of deleted keys.
 type (
-	// DestructionStatusRequest asks where material of deleted keys may be left.
+	// DestructionStatusRequest asks where copies of the material of deleted keys may remain.
 	DestructionStatusRequest struct {
-		KeyID string `json:"-" query:"key" is:"DeletedKey"` // key id or key ARN; "": those that were deleted in the last seven days
+		// KeyID is the ID or ARN of a deleted key. If it is empty, the response covers the keys deleted in the last
+		// seven days.
+		KeyID string `json:"-" query:"key" is:"DeletedKey"`
 	}
 
-	// DestructionStatusAnswer lists deleted keys, the latest first, and how old the copies are that the nodes keep.
+	// DestructionStatusAnswer lists deleted keys, latest first, and the age of the copies that each node keeps.
 	DestructionStatusAnswer struct {
 		Keys   []DeletedKey `json:"keys"`
-		Others int          `json:"others,omitempty"` // keys that were deleted before these
+		Others int          `json:"others,omitempty"` // the number of keys deleted earlier that are not listed
 		Nodes  []NodeCopies `json:"nodes"`
 	}
 
-	// DeletedKey is a key that was deleted, and where sealed material of it may be left.
+	// DeletedKey describes a deleted key and the places where its encrypted material may remain.
 	DeletedKey struct {
-		ARN          string       `json:"arn"`
-		DeletedAt    time.Time    `json:"deleted_at"`
-		InUse        bool         `json:"in_use,omitempty"`        // the same multi-Region key lives in another region, with the same material
-		Keyring      KeyringState `json:"keyring"`                 // whether the nodes have the keys that its material was sealed under
-		KeyringUntil *time.Time   `json:"keyring_until,omitempty"` // when those keys go, if no record is left by then
-		Left         []LeftCopy   `json:"left"`                    // without the copies of nodes that did not answer
+		ARN       string    `json:"arn"`
+		DeletedAt time.Time `json:"deleted_at"`
+		// whether a related multi-Region key in another region still uses the same material
+		InUse bool `json:"in_use,omitempty"`
+		// whether the nodes still have the keyring keys that encrypted the material
+		Keyring KeyringState `json:"keyring"`
+		// when the old keyring keys are removed, provided that no record still needs them
+		KeyringUntil *time.Time `json:"keyring_until,omitempty"`
+		// the copies that may remain, excluding those on nodes that did not respond
+		Left []LeftCopy `json:"left"`
 	}
 
 	// LeftCopy is a copy that a node has kept since before a key was deleted.
 	LeftCopy struct {
-		Node  string     `json:"node"`
-		Copy  CopyKind   `json:"copy"`
-		Until *time.Time `json:"until,omitempty"` // when backups go, once there is a newer one; nil: not known
+		Node string   `json:"node"`
+		Copy CopyKind `json:"copy"`
+		// when the backups are removed, provided that a newer backup exists; absent if unknown
+		Until *time.Time `json:"until,omitempty"`
 	}
 
-	// NodeCopies says how old the oldest copies of the cluster's records are that a node keeps.
+	// NodeCopies reports the age of the oldest copies of the cluster's records that a node keeps.
 	NodeCopies struct {
 		Node      string     `json:"node"`
-		Reason    string     `json:"reason,omitempty"` // why the node's copies are not known; "": they are known
+		Reason    string     `json:"reason,omitempty"` // why the node's copies are unknown; empty if they are known
 		Log       *time.Time `json:"log,omitempty"`
 		Snapshots *time.Time `json:"snapshots,omitempty"`
-		Backups   *time.Time `json:"backups,omitempty"` // scheduled backups, in the place that this node uses
+		// the time of the oldest scheduled backup in this node's backup store
+		Backups *time.Time `json:"backups,omitempty"`
 
-		// The states that this node saved before restores, the oldest first.
+		// The states that this node saved before restores, oldest first.
 		PreviousStates []PreviousState `json:"previous_states,omitempty"`
 	}
 
 	// PreviousState is a backup that a node saved before a restore replaced the cluster's state.
 	PreviousState struct {
-		File    string    `json:"file"`     // its path on that node
+		File    string    `json:"file"`     // the path of the backup file on the node that saved it
 		SavedAt time.Time `json:"saved_at"` // when the restore took place
-		Until   time.Time `json:"until"`    // when the node removes it, unless deletions are held then
+		Until   time.Time `json:"until"`    // when the node removes the file, unless deletions are on hold at that time
 	}
 )
 
-// KeyringState says whether nodes have the keys that something was sealed under.
+// KeyringState says whether the nodes still have the keyring keys that encrypted some data.
 type KeyringState string
 
-// The states of such keys.
+// The keyring states.
 const (
-	KeyringPresent  KeyringState = "present"  // until a rekey replaces them
-	KeyringReplaced KeyringState = "replaced" // by a rekey; they go by themselves
+	KeyringPresent  KeyringState = "present"  // the keys are in use until a rekey replaces them
+	KeyringReplaced KeyringState = "replaced" // a rekey replaced the keys, and they will be removed automatically
 	KeyringGone     KeyringState = "gone"
 )
 
-// CopyKind is where a node keeps copies of records.
+// CopyKind is a kind of storage in which a node keeps copies of records.
 type CopyKind string
 
 // The kinds of copies.
@@ -75,15 +83,16 @@ const (
 	CopyPreviousState CopyKind = "previous_state" // saved before a restore
 )
 
-// Copies dates the oldest copies of records that a node keeps, in ms of log time, or 0 if it has none. Nodes exchange this message.
+// Copies reports the times of the oldest copies of records that a node keeps. Each time is log time in ms, or 0 if the
+// node has no such copy. Nodes send this message to each other.
 type Copies struct {
 	Node      string `cbor:"0,keyasint"`
-	Trouble   bool   `cbor:"1,keyasint,omitempty"` // some of them cannot be read, or were not looked at yet
+	Trouble   bool   `cbor:"1,keyasint,omitempty"` // some copies cannot be read or have not been inspected yet
 	Log       int64  `cbor:"2,keyasint,omitempty"`
 	Snapshots int64  `cbor:"3,keyasint,omitempty"`
-	Backups   int64  `cbor:"4,keyasint,omitempty"` // that the schedule removes
-	Keep      int64  `cbor:"5,keyasint,omitempty"` // how long it keeps them, ms
-	Kept      int64  `cbor:"6,keyasint,omitempty"` // backups that it does not remove
+	Backups   int64  `cbor:"4,keyasint,omitempty"` // the oldest backup that the schedule will remove
+	Keep      int64  `cbor:"5,keyasint,omitempty"` // how long the schedule keeps backups, in ms
+	Kept      int64  `cbor:"6,keyasint,omitempty"` // the oldest backup that the schedule does not remove
 
 	Previous []PreviousState `cbor:"7,keyasint,omitempty"` // the oldest first
 }

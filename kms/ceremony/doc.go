@@ -1,10 +1,11 @@
-// Package ceremony has the requests and answers of what operators do to a cluster as a whole: rekeys, backups and restores, unsealing by a
-// provider, and following the destruction of keys. The operations are in the table of package kms.
+// Package ceremony defines the requests and responses of cluster-wide operator tasks: rekeying, backup and restore,
+// auto-unseal through a provider, and tracking the destruction of keys. The operations themselves are declared in
+// package kms.
 package ceremony
 
 import "embed"
 
-// Sources are the files that declare messages: see kms.Sources.
+// Sources holds the files that declare messages. See kms.Sources.
 //
 //go:embed *.go
 var Sources embed.FS

@@ -7,48 +7,55 @@ import (
 )
 
 type (
-	// MergeSnapshotRequest adds the keys, key versions and secret versions of a staged backup that the cluster lacks.
-	// Nothing is removed or overwritten. Nothing is added until the request agrees, by Yes or Agreed.
+	// MergeSnapshotRequest adds the keys, key versions and secret versions that a staged backup has and the cluster
+	// lacks. Nothing is removed or overwritten. Nothing is added unless the request confirms the merge with Yes or
+	// Agreed.
 	MergeSnapshotRequest struct {
 		Stage string `json:"stage" is:"required,noted,StageID"`
-		// How many parts were staged.
+		// The number of parts that were staged.
 		Parts int `json:"parts" is:"noted"`
 		// The backup's manifest and its MAC.
 		Proof []byte `json:"proof" is:"required"`
-		// The backup was made from a stopped node's data directory, so its manifest has no valid MAC.
+		// Whether the backup was made from a stopped node's data directory. The manifest of such a backup has no valid
+		// MAC.
 		Unsigned bool `json:"unsigned,omitempty" is:"noted"`
-		// A threshold of the key shares that open the backup.
+		// A threshold of the key shares that decrypt the backup.
 		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"`
 		// Merge only these keys and the secrets under them, even if they were destroyed on purpose. A key is named by
 		// its id, its ARN, or an alias that it has in the backup.
 		Keys []string `json:"keys,omitempty" is:"noted,MergedNames"`
 		// Merge only these secrets, even if they were destroyed on purpose. A secret is named by its name or ARN.
 		Secrets []string `json:"secrets,omitempty" is:"noted,MergedNames"`
-		// Say what would be added, add nothing, and forget what was staged.
+		// Report the objects that would be added without adding them, and discard the staged backup.
 		DryRun bool `json:"dry_run,omitempty" is:"noted"`
-		// Merge, whatever is added.
+		// Confirm the merge regardless of the objects that it adds.
 		Yes bool `json:"yes,omitempty" is:"noted"`
-		// Merge if it adds exactly what an earlier answer has listed: the list of that answer.
+		// The list value from an earlier response. The merge proceeds only if it adds exactly the objects listed in
+		// that response.
 		Agreed string `json:"agreed,omitempty" is:"noted,RevivedList"`
 	}
 
-	// MergeSnapshotAnswer says what a merge has added, or would add.
+	// MergeSnapshotAnswer lists the objects that a merge added or would add.
 	MergeSnapshotAnswer struct {
-		Merged      bool         `json:"merged"`                 // the merge was carried out
+		Merged      bool         `json:"merged"`                 // whether the merge was carried out
 		ClusterID   string       `json:"cluster_id"`             // the cluster that made the backup
 		At          time.Time    `json:"at"`                     // when the last change in the backup was made
-		Added       []Difference `json:"added"`                  // what comes from the backup; at most 1,000
-		OthersAdded int          `json:"others_added,omitempty"` // how many more come
-		Left        []Difference `json:"left"`                   // what stays in the backup, and why; at most 1,000
-		OthersLeft  int          `json:"others_left,omitempty"`  // how many more stay there
-		Unreadable  int          `json:"unreadable,omitempty"`   // records of the backup that do not open
-		List        string       `json:"list,omitempty"`         // stands for all that is added; see agreed
+		Added       []Difference `json:"added"`                  // the objects added from the backup, at most 1,000
+		OthersAdded int          `json:"others_added,omitempty"` // the number of added objects that are not listed
+		// the objects that are not merged, with the reasons; at most 1,000
+		Left       []Difference `json:"left"`
+		OthersLeft int          `json:"others_left,omitempty"` // the number of unmerged objects that are not listed
+		// the number of records in the backup that cannot be decrypted
+		Unreadable int `json:"unreadable,omitempty"`
+		// List is a token that identifies the full set of added objects. Send it as agreed to confirm the merge.
+		List string `json:"list,omitempty"`
 	}
 
-	// Difference is one object in which a backup and the cluster differ, and what becomes of it.
+	// Difference is an object that differs between a backup and the cluster, together with the effect of the restore or
+	// merge on it.
 	Difference struct {
 		What string `json:"what"` // the kind of object, such as "key" or "secret"
-		Name string `json:"name"` // its id, name or ARN
-		How  string `json:"how"`  // what becomes of it
+		Name string `json:"name"` // the object's ID, name or ARN
+		How  string `json:"how"`  // the effect of the restore or merge on the object
 	}
 )

@@ -6,69 +6,82 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/redact"
 )
 
-// The messages of a rekey, which replaces the key shares and the keys that they open.
+// The messages of a rekey, which replaces the key shares and the keys that they protect.
 type (
-	// RekeyRequest asks for a new set of key shares: Shares in all, of which Threshold unseal.
+	// RekeyRequest asks for a new set of key shares. Shares is the total number, and Threshold is the number needed to
+	// unseal.
 	RekeyRequest struct {
-		Shares     int                      `json:"shares" is:"required,noted"`
-		Threshold  int                      `json:"threshold" is:"required,noted"`
-		SharesOnly bool                     `json:"shares_only,omitempty" is:"noted"`           // keep the root key and the keyring: whoever has old shares and an old copy can still open what is written from now on
-		Recipients []string                 `json:"recipients,omitempty" is:"noted,Recipients"` // public keys of age or SSH, one for each share
-		KeyShares  []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"`         // a threshold of the present set
+		Shares    int `json:"shares" is:"required,noted"`
+		Threshold int `json:"threshold" is:"required,noted"`
+		// Replace only the shares, and keep the root key and the keyring. Anyone who has the old shares and an old copy
+		// of the state can then still decrypt data written after the rekey.
+		SharesOnly bool `json:"shares_only,omitempty" is:"noted"`
+		// the holders' age or SSH public keys, one for each share
+		Recipients []string `json:"recipients,omitempty" is:"noted,Recipients"`
+		// a threshold of the current key shares
+		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"`
 	}
 
-	// RekeyAnswer carries the new shares, this once. If the request names recipients, each share is encrypted to its holder, as a file of age.
-	// Until the rekey is finished they unseal nothing.
+	// RekeyAnswer carries the new key shares, which are returned only once. If the request names recipients, each share
+	// is encrypted to its holder as an age file. The new shares cannot unseal the cluster until the rekey is finished.
 	RekeyAnswer struct {
 		RekeyID   string                   `json:"rekey_id"`
 		Threshold int                      `json:"threshold"`
 		Shares    []redact.SensitiveString `json:"shares"`
 	}
 
-	// KeySharesRequest carries shares of the set that is to take over.
+	// KeySharesRequest carries key shares from the new set that the pending rekey created.
 	KeySharesRequest struct {
 		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"`
 	}
 
-	// RekeyStatusAnswer says which set of key shares unseals, and which one is to take over.
+	// RekeyStatusAnswer describes the current set of key shares and any pending set that will replace it.
 	RekeyStatusAnswer struct {
 		Threshold int           `json:"threshold"`
 		Shares    int           `json:"shares"`
-		Pending   *PendingRekey `json:"pending,omitempty"`  // nil: no rekey is under way
-		OldKeys   *OldKeys      `json:"old_keys,omitempty"` // nil: there are no keys that a rekey has replaced
+		Pending   *PendingRekey `json:"pending,omitempty"`  // the rekey in progress; absent if there is none
+		OldKeys   *OldKeys      `json:"old_keys,omitempty"` // the keys that a rekey replaced; absent if none remain
 
-		Collections []Collection `json:"collections,omitempty"` // of shares that are to begin or finish a rekey
+		// the share collections in progress for starting or finishing a rekey
+		Collections []Collection `json:"collections,omitempty"`
 	}
 
-	// OldKeys says why keys that a rekey has replaced are still there.
+	// OldKeys explains why the cluster still keeps keys that a rekey replaced.
 	OldKeys struct {
-		Records uint64    `json:"records"` // records that are still sealed under them; the leader seals them anew
-		Of      uint64    `json:"of"`      // all sealed records
-		Until   time.Time `json:"until"`   // when the keys go, if no record is left by then
+		// the number of records that the leader has yet to re-encrypt under the new keys
+		Records uint64    `json:"records"`
+		Of      uint64    `json:"of"`    // the total number of encrypted records
+		Until   time.Time `json:"until"` // when the old keys are removed, provided that no record still needs them
 	}
 
-	// PendingRekey is a set of key shares that is to take over.
+	// PendingRekey is a new set of key shares that takes effect when the rekey is finished.
 	PendingRekey struct {
 		RekeyID    string    `json:"rekey_id"`
 		CreatedAt  time.Time `json:"created_at"`
 		Threshold  int       `json:"threshold"`
 		Shares     int       `json:"shares"`
 		SharesOnly bool      `json:"shares_only"`
-		Proven     []int     `json:"proven"`  // numbers of the shares that their holders gave back
-		Missing    []int     `json:"missing"` // numbers of the shares that nobody has given back
+		// the numbers of the shares that their holders have submitted as proof of receipt
+		Proven  []int `json:"proven"`
+		Missing []int `json:"missing"` // the numbers of the shares whose receipt has not been proven
 
-		Recipients      []string `json:"recipients,omitempty"`       // who holds which share, in the order of their numbers
-		EncryptedShares []string `json:"encrypted_shares,omitempty"` // the same shares again, as files of age
+		// the holder of each share, ordered by share number
+		Recipients []string `json:"recipients,omitempty"`
+		// the new shares as age-encrypted files, so that holders can fetch them again
+		EncryptedShares []string `json:"encrypted_shares,omitempty"`
 	}
 
-	// RekeyFinishAnswer says what unseals from now on.
+	// RekeyFinishAnswer describes the set of key shares that now unseals the cluster.
 	RekeyFinishAnswer struct {
-		RekeyID   string   `json:"rekey_id"`
-		Threshold int      `json:"threshold"`
-		Shares    int      `json:"shares"`
-		Missing   []int    `json:"missing,omitempty"` // numbers of the shares that nobody has given back
-		Missed    []string `json:"missed,omitempty"`  // nodes that did not answer; unsealed ones seal themselves once they hear of the rekey
+		RekeyID   string `json:"rekey_id"`
+		Threshold int    `json:"threshold"`
+		Shares    int    `json:"shares"`
+		Missing   []int  `json:"missing,omitempty"` // the numbers of the shares whose receipt was never proven
+		// Missed is the list of nodes that did not respond. Any of them that is unsealed seals itself when it learns of
+		// the rekey.
+		Missed []string `json:"missed,omitempty"`
 
-		AutoUnsealEnded []string `json:"auto_unseal_ended,omitempty"` // names of providers' keys that unsealed nodes until now: each has to be added again
+		// AutoUnsealEnded is the list of provider keys that unsealed nodes before the rekey. Each must be added again.
+		AutoUnsealEnded []string `json:"auto_unseal_ended,omitempty"`
 	}
 )

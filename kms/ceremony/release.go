@@ -3,34 +3,42 @@ package ceremony
 import "time"
 
 type (
-	// ReleaseRequest lets deletions go on that are held after a restore, a recovery, an outage or a jump of the clocks.
-	// If that destroys keys at once, nothing is released until the request agrees (Agreed, Destroy).
+	// ReleaseRequest resumes the deletions that were put on hold after a restore, a recovery, an outage or a clock
+	// jump. If that would destroy keys immediately, nothing is released unless the request confirms it with Agreed or
+	// Destroy.
 	ReleaseRequest struct {
-		DryRun  bool   `json:"dry_run,omitempty" is:"noted"`         // only say what is held
-		Agreed  string `json:"agreed,omitempty" is:"noted,HeldList"` // the List of an earlier answer: these keys may go
-		Destroy bool   `json:"destroy,omitempty" is:"noted"`         // every key whose date has passed may go
+		// list the deletions on hold without releasing them
+		DryRun bool `json:"dry_run,omitempty" is:"noted"`
+		// Agreed is the list value from an earlier response. It confirms that the keys in that response may be
+		// destroyed.
+		Agreed string `json:"agreed,omitempty" is:"noted,HeldList"`
+		// confirm that every key whose deletion date has passed may be destroyed
+		Destroy bool `json:"destroy,omitempty" is:"noted"`
 	}
 
-	// ReleaseAnswer says what was held.
+	// ReleaseAnswer lists the deletions that were on hold.
 	ReleaseAnswer struct {
-		Released bool      `json:"released"`
-		Keys     []HeldKey `json:"keys"`           // the earliest dates first, at most 1,000
-		Held     int       `json:"held"`           // how many there are in all
-		Passed   int       `json:"passed"`         // of these, how many a release destroys at once
-		List     string    `json:"list,omitempty"` // stands for those; a request agrees by naming it
-		Now      time.Time `json:"now"`            // by the voters' clocks
+		Released bool `json:"released"`
+		// the keys with a deletion on hold, earliest date first; at most 1,000
+		Keys   []HeldKey `json:"keys"`
+		Held   int       `json:"held"`   // the total number of deletions on hold
+		Passed int       `json:"passed"` // the number of deletions that a release carries out immediately
+		// List is a token that identifies the deletions that a release carries out immediately. Send it as agreed to
+		// confirm them.
+		List string    `json:"list,omitempty"`
+		Now  time.Time `json:"now"` // the current time according to the voters' clocks
 
-		// AheadSeconds is how far the time of the cluster's log was ahead of the clocks, and SetBack whether the
-		// release mends that. It does from level 3 on.
+		// AheadSeconds is the number of seconds by which the cluster's log time was ahead of the clocks. SetBack says
+		// whether the release corrects the log time, which it does from format level 3 on.
 		AheadSeconds int64 `json:"ahead_seconds,omitempty"`
 		SetBack      bool  `json:"set_back,omitempty"`
 	}
 
-	// HeldKey is a key of which something would be destroyed, were it not held.
+	// HeldKey is a key whose deletion, or the deletion of whose imported material, is on hold.
 	HeldKey struct {
 		ARN    string    `json:"arn"`
-		What   string    `json:"what"` // "key" or "imported material"
+		What   string    `json:"what"` // the object to be destroyed: "key" or "imported material"
 		Date   time.Time `json:"date"`
-		Passed bool      `json:"passed"` // the date has passed
+		Passed bool      `json:"passed"` // whether the deletion date has passed
 	}
 )

@@ -7,90 +7,104 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/redact"
 )
 
-// StagedBytes is how much of a backup's state each StageSnapshotRequest has, but the last one.
+// StagedBytes is the number of bytes of a backup's state in each StageSnapshotRequest except the last.
 const StagedBytes = 5 * 128_000
 
 type (
 	// SaveSnapshotRequest asks for a backup.
 	SaveSnapshotRequest struct {
-		// The file name of a state that a restore has saved, to get that backup in place of a new one.
+		// The file name of a state that was saved before a restore. If it is set, that backup is returned instead of a
+		// new backup.
 		PreviousState string `json:"-" query:"previous_state" is:"noted,PreviousState"`
 	}
 
-	// SnapshotAnswer is a backup, as a stream: it can be larger than memory.
+	// SnapshotAnswer is a backup. It is streamed because it can be larger than memory.
 	SnapshotAnswer struct {
 		Content func(io.Writer) error `json:"-"`
 	}
 
-	// StageSnapshotRequest brings one part of a backup's state to the cluster, where nothing reads it before it is restored. Parts may come
-	// in any order, and again.
+	// StageSnapshotRequest uploads one part of a backup's state to the cluster. Staged data has no effect until it is
+	// restored. Parts may be sent in any order and more than once.
 	StageSnapshotRequest struct {
-		Stage     string                 `json:"stage" is:"required,noted,StageID"` // 32 hexadecimal digits, chosen at random
-		Part      int                    `json:"part,omitempty" is:"noted"`         // from 0
-		Data      []byte                 `json:"data" is:"required"`
-		InitToken redact.SensitiveString `json:"init_token,omitempty"` // of the node's configuration, while the cluster has no keys
-	}
-
-	// RestoreSnapshotRequest puts a staged state in the place of the cluster's. All nodes are sealed then, and open with the backup's shares.
-	RestoreSnapshotRequest struct {
-		Stage     string                   `json:"stage" is:"required,noted,StageID"`
-		Parts     int                      `json:"parts" is:"noted"`                   // how many were staged
-		Proof     []byte                   `json:"proof" is:"required"`                // the manifest and its MAC
-		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"` // a threshold of its own
-		// Restore, whatever is lost or comes back.
-		Revive bool `json:"revive,omitempty" is:"noted"`
-		// Restore if it does only what an earlier answer has listed: the list of that answer.
-		Agreed string `json:"agreed,omitempty" is:"noted,RevivedList"`
-		// Do everything but the restore, and forget what was staged.
-		Drill bool `json:"drill,omitempty" is:"noted"`
-		// The token of the node's configuration, while the cluster has no keys.
+		// the ID of the upload: 32 random hexadecimal digits chosen by the caller
+		Stage string `json:"stage" is:"required,noted,StageID"`
+		// the number of this part, starting at 0
+		Part int    `json:"part,omitempty" is:"noted"`
+		Data []byte `json:"data" is:"required"`
+		// the init token from the node's configuration, needed while the cluster is not initialized
 		InitToken redact.SensitiveString `json:"init_token,omitempty"`
 	}
 
-	// RestoreSnapshotAnswer says what was restored, or would be. If something would be lost or come back, nothing is
-	// restored until the request agrees (Agreed, Revive).
-	RestoreSnapshotAnswer struct {
-		Restored   bool      `json:"restored"`
-		ClusterID  string    `json:"cluster_id"`
-		Index      uint64    `json:"index"` // of the last change in the backup
-		At         time.Time `json:"at"`    // when that was made
-		Keys       int       `json:"keys"`
-		Unreadable int       `json:"unreadable,omitempty"` // records that do not open; their objects are not available
-		Revived    []Revived `json:"revived,omitempty"`    // at most 1,000
-		Others     int       `json:"others,omitempty"`     // how many more there are
-		List       string    `json:"list,omitempty"`       // stands for all that comes back or is lost; see agreed
+	// RestoreSnapshotRequest replaces the cluster's state with a staged backup. Afterwards all nodes are sealed and
+	// must be unsealed with the backup's key shares.
+	RestoreSnapshotRequest struct {
+		Stage string `json:"stage" is:"required,noted,StageID"`
+		// the number of parts that were staged
+		Parts int    `json:"parts" is:"noted"`
+		Proof []byte `json:"proof" is:"required"` // the backup's manifest and its MAC
+		// a threshold of the backup's key shares
+		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"`
+		// Confirm the restore regardless of the objects that it removes or brings back.
+		Revive bool `json:"revive,omitempty" is:"noted"`
+		// The list value from an earlier response. The restore proceeds only if its effects are limited to those listed
+		// in that response.
+		Agreed string `json:"agreed,omitempty" is:"noted,RevivedList"`
+		// Run every step except the restore itself, and discard the staged backup.
+		Drill bool `json:"drill,omitempty" is:"noted"`
+		// The init token from the node's configuration. It is needed while the cluster is not initialized.
+		InitToken redact.SensitiveString `json:"init_token,omitempty"`
+	}
 
-		// What the cluster has and the backup lacks; at most 1,000.
+	// RestoreSnapshotAnswer describes the result of a restore, or the result that it would have. If the restore would
+	// remove objects or bring any back, nothing is restored unless the request confirms it with Agreed or Revive.
+	RestoreSnapshotAnswer struct {
+		Restored  bool      `json:"restored"`
+		ClusterID string    `json:"cluster_id"`
+		Index     uint64    `json:"index"` // the log index of the last change in the backup
+		At        time.Time `json:"at"`    // when the last change in the backup was made
+		Keys      int       `json:"keys"`
+		// the number of records that cannot be decrypted and whose objects are unavailable
+		Unreadable int       `json:"unreadable,omitempty"`
+		Revived    []Revived `json:"revived,omitempty"` // the objects that the restore brings back, at most 1,000
+		Others     int       `json:"others,omitempty"`  // the number of revived objects that are not listed
+		// List is a token that identifies the full set of revived and lost objects. Send it as agreed to confirm the
+		// restore.
+		List string `json:"list,omitempty"`
+
+		// The objects that the cluster has and the backup lacks. At most 1,000 are listed.
 		Lost []Difference `json:"lost,omitempty"`
-		// How many more are lost.
+		// The number of lost objects that are not listed.
 		OthersLost int `json:"others_lost,omitempty"`
-		// The path of the backup in which the replaced state was saved. The shares from before the restore open it.
+		// The path of the backup file in which the replaced state was saved. The key shares from before the restore
+		// decrypt it.
 		PreviousState string `json:"previous_state,omitempty"`
-		// The node that has that file.
+		// The node that stores the backup of the replaced state.
 		PreviousStateNode string `json:"previous_state_node,omitempty"`
-		// When that node removes the file.
+		// When the backup of the replaced state is removed.
 		PreviousStateUntil *time.Time `json:"previous_state_until,omitempty"`
 	}
 
-	// Revived is something that was taken away since the backup was made and that a restore brings back.
+	// Revived is an object that was deleted or revoked after the backup was made and that a restore brings back.
 	Revived struct {
-		What string `json:"what"` // "key", "access key", ...
+		What string `json:"what"` // the kind of object, such as "key" or "access key"
 		Name string `json:"name"`
-		How  string `json:"how"` // "is enabled again", ...
+		How  string `json:"how"` // the effect of the restore on the object, such as "is enabled again"
 	}
 )
 
-// BackupAnswer says how scheduled backups are, as far as a node knows.
+// BackupAnswer reports the status of scheduled backups, as far as one node knows it.
 type BackupAnswer struct {
-	Made           *time.Time `json:"made,omitempty"` // when the newest one was; nil when there is none
-	Bytes          int64      `json:"bytes"`
-	OverdueSeconds float64    `json:"overdue_seconds"`   // for how long a newer one has been due
-	Failure        string     `json:"failure,omitempty"` // why the last attempt failed, unless a backup was made since
+	Made  *time.Time `json:"made,omitempty"` // when the newest backup was made; absent if there is none
+	Bytes int64      `json:"bytes"`
+	// the number of seconds for which the next backup has been overdue
+	OverdueSeconds float64 `json:"overdue_seconds"`
+	Failure        string  `json:"failure,omitempty"` // why the last attempt failed, unless a backup was made since
 
-	// AwaitsRelease says that the cluster was restored, and makes no backups before it is released.
+	// AwaitsRelease is true if the cluster was restored and makes no backups until it is released.
 	AwaitsRelease bool `json:"awaits_release,omitempty"`
-	// Found is how many backups a node that is not initialized has found where its own would go.
+	// Found is the number of existing backups that an uninitialized node has found in its backup store.
 	Found int `json:"found,omitempty"`
-	// VersionsUnseen says that the bucket has versions which the node cannot list, so removed backups may remain.
+	// VersionsUnseen is true if the bucket has object versions that the node cannot list, so removed backups may
+	// remain.
 	VersionsUnseen bool `json:"versions_unseen,omitempty"`
 }

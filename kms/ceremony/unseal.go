@@ -6,42 +6,49 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/redact"
 )
 
-// AutoUnseal says whether a node would unseal by itself after a restart.
+// AutoUnseal says whether a node would unseal itself after a restart.
 type AutoUnseal string
 
-// The states of a node that has a provider.
+// The states of a node that has an auto-unseal provider.
 const (
-	AutoUnsealWaiting AutoUnseal = "waiting"     // it has not heard from a leader and a majority yet
-	AutoUnsealReady   AutoUnseal = "ready"       // it would unseal by itself
-	AutoUnsealCycle   AutoUnseal = "cycle"       // two clusters unseal each other: it would only while the other one is up
-	AutoUnsealFailing AutoUnseal = "failing"     // its provider fails
-	AutoUnsealMissing AutoUnseal = "no_key"      // the cluster has no key of its provider
-	AutoUnsealShares  AutoUnseal = "shares_only" // an operator has sealed it or the cluster: only key shares unseal it
+	AutoUnsealWaiting AutoUnseal = "waiting" // the node has not yet heard from a leader and a majority
+	AutoUnsealReady   AutoUnseal = "ready"   // the node would unseal itself
+	// two clusters unseal each other, so the node can unseal only while the other cluster is up
+	AutoUnsealCycle   AutoUnseal = "cycle"
+	AutoUnsealFailing AutoUnseal = "failing" // the node's provider is failing
+	AutoUnsealMissing AutoUnseal = "no_key"  // the cluster has no key from the node's provider
+	// an operator sealed the node or the cluster, so only key shares can unseal it
+	AutoUnsealShares AutoUnseal = "shares_only"
 )
 
-// AutoUnsealStates are all of them.
+// AutoUnsealStates lists every AutoUnseal state.
 var AutoUnsealStates = []AutoUnseal{AutoUnsealWaiting, AutoUnsealReady, AutoUnsealCycle, AutoUnsealFailing, AutoUnsealMissing, AutoUnsealShares}
 
 type (
-	// AddAutoUnsealRequest has the provider of the node that is asked keep a key that unseals the cluster.
+	// AddAutoUnsealRequest tells the receiving node to protect a key that unseals the cluster with its auto-unseal
+	// provider.
 	AddAutoUnsealRequest struct {
-		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"` // a threshold of them, since whoever has the provider and a copy of the state can open everything from then on
+		// KeyShares is a threshold of the key shares. They are required because, from then on, anyone with access to
+		// the provider and a copy of the state can decrypt everything.
+		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"`
 	}
 
-	// RemoveAutoUnsealRequest takes a key of a provider away.
+	// RemoveAutoUnsealRequest removes a provider key, so that it no longer unseals the cluster.
 	RemoveAutoUnsealRequest struct {
 		Name string `json:"name" is:"required,noted,AutoUnsealKey"`
 	}
 
-	// AutoUnsealAnswer lists the keys of providers that unseal the cluster.
+	// AutoUnsealAnswer lists the provider keys that unseal the cluster.
 	AutoUnsealAnswer struct {
 		Keys []AutoUnsealKey `json:"keys"`
 	}
 
-	// AutoUnsealKey is a key of a provider that unseals.
+	// AutoUnsealKey is a provider key that unseals the cluster.
 	AutoUnsealKey struct {
 		Name      string    `json:"name"`
 		CreatedAt time.Time `json:"created_at"`
-		Void      bool      `json:"void"` // it unseals nothing until it is added again, since the state was restored or recovered
+		// Void is true if a restore or recovery has invalidated the key. The key must be added again before it can
+		// unseal.
+		Void bool `json:"void"`
 	}
 )

@@ -1,4 +1,5 @@
-// Package redact has the types of secrets inside messages. Programs know them by their names in package kms.
+// Package redact defines the types that hold secrets inside messages. Programs use these types through their names in
+// package kms.
 package redact
 
 import (
@@ -7,37 +8,37 @@ import (
 	"log/slog"
 )
 
-// Sensitive is plaintext or a secret inside a request or answer. It is base64 in JSON and redacted
-// everywhere else. What fmt never asks a value for shows it nevertheless: %w where no error is wrapped
-// (vet refuses that) and a field that is not exported.
+// Sensitive is plaintext or a secret inside a request or response. It is encoded as base64 in JSON and redacted
+// everywhere else. The content is still exposed where fmt does not call the value's methods: in an unexported struct
+// field, and with a misused %w verb, which vet reports.
 type Sensitive []byte
 
 const redacted = "[redacted]"
 
-// String implements fmt.Stringer without the content.
+// String implements fmt.Stringer and hides the content.
 func (Sensitive) String() string { return redacted }
 
-// GoString implements fmt.GoStringer without the content.
+// GoString implements fmt.GoStringer and hides the content.
 func (Sensitive) GoString() string { return redacted }
 
-// Format implements fmt.Formatter without the content: for every verb, the numeric ones too.
+// Format implements fmt.Formatter and hides the content for every verb, including numeric verbs.
 func (Sensitive) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, redacted) }
 
-// LogValue implements slog.LogValuer without the content.
+// LogValue implements slog.LogValuer and hides the content.
 func (Sensitive) LogValue() slog.Value { return slog.StringValue(redacted) }
 
-// SensitiveString is a secret that is text, such as a secret access key. It is redacted as Sensitive is;
-// %p, which vet refuses too, shows it as well.
+// SensitiveString is a textual secret, such as a secret access key. It is redacted like Sensitive, except that the %p
+// verb also exposes it. Vet reports that misuse too.
 type SensitiveString string
 
-// String implements fmt.Stringer without the content.
+// String implements fmt.Stringer and hides the content.
 func (SensitiveString) String() string { return redacted }
 
-// GoString implements fmt.GoStringer without the content.
+// GoString implements fmt.GoStringer and hides the content.
 func (SensitiveString) GoString() string { return redacted }
 
-// Format implements fmt.Formatter without the content: for every verb, the numeric ones too.
+// Format implements fmt.Formatter and hides the content for every verb, including numeric verbs.
 func (SensitiveString) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, redacted) }
 
-// LogValue implements slog.LogValuer without the content.
+// LogValue implements slog.LogValuer and hides the content.
 func (SensitiveString) LogValue() slog.Value { return slog.StringValue(redacted) }

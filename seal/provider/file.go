@@ -29,10 +29,11 @@ const (
 // onReadOnlyMount is a variable so that tests need no right to mount.
 var onReadOnlyMount = readOnlyMount
 
-// keyFile has its key in a file, which is read anew each time: it may be on a disk that comes later than the node.
+// keyFile is a Provider whose key is in a file. The file is read on every use, because its disk may be mounted after
+// the node starts.
 type keyFile struct{ path string }
 
-// WriteFile makes a file with a new key, which only its owner may read. It replaces none.
+// WriteFile creates a file with a new key, readable only by its owner. It fails if the file exists.
 func WriteFile(path string) (err error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -54,7 +55,7 @@ func WriteFile(path string) (err error) {
 	return err
 }
 
-// read returns the key. The caller wipes it.
+// read returns the key. The caller must wipe it.
 func (k keyFile) read() (secret.Bytes, error) {
 	info, err := os.Stat(k.path)
 	if err != nil {
@@ -63,8 +64,8 @@ func (k keyFile) read() (secret.Bytes, error) {
 	if !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is no file", k.path)
 	}
-	// The group may read: Kubernetes' fsGroup adds that to every secret, and systemd's credentials show it for their
-	// ACL.
+	// Group read permission is allowed. Kubernetes' fsGroup adds it to every secret, and systemd credentials show it
+	// because of their ACL.
 	if mode := info.Mode().Perm(); platform.PrivateModes && mode&0o037 != 0 {
 		remedy := "chmod 600, or 640"
 		if onReadOnlyMount(k.path) {
@@ -79,7 +80,7 @@ func (k keyFile) read() (secret.Bytes, error) {
 		return nil, err
 	}
 	defer f.Close()
-	text := make([]byte, fileSize+3) // a line end of two bytes, and one that is too much
+	text := make([]byte, fileSize+3) // room for a CRLF, plus one byte to detect a file that is too long
 	defer secret.Wipe(text)
 	n, err := io.ReadFull(f, text)
 	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, io.EOF) {
@@ -106,8 +107,8 @@ func parseFile(text []byte) (secret.Bytes, error) {
 	return key, nil
 }
 
-// nameOf tells key files apart and tells nothing of the key.
-func nameOf(key []byte) string {
+// keyName returns a name that identifies a key file without revealing anything about the key.
+func keyName(key []byte) string {
 	h := hmac.New(sha256.New, key)
 	h.Write([]byte(labelFileID))
 	return SchemeFile + hex.EncodeToString(h.Sum(nil)[:8])
@@ -124,7 +125,7 @@ func (k keyFile) Encrypt(_ context.Context, cluster string, key []byte) (string,
 	}
 	defer own.Wipe()
 	ciphertext, err := aead.Seal(nil, own, labelFile, []byte(cluster), nil, key)
-	return nameOf(own), ciphertext, err
+	return keyName(own), ciphertext, err
 }
 
 // Decrypt implements Provider.
@@ -134,7 +135,7 @@ func (k keyFile) Decrypt(_ context.Context, cluster, name string, ciphertext []b
 		return nil, err
 	}
 	defer own.Wipe()
-	if have := nameOf(own); have != name {
+	if have := keyName(own); have != name {
 		return nil, fmt.Errorf("%w: %s has the key %s, not %s", ErrOtherKey, k.path, have, name)
 	}
 	key, err := aead.Open(nil, own, labelFile, []byte(cluster), nil, ciphertext)

@@ -10,10 +10,12 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
-// golden is a key file, the configuration of a cluster that it unseals, and a record of that cluster: kind 3, id "id", revision 1.
+// golden holds a key file, the configuration of a cluster that the file unseals, and a record of that cluster (kind 3,
+// id "id", revision 1).
 type golden struct{ File, Config, Record, Plaintext string }
 
-// What was stored with a key file opens with it for ever: the file's form, what it encrypts, and how the configuration has it.
+// Data stored with a key file must stay readable forever. This pins the file's format, the data that it encrypts, and
+// its entry in the configuration.
 func TestGoldenKeyFile(t *testing.T) {
 	raw, err := os.ReadFile("testdata/file.json")
 	if err != nil {

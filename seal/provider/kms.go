@@ -14,13 +14,13 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/secret"
 )
 
-const maxAnswer = 64 << 10
+const maxResponseBytes = 64 << 10
 
-// awsKMS has its key in AWS KMS, or in what speaks like it: another cluster.
+// awsKMS is a Provider whose key is in AWS KMS or in a compatible service, such as another Lockstep cluster.
 type awsKMS struct {
 	*awsenv.KMS
-	key    string // as the address has it
-	region string // that is asked
+	key    string // the key as given in the provider's address
+	region string // the region that receives the requests
 	env    awsenv.Env
 }
 
@@ -29,26 +29,27 @@ func newKMS(key string, env awsenv.Env) (*awsKMS, error) {
 	if parts := strings.Split(key, ":"); len(parts) == 6 && parts[0] == "arn" {
 		region = parts[3]
 	}
-	service, err := env.KMS(region, maxAnswer)
+	service, err := env.KMS(region, maxResponseBytes)
 	if err != nil {
 		return nil, err
 	}
 	return &awsKMS{KMS: service, key: key, region: region, env: env}, nil
 }
 
-// contextOf is the encryption context: a ciphertext of one cluster opens for no other, and a policy or an audit trail there can name it.
-func contextOf(cluster string) map[string]string {
+// encryptionContext returns the encryption context for a cluster. It binds a ciphertext to that cluster, and lets the
+// KMS's policies and audit trail refer to the cluster.
+func encryptionContext(cluster string) map[string]string {
 	return map[string]string{"lockstep:cluster": cluster, "lockstep:purpose": "auto-unseal"}
 }
 
 type (
-	message struct {
+	kmsRequest struct {
 		KeyID             string `json:"KeyId"`
 		Plaintext         []byte `json:",omitempty"`
 		CiphertextBlob    []byte `json:",omitempty"`
 		EncryptionContext map[string]string
 	}
-	answer struct {
+	kmsResponse struct {
 		KeyID          string `json:"KeyId"`
 		Plaintext      []byte
 		CiphertextBlob []byte
@@ -57,8 +58,9 @@ type (
 
 // Encrypt implements Provider.
 func (k *awsKMS) Encrypt(ctx context.Context, cluster string, key []byte) (string, []byte, error) {
-	var a answer
-	err := k.Call(ctx, "Encrypt", &message{KeyID: k.key, Plaintext: key, EncryptionContext: contextOf(cluster)}, &a)
+	var a kmsResponse
+	err := k.Call(ctx, "Encrypt",
+		&kmsRequest{KeyID: k.key, Plaintext: key, EncryptionContext: encryptionContext(cluster)}, &a)
 	if err != nil {
 		return "", nil, err
 	}
@@ -70,18 +72,19 @@ func (k *awsKMS) Encrypt(ctx context.Context, cluster string, key []byte) (strin
 
 // Decrypt implements Provider.
 func (k *awsKMS) Decrypt(ctx context.Context, cluster, name string, ciphertext []byte) (secret.Bytes, error) {
-	var a answer
-	err := k.Call(ctx, "Decrypt", &message{KeyID: k.here(name), CiphertextBlob: ciphertext,
-		EncryptionContext: contextOf(cluster)}, &a)
+	var a kmsResponse
+	err := k.Call(ctx, "Decrypt", &kmsRequest{KeyID: k.localARN(name), CiphertextBlob: ciphertext,
+		EncryptionContext: encryptionContext(cluster)}, &a)
 	if err != nil {
 		return nil, err
 	}
 	return a.Plaintext, nil
 }
 
-// here returns the ARN of a stored key name, as the region that is asked knows it. The replicas of a multi-Region key
-// decrypt each other's ciphertexts, and their ARNs differ in the region alone; each region accepts only its own.
-func (k *awsKMS) here(name string) string {
+// localARN converts a stored key name to the ARN that is valid in the configured region. The replica keys of a
+// multi-Region key decrypt each other's ciphertexts and their ARNs differ only in the region, but each region accepts
+// only its own ARN.
+func (k *awsKMS) localARN(name string) string {
 	parts := strings.Split(strings.TrimPrefix(name, SchemeKMS), ":")
 	if len(parts) == 6 && parts[0] == "arn" && strings.HasPrefix(parts[5], "key/mrk-") {
 		parts[3] = k.region
@@ -89,10 +92,11 @@ func (k *awsKMS) here(name string) string {
 	return strings.Join(parts, ":")
 }
 
-// maxClusters is how many clusters are looked at, one behind the other.
+// maxClusters limits the length of a chain of clusters that unseal each other.
 const maxClusters = 8
 
-// Clusters implements Provider. What is no cluster does not say so in these words.
+// Clusters implements Provider. It returns nil if the service is not a Lockstep cluster, which has no such health
+// response.
 func (k *awsKMS) Clusters(ctx context.Context) []string {
 	if k.env.Endpoint("KMS") == "" {
 		return nil
@@ -109,7 +113,7 @@ func (k *awsKMS) Clusters(ctx context.Context) []string {
 	var health struct {
 		Clusters []string `json:"unseal_clusters"`
 	}
-	if json.NewDecoder(io.LimitReader(got.Body, maxAnswer)).Decode(&health) != nil {
+	if json.NewDecoder(io.LimitReader(got.Body, maxResponseBytes)).Decode(&health) != nil {
 		return nil
 	}
 	all := health.Clusters[:min(len(health.Clusters), maxClusters)]

@@ -2,5 +2,5 @@
 
 package provider
 
-// readOnlyMount is false where Kubernetes and systemd mount no secrets.
+// readOnlyMount returns false on systems other than Linux, where Kubernetes and systemd do not mount secrets.
 func readOnlyMount(string) bool { return false }

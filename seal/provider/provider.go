@@ -1,9 +1,9 @@
-// Package provider encrypts the keys by which a cluster unseals itself, without people: with a key in a file, in a TPM, in AWS KMS, or in a
-// service with the same API.
+// Package provider encrypts the keys with which a cluster unseals itself automatically. The provider's own key can be
+// in a file, a TPM, AWS KMS, or a service with the same API.
 //
-// A provider gets a key that wraps the root key, never the root key itself: without the cluster's seal configuration it opens nothing. The
-// package promises that a ciphertext of one cluster is refused for another. No error has a key or a credential in it, nor more of an answer
-// than its code and message.
+// A provider sees only a key that wraps the root key, never the root key itself, so it can decrypt nothing without the
+// cluster's seal configuration. A ciphertext made for one cluster is rejected for any other cluster. Errors never
+// contain a key or a credential, and quote only the code and message of a response.
 package provider
 
 import (
@@ -16,20 +16,22 @@ import (
 	"github.com/lockstep-kms/lockstep/seal/tpm"
 )
 
-// Provider is where such a key is encrypted and decrypted. It is safe for concurrent use.
+// Provider encrypts and decrypts a cluster's wrapping key. It is safe for concurrent use.
 type Provider interface {
-	// Encrypt encrypts a key for a cluster, and names the provider's key that does, from its scheme on.
+	// Encrypt encrypts a key for a cluster. It also returns the name of the provider key that it used, which starts
+	// with the scheme.
 	Encrypt(ctx context.Context, cluster string, key []byte) (name string, ciphertext []byte, err error)
-	// Decrypt returns what Encrypt was given. The caller wipes it.
+	// Decrypt returns the key that was passed to Encrypt. The caller must wipe it.
 	Decrypt(ctx context.Context, cluster, name string, ciphertext []byte) (secret.Bytes, error)
-	// Clusters returns the ids of the clusters that have to be up for that, as the nearest one says; none when no cluster has the key.
+	// Clusters returns the IDs of the Lockstep clusters that must be up for Decrypt to work, as reported by the nearest
+	// of them. It returns nil if the provider's key is not in a cluster.
 	Clusters(ctx context.Context) []string
 }
 
-// ErrOtherKey says that the provider does not have the key that was named, but another one.
+// ErrOtherKey means that the provider's key is not the key that was named.
 var ErrOtherKey = errors.New("the provider has another key")
 
-// The schemes of addresses and of names of keys.
+// The schemes of provider addresses and key names.
 const (
 	SchemeFile = "file:"
 	SchemeKMS  = "aws-kms:"
@@ -39,14 +41,14 @@ const (
 
 const keySize = 32
 
-// Node is what providers need of the node that they unseal.
+// Node describes the node that a provider unseals.
 type Node struct {
 	Name  string
 	Env   awsenv.Env             // says how to reach a KMS
 	Peers func(tpm.Key) Provider // returns the provider that asks the other nodes
 }
 
-// New returns the provider at an address: file:PATH, aws-kms:KEY, tpm:DEVICE or peer:DEVICE.
+// New returns the provider for an address: file:PATH, aws-kms:KEY, tpm:DEVICE or peer:DEVICE.
 func New(at string, node Node) (Provider, error) {
 	scheme, rest, err := Parse(at)
 	switch scheme {
@@ -55,14 +57,14 @@ func New(at string, node Node) (Provider, error) {
 	case SchemeKMS:
 		return newKMS(rest, node.Env)
 	case SchemeTPM:
-		return inTPM{SchemeTPM + node.Name, tpm.At(rest)}, nil
+		return tpmProvider{SchemeTPM + node.Name, tpm.At(rest)}, nil
 	case SchemePeer:
 		return node.Peers(tpm.At(rest)), nil
 	}
 	return nil, err
 }
 
-// Parse splits the address of a provider.
+// Parse splits a provider address into its scheme and the remainder.
 func Parse(at string) (scheme, rest string, err error) {
 	for _, scheme := range []string{SchemeFile, SchemeKMS, SchemeTPM, SchemePeer} {
 		if rest, ok := strings.CutPrefix(at, scheme); ok && rest != "" {
@@ -72,8 +74,8 @@ func Parse(at string) (scheme, rest string, err error) {
 	return "", "", errors.New("a provider is aws-kms:KEY, tpm:DEVICE, peer:DEVICE or file:PATH, such as aws-kms:alias/lockstep or tpm:/dev/tpmrm0")
 }
 
-// Knows reports whether a provider's address and the name of a key are of one scheme.
-func Knows(at, name string) bool {
+// SameScheme reports whether a provider address and a key name have the same scheme.
+func SameScheme(at, name string) bool {
 	scheme, _, _ := strings.Cut(at, ":")
 	return strings.HasPrefix(name, scheme+":")
 }

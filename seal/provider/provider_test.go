@@ -17,14 +17,14 @@ import (
 	"github.com/lockstep-kms/lockstep/seal/tpm/tpmtest"
 )
 
-func none(string) string { return "" }
+func emptyEnv(string) string { return "" }
 
 func TestAddresses(t *testing.T) {
 	for at, good := range map[string]bool{
 		"file:/etc/k": true, "aws-kms:alias/k": true, "aws-kms:arn:aws:kms:eu-west-1:111122223333:key/x": true,
 		"": false, "tpm:/dev/tpmrm0": true, "tpm:": false, "peer:": false, "file:": false, "aws-kms:": false, "/etc/k": false, "kms:k": false,
 	} {
-		if _, err := newWith(at, none); (err == nil) != good {
+		if _, err := newWith(at, emptyEnv); (err == nil) != good {
 			t.Errorf("%q: %v", at, err)
 		}
 	}
@@ -42,13 +42,13 @@ func TestAddresses(t *testing.T) {
 	}
 	for key, endpoint := range map[string]string{"k": "https://kms.us-east-1.amazonaws.com", "arn:aws:kms:eu-west-1:111122223333:key/x": "https://kms.eu-west-1.amazonaws.com",
 		"arn:aws-cn:kms:cn-north-1:111122223333:key/x": "https://kms.cn-north-1.amazonaws.com.cn"} {
-		if k, err := newKMS(key, none); err != nil || k.Endpoint != endpoint {
+		if k, err := newKMS(key, emptyEnv); err != nil || k.Endpoint != endpoint {
 			t.Errorf("%s is asked at %s, %v", key, k.Endpoint, err)
 		}
 	}
 }
 
-// barrier is a cluster's keys and configuration.
+// barrier returns the configuration and keys of a new cluster.
 func barrier(t *testing.T) (seal.Config, *seal.Barrier) {
 	t.Helper()
 	c, _, b, err := seal.Initialize(seal.Params{Shares: 3, Threshold: 2, AllowUnlocked: true})
@@ -59,8 +59,8 @@ func barrier(t *testing.T) (seal.Config, *seal.Barrier) {
 	return c, b
 }
 
-// opens has a provider keep a key and open the cluster with it.
-func opens(t *testing.T, p Provider) {
+// checkUnseals wraps a key with the provider and checks that it unseals the cluster.
+func checkUnseals(t *testing.T, p Provider) {
 	t.Helper()
 	c, b := barrier(t)
 	w, err := Wrap(t.Context(), p, b, c)
@@ -93,11 +93,11 @@ func TestKeyFile(t *testing.T) {
 	if err := WriteFile(path); err == nil {
 		t.Error("a key file was replaced")
 	}
-	p, err := newWith("file:"+path, none)
+	p, err := newWith("file:"+path, emptyEnv)
 	if err != nil {
 		t.Fatal(err)
 	}
-	opens(t, p)
+	checkUnseals(t, p)
 	if info, err := os.Stat(path); err != nil || platform.PrivateModes && info.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v", info.Mode(), err)
 	}
@@ -115,11 +115,12 @@ func TestKeyFile(t *testing.T) {
 		}
 	}
 	if platform.PrivateModes {
-		for _, mode := range []os.FileMode{0o400, 0o440, 0o640} { // as systemd and Kubernetes hand files over
+		// modes that systemd and Kubernetes give to such files
+		for _, mode := range []os.FileMode{0o400, 0o440, 0o640} {
 			if err := os.Chmod(path, mode); err != nil {
 				t.Fatal(err)
 			}
-			opens(t, p)
+			checkUnseals(t, p)
 		}
 		for _, mode := range []os.FileMode{0o644, 0o604, 0o660, 0o620} {
 			if err := os.Chmod(path, mode); err != nil {
@@ -163,7 +164,8 @@ func FuzzKeyFile(f *testing.F) {
 	})
 }
 
-// fakeKMS speaks like AWS KMS: its ciphertext is the request. answer, when it is set, answers instead.
+// fakeKMS starts a fake AWS KMS that returns the request as the ciphertext. If answer is set, it handles the requests
+// instead.
 func fakeKMS(t *testing.T, answer http.HandlerFunc) (awsVariables func(string) string) {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
@@ -172,7 +174,7 @@ func fakeKMS(t *testing.T, answer http.HandlerFunc) (awsVariables func(string) s
 			return
 		}
 		body, _ := io.ReadAll(q.Body)
-		var m message
+		var m kmsRequest
 		if err := json.Unmarshal(body, &m); err != nil || m.EncryptionContext["lockstep:purpose"] != "auto-unseal" || !strings.Contains(q.Header.Get("Authorization"), "/us-east-1/kms/aws4_request") {
 			t.Errorf("%s %v: %s", q.Header.Get("X-Amz-Target"), q.Header, body)
 		}
@@ -180,7 +182,7 @@ func fakeKMS(t *testing.T, answer http.HandlerFunc) (awsVariables func(string) s
 		if q.Header.Get("X-Amz-Target") == "TrentService.Encrypt" {
 			out["CiphertextBlob"] = body
 		} else {
-			var was message
+			var was kmsRequest
 			if json.Unmarshal(m.CiphertextBlob, &was) != nil || was.EncryptionContext["lockstep:cluster"] != m.EncryptionContext["lockstep:cluster"] {
 				w.WriteHeader(http.StatusBadRequest)
 				io.WriteString(w, `{"__type":"com.amazonaws.kms#InvalidCiphertextException","message":""}`)
@@ -201,10 +203,11 @@ func TestKMS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	opens(t, p)
+	checkUnseals(t, p)
 }
 
-// A key that was added in one region is asked for by its replica's ARN in another, however the address names it.
+// A key that was added in one region is requested in another region by the ARN of its replica key, however the address
+// names it.
 func TestKMSReplicaOfAMultiRegionKey(t *testing.T) {
 	const east, west = "arn:aws:kms:us-east-1:111122223333:", "arn:aws:kms:eu-west-1:111122223333:"
 	for _, tt := range []struct{ address, region, stored, sent string }{
@@ -214,9 +217,9 @@ func TestKMSReplicaOfAMultiRegionKey(t *testing.T) {
 		{"alias/unseal", "eu-west-1", east + "key/12", east + "key/12"},
 	} {
 		env := fakeKMS(t, func(w http.ResponseWriter, q *http.Request) {
-			var m message
+			var m kmsRequest
 			json.NewDecoder(q.Body).Decode(&m)
-			json.NewEncoder(w).Encode(answer{Plaintext: []byte(m.KeyID)})
+			json.NewEncoder(w).Encode(kmsResponse{Plaintext: []byte(m.KeyID)})
 		})
 		p, err := newWith(SchemeKMS+tt.address, func(name string) string {
 			if name == "AWS_REGION" {
@@ -233,7 +236,8 @@ func TestKMSReplicaOfAMultiRegionKey(t *testing.T) {
 	}
 }
 
-// What a provider says wrongly is an error that names it, in its own words, without secrets and without more of them than fits a line.
+// A bad response from a provider becomes an error that names the provider and quotes it, without secrets and cut to one
+// line.
 func TestKMSRefusals(t *testing.T) {
 	elsewhere := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a redirect was followed") }))
 	defer elsewhere.Close()
@@ -245,10 +249,12 @@ func TestKMSRefusals(t *testing.T) {
 			w.WriteHeader(http.StatusBadRequest)
 			io.WriteString(w, `{"__type":"AccessDeniedException","message":"no\nright"}`)
 		}, "AccessDeniedException: no?right"},
-		"no service":  {http.NotFound, "404 Not Found"},
-		"no JSON":     {func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<html>") }, "not one of AWS KMS"},
-		"nothing":     {func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "{}") }, "no key or no ciphertext"},
-		"without end": {func(w http.ResponseWriter, _ *http.Request) { w.Write(bytes.Repeat([]byte(" "), 2*maxAnswer)) }, "too long"},
+		"no service": {http.NotFound, "404 Not Found"},
+		"no JSON":    {func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<html>") }, "not one of AWS KMS"},
+		"nothing":    {func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "{}") }, "no key or no ciphertext"},
+		"without end": {func(w http.ResponseWriter, _ *http.Request) {
+			w.Write(bytes.Repeat([]byte(" "), 2*maxResponseBytes))
+		}, "too long"},
 		"a redirect": {func(w http.ResponseWriter, q *http.Request) {
 			http.Redirect(w, q, elsewhere.URL, http.StatusTemporaryRedirect)
 		}, "307"},
@@ -265,7 +271,7 @@ func TestKMSRefusals(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	p, err := newWith("aws-kms:k", none)
+	p, err := newWith("aws-kms:k", emptyEnv)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -274,7 +280,7 @@ func TestKMSRefusals(t *testing.T) {
 	}
 }
 
-// Another cluster says which ones have to be up; what is none says nothing that counts.
+// Another cluster reports which clusters must be up for it to unseal. An invalid response is ignored.
 func TestClusters(t *testing.T) {
 	for body, want := range map[string]int{
 		`{"unseal_clusters":["00ff","0a"]}`: 2,
@@ -301,7 +307,7 @@ func TestClusters(t *testing.T) {
 func newWith(at string, env func(string) string) (Provider, error) { return New(at, Node{Env: env}) }
 
 func TestTPM(t *testing.T) {
-	p := inTPM{"tpm:a", tpmtest.NewSoft(t)}
+	p := tpmProvider{"tpm:a", tpmtest.NewSoft(t)}
 	name, ciphertext, err := p.Encrypt(t.Context(), "one", []byte("key"))
 	if err != nil {
 		t.Fatal(err)
@@ -312,7 +318,7 @@ func TestTPM(t *testing.T) {
 	if _, err := p.Decrypt(t.Context(), "two", name, ciphertext); err == nil {
 		t.Error("it opens for another cluster")
 	}
-	for _, other := range []inTPM{{"tpm:b", p.key}, {"tpm:a", tpmtest.NewSoft(t)}} {
+	for _, other := range []tpmProvider{{"tpm:b", p.key}, {"tpm:a", tpmtest.NewSoft(t)}} {
 		if _, err := other.Decrypt(t.Context(), "one", name, ciphertext); !errors.Is(err, ErrOtherKey) {
 			t.Errorf("%s: %v", other.name, err)
 		}

@@ -10,17 +10,18 @@ import (
 
 const labelTPM = "lockstep/seal/tpm/1 " // followed by the cluster's id
 
-// inTPM has its key in the TPM of one node. The key is named after the node, so that of a new mainboard takes the place of the old one.
-type inTPM struct {
+// tpmProvider is a Provider whose key is in one node's TPM. The key is named after the node, so the key of a
+// replacement mainboard replaces the old key.
+type tpmProvider struct {
 	name string
 	key  tpm.Key
 }
 
 // Clusters implements Provider.
-func (inTPM) Clusters(context.Context) []string { return nil }
+func (tpmProvider) Clusters(context.Context) []string { return nil }
 
 // Encrypt implements Provider.
-func (t inTPM) Encrypt(ctx context.Context, cluster string, key []byte) (string, []byte, error) {
+func (t tpmProvider) Encrypt(ctx context.Context, cluster string, key []byte) (string, []byte, error) {
 	public, err := t.key.Public(ctx)
 	if err != nil {
 		return "", nil, err
@@ -30,7 +31,7 @@ func (t inTPM) Encrypt(ctx context.Context, cluster string, key []byte) (string,
 }
 
 // Decrypt implements Provider.
-func (t inTPM) Decrypt(ctx context.Context, cluster, name string, ciphertext []byte) (secret.Bytes, error) {
+func (t tpmProvider) Decrypt(ctx context.Context, cluster, name string, ciphertext []byte) (secret.Bytes, error) {
 	if name != t.name {
 		return nil, ErrOtherKey
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
-// Wrap has a provider keep a new key, which wraps the root key of b: c is its configuration. What the provider made of the key is read back first.
+// Wrap generates a wrapping key, encrypts it with provider p, and wraps b's root key under it. The configuration c must
+// belong to b. Wrap first verifies that the provider can decrypt the wrapping key again.
 func Wrap(ctx context.Context, p Provider, b *seal.Barrier, c seal.Config) (w seal.Wrapper, err error) {
 	key := make([]byte, keySize)
 	defer secret.Wipe(key)
@@ -31,7 +32,7 @@ func Wrap(ctx context.Context, p Provider, b *seal.Barrier, c seal.Config) (w se
 	return w, err
 }
 
-// Open opens a configuration by one of its wrappers. The caller owns the Barrier.
+// Open decrypts a configuration's keys through one of its wrappers. The caller owns the Barrier.
 func Open(ctx context.Context, p Provider, c seal.Config, w seal.Wrapper, allowUnlocked bool) (*seal.Barrier, error) {
 	key, err := p.Decrypt(ctx, hex.EncodeToString(c.ClusterID[:]), w.Name, w.Key)
 	if err != nil {

@@ -1,7 +1,7 @@
-// Package recipient encrypts key shares to their holders, with age (https://age-encryption.org).
+// Package recipient encrypts key shares to their holders with age (https://age-encryption.org).
 //
-// It promises that a share opens with the holder's private key alone, with the age command or any program of that format. It does not
-// promise that the public key is the holder's: whoever names the recipients has to know that.
+// A holder needs only their private key and any age-compatible program to decrypt a share. The package cannot verify
+// that a public key belongs to the intended holder; that is up to the operator who names the recipients.
 package recipient
 
 import (
@@ -21,10 +21,11 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// maxKeys bounds the public keys of one recipient.
+// maxKeys is the maximum number of public keys for one recipient.
 const maxKeys = 16
 
-// Recipient is whom one share is encrypted to. Each of its keys opens the share. It is immutable.
+// Recipient is the holder to whom one share is encrypted. Any of the recipient's keys can decrypt the share. A
+// Recipient is immutable.
 type Recipient struct {
 	Name string // the names of its keys, joined by " or "
 	to   []age.Recipient
@@ -32,20 +33,22 @@ type Recipient struct {
 
 // key is one public key.
 type key struct {
-	name string // the key; of a post-quantum one, which is long, its SHA-256; of SSH type, fingerprint and comment
-	id   string // type and public key alone, by which two are the same
+	// name is the display name: the key itself, the SHA-256 of a long post-quantum key, or the type, fingerprint and
+	// comment of an SSH key.
+	name string
+	id   string // type and public key only, for detecting duplicates
 	to   age.Recipient
 }
 
-// Parse reads the public keys of holders, each of whom gets one share and may have several keys, as Lines reads them:
-// of age (age1..., and age1pq1... for post-quantum ones), or of SSH (ssh-ed25519 and ssh-rsa). The error is
-// CodeValidation, or CodeUnsupported where only FIPS 140-3 algorithms are allowed.
+// Parse parses one text per holder, in the format that Lines accepts. Each holder gets one share and may have several
+// public keys: age keys (age1..., or age1pq1... for post-quantum keys) or SSH keys (ssh-ed25519 and ssh-rsa). The error
+// is CodeValidation, or CodeUnsupported if only FIPS 140-3 algorithms are allowed.
 func Parse(texts []string) ([]Recipient, error) {
-	if len(texts) > 0 && fips140.Enforced() { // some calls below would fail, others never return
+	if len(texts) > 0 && fips140.Enforced() { // Some calls below would fail, and others would never return.
 		return nil, kms.Errorf(kms.CodeUnsupported, "Shares are not encrypted to recipients under GODEBUG=fips140=only; leave recipients out.")
 	}
 	all := make([]Recipient, len(texts))
-	holders := map[string]int{} // numbers of recipients, by key
+	holders := map[string]int{} // recipient number by key ID
 	for i, text := range texts {
 		keys, err := parseKeys(text)
 		if err != nil {
@@ -68,15 +71,16 @@ func Parse(texts []string) ([]Recipient, error) {
 	return all, nil
 }
 
-const wanted = "public key of age (age1...) or SSH (ssh-ed25519, ssh-rsa of 2048 bits or more)"
+const expectedKeyTypes = "public key of age (age1...) or SSH (ssh-ed25519, ssh-rsa of 2048 bits or more)"
 
-// keyStart finds where a key begins, also inside a line: files without a final newline run together, and the second
-// key would pass for a part of the first one's comment.
+// keyStart matches the start of a key, even in the middle of a line. Concatenated files that lack a final newline run
+// together, and the second key would otherwise be read as part of the first key's comment.
 var keyStart = regexp.MustCompile(
 	`(?:sk-)?(?:ssh|ecdsa)-(?:ed25519|rsa|dss|sha2)[-@.a-z0-9]*[ \t]+AAAA|age1[a-z0-9]{58,}`)
 
-// Lines returns the keys in a text, which has one on each line; blank lines and those that begin with # are skipped.
-// The error continues a sentence about the text and never quotes it, since it may hold a private key.
+// Lines returns the keys in text, which has one key per line. Blank lines and lines that start with # are skipped. The
+// error message is a predicate that completes a sentence about the text. It never quotes the text, which may hold a
+// private key.
 func Lines(text string) ([]string, error) {
 	if strings.Contains(text, "AGE-SECRET-KEY-") || strings.Contains(text, "PRIVATE KEY") {
 		return nil, errors.New("holds a private key; give the public one (the .pub file, or what 'age-keygen -y' " +
@@ -107,12 +111,12 @@ func Lines(text string) ([]string, error) {
 	return keys, nil
 }
 
-// notAKey is the error for the entry of a text at an index.
+// notAKey returns the error for an entry, at the given index, that is not a public key.
 func notAKey(index int) error {
 	if index == 0 {
-		return errors.New("is no " + wanted)
+		return errors.New("is no " + expectedKeyTypes)
 	}
-	return fmt.Errorf("has after key %d something that is no %s", index, wanted)
+	return fmt.Errorf("has after key %d something that is no %s", index, expectedKeyTypes)
 }
 
 func parseKeys(text string) ([]key, error) {
@@ -125,7 +129,8 @@ func parseKeys(text string) ([]key, error) {
 		if keys[i], err = parseKey(line); err != nil {
 			return nil, notAKey(i)
 		}
-		if postQuantum(line) != postQuantum(lines[0]) { // age refuses that, since the weaker key would decide
+		// age rejects such a mix, because the weaker key would determine the security.
+		if postQuantum(line) != postQuantum(lines[0]) {
 			return nil, errors.New("has post-quantum keys and others, which cannot protect the same share")
 		}
 	}
@@ -152,10 +157,10 @@ func parseKey(line string) (key, error) {
 	if comment != "" {
 		name += " " + kms.Printable(comment)
 	}
-	return key{name, string(public.Marshal()), to}, err // which begins with the type
+	return key{name, string(public.Marshal()), to}, err // The marshalled key starts with its type.
 }
 
-// Encrypt returns a share as a file of age in its text form.
+// Encrypt encrypts a share to r and returns it as an ASCII-armored age file.
 func (r Recipient) Encrypt(share []byte) (string, error) {
 	var file bytes.Buffer
 	text := armor.NewWriter(&file)

@@ -21,7 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// sshKey returns a public key as a line of authorized_keys, and who it belongs to.
+// sshKey returns the public key as a line of authorized_keys, and the matching identity.
 func sshKey(t *testing.T, private any, comment string) (string, age.Identity) {
 	t.Helper()
 	block, err := ssh.MarshalPrivateKey(private, comment)
@@ -39,7 +39,7 @@ func sshKey(t *testing.T, private any, comment string) (string, age.Identity) {
 	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(signer.PublicKey()))) + " " + comment, id
 }
 
-// Each holder opens his own share, whatever kind of key he has, and nobody else's.
+// Each holder can decrypt their own share, with any kind of key, and no other share.
 func TestEncrypt(t *testing.T) {
 	x, err := age.GenerateX25519Identity()
 	if err != nil {
@@ -125,7 +125,7 @@ func TestParseRefuses(t *testing.T) {
 	}
 }
 
-// Under fips140=only some calls of age never return: they are not made.
+// Under fips140=only some calls of age never return, so they must not be made.
 func TestFIPSOnly(t *testing.T) {
 	if os.Getenv("GODEBUG") != "fips140=only" {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestFIPSOnly$")

@@ -50,7 +50,7 @@ func TestEachKeyOfARecipientOpensTheShare(t *testing.T) {
 	}
 }
 
-// A key that cannot open the share is never skipped.
+// A key that could not decrypt the share is an error and is never skipped.
 func TestSeveralKeysAreRefused(t *testing.T) {
 	a, _ := newSSHKey(t, "ann")
 	b, _ := newSSHKey(t, "ben")

@@ -21,26 +21,27 @@ import (
 
 const (
 	coordinateSize = 32
-	socketTimeout  = time.Minute // for all commands of one use; a device has the time-outs of its driver
+	socketTimeout  = time.Minute // deadline for all commands of one call; a device uses its driver's timeouts
 )
 
-// template describes the key. A TPM derives a primary key from its owner seed and the template, so the key is the same at every use and
-// needs no storage. The template is a stored format: any change gives another key.
+// template returns the template of the key. A TPM derives a primary key from its owner seed and the template, so the
+// key is the same every time and needs no storage. The template must never change, because any change yields a
+// different key.
 func template() tpm2.TPMTPublic {
 	return tpm2.TPMTPublic{
 		Type:    tpm2.TPMAlgECC,
 		NameAlg: tpm2.TPMAlgSHA256,
 		ObjectAttributes: tpm2.TPMAObject{FixedTPM: true, FixedParent: true, SensitiveDataOrigin: true, UserWithAuth: true, Decrypt: true,
-			NoDA: true}, // power cuts count as failed tries, and would lock the key in the end
+			NoDA: true}, // Power cuts count as failed attempts and would eventually lock the key.
 		Parameters: tpm2.NewTPMUPublicParms(tpm2.TPMAlgECC, &tpm2.TPMSECCParms{CurveID: tpm2.TPMECCNistP256}),
 		Unique:     tpm2.NewTPMUPublicID(tpm2.TPMAlgECC, &tpm2.TPMSECCPoint{X: tpm2.TPM2BECCParameter{Buffer: []byte("lockstep/seal/tpm/1")}}),
 	}
 }
 
-// Device is the Key in a TPM. It is safe for concurrent use.
+// Device is a Key that is held in a TPM. It is safe for concurrent use.
 type Device struct {
 	path string
-	busy chan struct{} // capacity 1: a TPM that hangs holds one goroutine, however often it is asked
+	busy chan struct{} // capacity 1, so that a hung TPM blocks at most one goroutine
 }
 
 // At returns the TPM at a path: a device such as /dev/tpmrm0, or the Unix socket of an emulator. The path is opened at each use.
@@ -48,7 +49,7 @@ func At(path string) *Device { return &Device{path: path, busy: make(chan struct
 
 // Public implements Key.
 func (d *Device) Public(ctx context.Context) (*ecdh.PublicKey, error) {
-	point, err := d.use(ctx, func(k loaded) ([]byte, error) { return k.public.Bytes(), nil })
+	point, err := d.use(ctx, func(k loadedKey) ([]byte, error) { return k.public.Bytes(), nil })
 	if err != nil {
 		return nil, err
 	}
@@ -57,8 +58,9 @@ func (d *Device) Public(ctx context.Context) (*ecdh.PublicKey, error) {
 
 // ECDH implements Key.
 func (d *Device) ECDH(ctx context.Context, own, remote *ecdh.PublicKey) ([]byte, error) {
-	return d.use(ctx, func(k loaded) ([]byte, error) {
-		// The session's salt is encrypted to this key. So a device on the bus that shows its own key must be refused first.
+	return d.use(ctx, func(k loadedKey) ([]byte, error) {
+		// The session's salt is encrypted to this key, so first reject a key that a device on the bus may have
+		// substituted.
 		if !k.public.Equal(own) {
 			return nil, ErrOtherKey
 		}
@@ -85,8 +87,8 @@ func (d *Device) ECDH(ctx context.Context, own, remote *ecdh.PublicKey) ([]byte,
 	})
 }
 
-// loaded is the key while a TPM holds it.
-type loaded struct {
+// loadedKey is the key while it is loaded in a TPM.
+type loadedKey struct {
 	tpm    transport.TPM
 	handle tpm2.TPMHandle
 	name   tpm2.TPM2BName
@@ -94,8 +96,9 @@ type loaded struct {
 	public *ecdh.PublicKey
 }
 
-// use runs f with the key, and waits for it until ctx ends: a command cannot be interrupted.
-func (d *Device) use(ctx context.Context, f func(loaded) ([]byte, error)) ([]byte, error) {
+// use runs f with the loaded key in a separate goroutine. A TPM command cannot be interrupted, so if ctx ends, use only
+// stops waiting.
+func (d *Device) use(ctx context.Context, f func(loadedKey) ([]byte, error)) ([]byte, error) {
 	type result struct {
 		out []byte
 		err error
@@ -125,7 +128,7 @@ func (d *Device) use(ctx context.Context, f func(loaded) ([]byte, error)) ([]byt
 	}
 }
 
-func (d *Device) run(f func(loaded) ([]byte, error)) (out []byte, err error) {
+func (d *Device) run(f func(loadedKey) ([]byte, error)) (out []byte, err error) {
 	if fips140.Enforced() {
 		return nil, errors.New("its encrypted sessions use AES-CFB, which GODEBUG=fips140=only forbids; use fips140=on")
 	}
@@ -137,9 +140,9 @@ func (d *Device) run(f func(loaded) ([]byte, error)) (out []byte, err error) {
 	return withKey(transport.FromReadWriter(conn), f)
 }
 
-func withKey(t transport.TPM, f func(loaded) ([]byte, error)) (out []byte, err error) {
+func withKey(t transport.TPM, f func(loadedKey) ([]byte, error)) (out []byte, err error) {
 	defer func() {
-		if recover() != nil { // the library trusts lengths and algorithms in answers
+		if recover() != nil { // The library trusts the lengths and algorithms in responses, and may panic.
 			out, err = nil, errors.New("its answer cannot be read")
 		}
 	}()
@@ -147,8 +150,8 @@ func withKey(t transport.TPM, f func(loaded) ([]byte, error)) (out []byte, err e
 	if err != nil {
 		return nil, err
 	}
-	defer tpm2.FlushContext{FlushHandle: made.ObjectHandle}.Execute(t) // a TPM has room for as few as three keys
-	k := loaded{tpm: t, handle: made.ObjectHandle, name: made.Name}
+	defer tpm2.FlushContext{FlushHandle: made.ObjectHandle}.Execute(t) // A TPM may have room for only three keys.
+	k := loadedKey{tpm: t, handle: made.ObjectHandle, name: made.Name}
 	if k.area, err = made.OutPublic.Contents(); err != nil {
 		return nil, err
 	}
@@ -162,12 +165,13 @@ func withKey(t transport.TPM, f func(loaded) ([]byte, error)) (out []byte, err e
 	return f(k)
 }
 
-// padded returns a copy of a coordinate with the leading zeros that a TPM may leave out.
+// padded returns a copy of a coordinate, restoring any leading zeros that the TPM omitted.
 func padded(c tpm2.TPM2BECCParameter) []byte {
 	return slices.Concat(make([]byte, max(0, coordinateSize-len(c.Buffer))), c.Buffer)
 }
 
-// open refuses files and disks: a mistyped path must not have commands written over its data.
+// open opens a TPM device or socket. It rejects regular files and disks, so that a mistyped path cannot overwrite data
+// with TPM commands.
 func open(path string) (io.ReadWriteCloser, error) {
 	info, err := os.Stat(path)
 	switch {
@@ -178,7 +182,8 @@ func open(path string) (io.ReadWriteCloser, error) {
 		if err != nil {
 			return nil, err
 		}
-		// In blocking mode, which Fd sets, Linux runs a command inside its write. Otherwise the library polls, and fails at any signal.
+		// Fd puts the file in blocking mode, in which Linux runs a command within the write call. In non-blocking mode
+		// the library polls, and fails on any signal.
 		f.Fd()
 		return f, nil
 	case info.Mode()&fs.ModeSocket == 0:
@@ -188,11 +193,12 @@ func open(path string) (io.ReadWriteCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = conn.SetDeadline(time.Now().Add(socketTimeout)) // fails only when closed
+	_ = conn.SetDeadline(time.Now().Add(socketTimeout)) // This fails only on a closed connection.
 	return conn, nil
 }
 
-// withRemedy never advises to clear the TPM: that destroys the keys of other programs, such as those of encrypted disks.
+// withRemedy adds advice to common TPM errors. It never advises clearing the TPM, because that destroys the keys of
+// other programs, such as disk encryption keys.
 func withRemedy(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

@@ -1,7 +1,8 @@
-// Package tpm encrypts to a key that a TPM 2.0 cannot export. Anybody who knows the public key can encrypt; only that TPM can decrypt.
+// Package tpm encrypts data to a key that a TPM 2.0 cannot export. Anyone who knows the public key can encrypt, but
+// only that TPM can decrypt.
 //
-// It promises that nothing is stored in the TPM, that no secret crosses its bus in clear, that no call counts towards its lockout, and that
-// a TPM which hangs or answers nonsense fails the call and nothing else.
+// The package stores nothing in the TPM, sends no secret over its bus in the clear, and makes no call that counts
+// towards its lockout. A TPM that hangs or returns garbage only makes the current call fail.
 package tpm
 
 import (
@@ -27,19 +28,19 @@ const (
 	PublicSize = 65
 )
 
-// Key is a private P-256 key that stays where it is. Device is the real one.
+// Key is a private P-256 key that cannot be exported. Device is the production implementation.
 type Key interface {
 	Public(ctx context.Context) (*ecdh.PublicKey, error)
 	// ECDH returns the secret shared with remote. The error is ErrOtherKey when own is not this key's public key.
 	ECDH(ctx context.Context, own, remote *ecdh.PublicKey) ([]byte, error)
 }
 
-// ErrOtherKey says that a ciphertext was made for another TPM, or for this one before it was cleared.
+// ErrOtherKey means that a ciphertext was made for another TPM, or for this TPM before it was cleared.
 var ErrOtherKey = errors.New("the TPM was replaced or cleared")
 
 var errMalformed = errors.New("this is no ciphertext for a TPM")
 
-// Encrypt encrypts to a TPM's public key. The ciphertext opens under the same label only.
+// Encrypt encrypts plaintext to a TPM's public key. Decryption requires the same label.
 func Encrypt(to *ecdh.PublicKey, label string, plaintext []byte) ([]byte, error) {
 	recipient, err := hpke.NewDHKEMPublicKey(to)
 	if err != nil {
@@ -52,7 +53,7 @@ func Encrypt(to *ecdh.PublicKey, label string, plaintext []byte) ([]byte, error)
 	return slices.Concat([]byte{version}, to.Bytes(), sealed), nil
 }
 
-// Decrypt returns what Encrypt was given. The caller wipes it.
+// Decrypt returns the plaintext that was passed to Encrypt. The caller must wipe it.
 func Decrypt(ctx context.Context, key Key, label string, ciphertext []byte) (secret.Bytes, error) {
 	if len(ciphertext) < 1+2*PublicSize || ciphertext[0] != version {
 		return nil, errMalformed
@@ -77,7 +78,7 @@ func Decrypt(ctx context.Context, key Key, label string, ciphertext []byte) (sec
 	return plaintext, nil
 }
 
-// exchange is one use of a Key, as an ecdh.KeyExchanger.
+// exchange adapts a Key to ecdh.KeyExchanger for one use.
 type exchange struct {
 	ctx    context.Context
 	key    Key

@@ -28,7 +28,8 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// More power cuts than a TPM forgives failed tries, and more uses than it has room for keys.
+// The test cuts the power more often than a TPM tolerates failed attempts, and uses the TPM more often than it has key
+// slots.
 func TestOnlyThatTPMDecrypts(t *testing.T) {
 	e := tpmtest.Start(t)
 	device := tpm.At(e.Path)
@@ -54,7 +55,8 @@ func TestOnlyThatTPMDecrypts(t *testing.T) {
 	}
 }
 
-// One coordinate in 256 begins with a zero, and each use has several: in the points, the secret and the session's salt.
+// One coordinate in 256 begins with a zero byte, and each use involves several: in the points, the secret and the
+// session's salt.
 func TestLeadingZeros(t *testing.T) {
 	device := tpm.At(tpmtest.Start(t).Path)
 	public := must(device.Public(t.Context()))
@@ -130,7 +132,7 @@ func TestErrorsNameTheRemedy(t *testing.T) {
 	}
 }
 
-// The golden ciphertext opens for ever, and nothing else does.
+// The golden ciphertext must always decrypt, and no other input may.
 func FuzzDecrypt(f *testing.F) {
 	key := tpmtest.Soft{Private: must(ecdh.P256().NewPrivateKey(bytes.Repeat([]byte{7}, 32)))}
 	golden := must(hex.DecodeString(strings.TrimSpace(string(must(os.ReadFile("testdata/ciphertext.hex"))))))

@@ -1,4 +1,5 @@
-// Package anchor signs the head of a node's audit trail and keeps it in the replicated state, where nobody who rewrites the files can reach it.
+// Package anchor signs the head of a node's audit trail and stores it in the replicated state. Somebody who rewrites
+// the audit files cannot change the stored head, called the anchor.
 package anchor
 
 import (
@@ -19,44 +20,51 @@ import (
 
 const (
 	anchorEvery = time.Minute
-	anchorRetry = 5 * time.Second // after one that the cluster did not take
-	anchorGrace = time.Second     // for the last one before the node stops
-	probeEvery  = time.Second     // while no records can be written
+	anchorRetry = 5 * time.Second // delay after the cluster failed to store an anchor
+	anchorGrace = time.Second     // timeout for the last anchor before the node stops
+	probeEvery  = time.Second     // interval between checks of the audit log
 
-	// eventAnchor tells, once a start, which head the cluster had of this node's trail. Signed by the next head, it is what a
-	// trail that was rewritten while the node did not run is convicted by.
+	// eventAnchor is written once per start and records which head of this node's trail the cluster had stored. The
+	// next signed head covers the event, so it exposes a trail that was rewritten while the node was down.
 	eventAnchor = "AuditAnchorFound"
 )
 
-// Node is what a Keeper works with.
+// Node holds the parts of a node that a Keeper needs.
 type Node struct {
 	Name     string
 	Audit    *audit.Log
 	Catalog  *catalog.Catalog
 	Service  *service.Service
-	CanWrite func() bool // the cluster takes changes
+	CanWrite func() bool // reports whether the cluster accepts writes
 	Log      *slog.Logger
 }
 
-// Keeper keeps this node's audit trail signed while the node is unsealed, and its latest head in the replicated state.
-// Nothing waits for it: what is missed is reported, and the next head covers it.
+// Keeper signs this node's audit trail while the node is unsealed and stores the latest head in the replicated state.
+// No request waits for the Keeper. A failure is logged, and the next head covers the missed records.
 type Keeper struct {
-	node     Node          // set by Start
-	wakeUp   chan struct{} // buffered 1
-	start    *chain.Head   // owned by the goroutine that runs anchor: what the replicated state had at the first unseal; nil before
-	compared bool          // owned by the goroutine that runs anchor: what was found at the start was held against that
-	signed   chain.Head    // owned by the goroutine that runs anchor: the latest that is on the disk and not anchored yet; Seq 0: there is none
-	seen     atomic.Uint64 // up to where the trail was signed when anchor last looked
+	node   Node          // set by Start
+	wakeUp chan struct{} // capacity 1
+	// start is the head that the replicated state had at the first unseal, or nil before that. It is owned by the
+	// goroutine that runs anchor.
+	start *chain.Head
+	// compared is set once the trail found at startup has been compared with start. It is owned by the goroutine that
+	// runs anchor.
+	compared bool
+	// signed is the latest signed head that is on disk but not anchored yet. Its Seq is 0 if there is none. It is owned
+	// by the goroutine that runs anchor.
+	signed        chain.Head
+	lastSignedSeq atomic.Uint64 // sequence number of the signed head when anchor last ran
 
-	mu       sync.Mutex  // sealing waits for it: nothing is written under it
-	signer   *headSigner // guarded by mu; nil while sealed, and until the key is known
-	anchored chain.Head  // guarded by mu: what the replicated state has
+	mu       sync.Mutex  // Sealing waits for mu, so no I/O is done while holding it.
+	signer   *headSigner // guarded by mu; nil while sealed and until the key is loaded
+	anchored chain.Head  // guarded by mu: the head in the replicated state
 }
 
 // New returns a keeper that does nothing until it is started.
 func New() *Keeper { return &Keeper{wakeUp: make(chan struct{}, 1)} }
 
-// Start begins to sign and to anchor. stop leaves the key, since the audit log signs its last records when it is closed: call Forget then.
+// Start starts signing and anchoring. The stop function keeps the signing key, because the audit log signs its last
+// records when it is closed. Call Forget after closing the log.
 func (a *Keeper) Start(n Node) (stop func() error) {
 	a.mu.Lock()
 	a.node = n
@@ -71,14 +79,14 @@ func (a *Keeper) Start(n Node) (stop func() error) {
 		ctx, cancel := context.WithTimeout(context.Background(), anchorGrace)
 		defer cancel()
 		if n.CanWrite() {
-			_, _ = a.anchor(ctx) // what it misses is signed after the next start
+			_, _ = a.anchor(ctx) // Records missed here are signed after the next start.
 		}
 		return nil
 	}
 }
 
-// probe finds out, while records cannot be written, when they can again: nobody else may ask. And it has a head anchored that
-// was signed by another's doing, since a file was rotated or retention asked for it.
+// probe checks whether a blocked audit log has recovered, because no request may come along to trigger that check. It
+// also wakes the Keeper when a head was signed for another reason, such as file rotation or retention.
 func (a *Keeper) probe(ctx context.Context) {
 	for {
 		select {
@@ -88,7 +96,7 @@ func (a *Keeper) probe(ctx context.Context) {
 			if a.node.Audit.Blocked() {
 				_ = a.node.Audit.Healthy()
 			}
-			if a.node.Audit.Stats().HeadSeq > a.seen.Load() {
+			if a.node.Audit.Stats().HeadSeq > a.lastSignedSeq.Load() {
 				a.Wake()
 			}
 		}
@@ -114,7 +122,7 @@ func (a *Keeper) run(ctx context.Context) {
 	}
 }
 
-// Wake has the head signed and anchored now.
+// Wake makes the Keeper sign and anchor the head immediately.
 func (a *Keeper) Wake() {
 	select {
 	case a.wakeUp <- struct{}{}:
@@ -122,19 +130,20 @@ func (a *Keeper) Wake() {
 	}
 }
 
-// anchor signs the head and leaves it in the replicated state, and says when to do so next. A sealed node does nothing.
+// anchor signs the head, stores it in the replicated state, and returns the delay until the next run. It does nothing
+// on a sealed node.
 func (a *Keeper) anchor(ctx context.Context) (time.Duration, error) {
 	if a.node.Catalog.Sealed() {
 		return anchorEvery, nil
 	}
-	if err := a.learn(ctx); err != nil {
+	if err := a.loadSigner(ctx); err != nil {
 		return anchorRetry, unlessSealed(err)
 	}
 	if err := a.compare(); err != nil {
 		return anchorRetry, err
 	}
 	if err := a.sign(); err != nil || a.signed.Seq == 0 {
-		return anchorEvery, err // a head may be written each time
+		return anchorEvery, err // Wait the full interval, because each attempt may write a head record.
 	}
 	if err := a.node.Service.AnchorAudit(ctx, a.signed); err != nil {
 		return anchorRetry, unlessSealed(err)
@@ -142,16 +151,16 @@ func (a *Keeper) anchor(ctx context.Context) (time.Duration, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.anchored, a.signed = a.signed, chain.Head{}
-	if a.node.Audit.Stats().HeadSeq > a.anchored.Seq { // a later one was signed meanwhile
+	if a.node.Audit.Stats().HeadSeq > a.anchored.Seq { // A later head was signed in the meantime.
 		a.Wake()
 	}
 	return anchorEvery, nil
 }
 
-// sign has the head signed. One that could not be anchored is good for a minute: who tries again and again writes no record
-// for each time.
+// sign signs the head of the trail. A head that could not be anchored is reused for a minute, so that retries do not
+// each write a new audit record.
 func (a *Keeper) sign() error {
-	defer func() { a.seen.Store(a.node.Audit.Stats().HeadSeq) }()
+	defer func() { a.lastSignedSeq.Store(a.node.Audit.Stats().HeadSeq) }()
 	if a.signed.Seq > 0 && time.Since(time.UnixMilli(a.signed.Time)).Abs() < anchorEvery {
 		return nil
 	}
@@ -169,8 +178,9 @@ func unlessSealed(err error) error {
 	return err
 }
 
-// learn gets the node's audit key, once, and holds what the files had at the start against the anchor.
-func (a *Keeper) learn(ctx context.Context) error {
+// loadSigner loads the node's audit key, unless it is already loaded. It also compares the trail found at startup with
+// the anchor.
+func (a *Keeper) loadSigner(ctx context.Context) error {
 	a.mu.Lock()
 	known := a.signer != nil
 	a.mu.Unlock()
@@ -195,7 +205,8 @@ func (a *Keeper) learn(ctx context.Context) error {
 	signer := &headSigner{cluster: view.ClusterID(), node: a.node.Name, key: anchor.Key()}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.node.Catalog.Sealed() { // Forget has run, or will and then sees this one
+	// Forget may already have run and would then miss this signer. If the node is sealed later, Forget sees the signer.
+	if a.node.Catalog.Sealed() {
 		signer.wipe()
 		return nil
 	}
@@ -210,9 +221,10 @@ func hashOf(a *kms.AuditAnchor) (h chain.Hash) {
 	return h
 }
 
-// compare writes into the trail which head of it the cluster had at this start: the trail must hold that record, which was on
-// the disk before it was anchored. The offline check looks for it; what can be seen without reading the files is an alarm at once.
-// While a file that may have it is still being opened, that waits.
+// compare records in the trail which head the cluster had stored when the node started. The trail must contain that
+// record, because it was on disk before it was anchored. The offline check verifies this fully; a mismatch that is
+// visible without reading the files is logged as an error immediately. The comparison is postponed while a file that
+// may contain the record is still being opened.
 func (a *Keeper) compare() error {
 	if a.compared || a.start.Seq == 0 {
 		return nil
@@ -223,7 +235,7 @@ func (a *Keeper) compare() error {
 	case a.start.Seq > found.Seq:
 		missing = a.start.Seq - found.Seq
 	case a.start.Seq == found.Seq && a.start.Hash != found.Hash:
-		missing = 1 // it is there, and is another one
+		missing = 1 // The record exists but has a different hash.
 	}
 	if missing > 0 && !all {
 		a.node.Log.Warn("audit records that this node had signed are in none of its audit files that could be opened", "records", missing, "up_to", a.start.Seq)
@@ -239,7 +251,7 @@ func (a *Keeper) compare() error {
 	return err
 }
 
-// Forget wipes the key: the catalog is sealed, or the node stops. It waits for no sink.
+// Forget wipes the signing key. Call it when the catalog is sealed or the node stops. It does not wait for any sink.
 func (a *Keeper) Forget() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -250,7 +262,8 @@ func (a *Keeper) Forget() {
 	}
 }
 
-// Anchored returns the head that the replicated state has of this node, as far as this node knows: Seq 0 before the first.
+// Anchored returns this node's head in the replicated state, as far as this node knows. Seq is 0 before the first
+// anchor.
 func (a *Keeper) Anchored() chain.Head {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -265,7 +278,7 @@ type headSigner struct {
 	key ed25519.PrivateKey // guarded by mu; nil once it is wiped
 }
 
-// Sign implements audit.Signer: no signature once the key is wiped.
+// Sign implements audit.Signer. It returns no signature once the key has been wiped.
 func (s *headSigner) Sign(seq uint64, hash chain.Hash, at time.Time) (chain.Head, ed25519.PublicKey, []byte) {
 	head := chain.Head{Cluster: s.cluster, Node: s.node, Seq: seq, Hash: hash, Time: at.UnixMilli()}
 	s.mu.Lock()

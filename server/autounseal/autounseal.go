@@ -1,8 +1,8 @@
-// Package autounseal unseals a node after its start, without people, by a provider that keeps a key for it. While the node is unsealed, it
-// tests that this would work.
+// Package autounseal unseals a node after it starts, without an operator, using a key that a provider protects. While
+// the node is unsealed, the package periodically tests that auto-unsealing would work.
 //
-// It promises that key shares unseal the node at any time, also while a provider is asked, that nothing waits for a provider, and that a
-// node which only key shares may unseal stays sealed.
+// Key shares can unseal the node at any time, even during a call to the provider. Nothing else waits for a provider. A
+// node that an operator has sealed stays sealed until it gets key shares.
 package autounseal
 
 import (
@@ -23,26 +23,29 @@ import (
 )
 
 const (
-	lookEvery  = time.Second     // by what is in memory
-	askAgain   = 5 * time.Second // whether shares alone are to unseal
-	firstRetry = time.Second
-	lastRetry  = time.Minute
-	testEvery  = 10 * time.Minute // that the node could unseal itself
-	patience   = 30 * time.Second // with one attempt
+	checkEvery      = time.Second     // interval between checks of the in-memory state
+	sharesOnlyRetry = 5 * time.Second // delay before asking again whether only key shares may unseal
+	minRetryDelay   = time.Second
+	maxRetryDelay   = time.Minute
+	testEvery       = 10 * time.Minute // interval between tests that the node could unseal itself
+	attemptTimeout  = 30 * time.Second // timeout of one attempt
 )
 
-// Node is what is to be unsealed.
+// Node is the node to unseal.
 type Node interface {
-	// SealConfig returns the cluster's configuration and the epoch of its state. It is false until the node has heard of both from a leader.
+	// SealConfig returns the cluster's seal configuration and the epoch of its state. known is false until the node has
+	// learned both from a leader.
 	SealConfig() (c seal.Config, epoch uint64, known bool)
 	Sealed() bool
-	// SharesOnly reports whether an operator has sealed the node, or the cluster: shares alone unseal it then. It is not known before a majority was heard.
+	// SharesOnly reports whether an operator has sealed the node or the cluster, in which case only key shares may
+	// unseal it. known is false until a majority has responded.
 	SharesOnly(ctx context.Context) (only, known bool)
-	// Open puts a barrier to use that the key called name gave for a configuration and an epoch; it refuses when others count, or shares alone, since.
+	// Open unseals the node with barrier b, which the key called name produced for configuration c and the given epoch.
+	// It fails if the configuration or epoch has changed since, or if only key shares may unseal the node now.
 	Open(ctx context.Context, c seal.Config, epoch uint64, b *seal.Barrier, name string) error
 }
 
-// Unsealer unseals one node. Its fields are set before Run.
+// Unsealer auto-unseals one node. Set its exported fields before calling Run.
 type Unsealer struct {
 	Node          Node
 	Provider      provider.Provider
@@ -50,24 +53,24 @@ type Unsealer struct {
 	AllowUnlocked bool
 	Logger        *slog.Logger
 
-	seen   situation // owned by Run, as are those below
-	due    time.Time // nothing is asked of the provider before
-	failed int       // times in this situation
+	inputs      attemptInputs // This field and the next two are owned by Run.
+	nextAttempt time.Time     // earliest time of the next call to the provider
+	failed      int           // failed attempts since the inputs last changed
 
-	mu    sync.Mutex
-	state ceremony.AutoUnseal // guarded by mu
-	needs []string            // guarded by mu: see Clusters
-	why   string              // guarded by mu: what the log said last
+	mu               sync.Mutex
+	state            ceremony.AutoUnseal // guarded by mu
+	requiredClusters []string            // guarded by mu: see Clusters
+	lastError        string              // guarded by mu: the error that was logged last
 }
 
-// situation is what an attempt depends on: in another one it is made at once.
-type situation struct {
+// attemptInputs is the state that an attempt depends on. When it changes, the next attempt is made immediately.
+type attemptInputs struct {
 	sealed bool
 	config [32]byte
 	epoch  uint64
 }
 
-// State says how it stands; "" when the node has no provider.
+// State returns the auto-unseal status, or "" if the node has no provider.
 func (u *Unsealer) State() ceremony.AutoUnseal {
 	if u == nil {
 		return ""
@@ -77,91 +80,93 @@ func (u *Unsealer) State() ceremony.AutoUnseal {
 	return u.state
 }
 
-// Clusters returns the ids of the clusters that have to be up for this node to unseal by itself, as far as it knows.
+// Clusters returns the ids of the clusters that must be up for this node to unseal itself, as far as the node knows.
 func (u *Unsealer) Clusters() []string {
 	if u == nil {
 		return nil
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.needs
+	return u.requiredClusters
 }
 
-// Run looks after the node until ctx ends.
+// Run unseals the node when needed, and tests the provider, until ctx ends.
 func (u *Unsealer) Run(ctx context.Context) {
-	u.note(ceremony.AutoUnsealWaiting, nil)
+	u.setState(ceremony.AutoUnsealWaiting, nil)
 	for {
-		u.look(ctx)
+		u.check(ctx)
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.Next(lookEvery):
+		case <-tick.Next(checkEvery):
 		}
 	}
 }
 
-func (u *Unsealer) look(ctx context.Context) {
+func (u *Unsealer) check(ctx context.Context) {
 	c, epoch, known := u.Node.SealConfig()
 	if !known {
 		if u.Node.Sealed() {
-			u.note(ceremony.AutoUnsealWaiting, nil)
+			u.setState(ceremony.AutoUnsealWaiting, nil)
 		}
 		return
 	}
-	if now := (situation{u.Node.Sealed(), c.MAC, epoch}); now != u.seen {
-		u.seen, u.due, u.failed = now, time.Time{}, 0
+	if now := (attemptInputs{u.Node.Sealed(), c.MAC, epoch}); now != u.inputs {
+		u.inputs, u.nextAttempt, u.failed = now, time.Time{}, 0
 	}
-	if time.Now().Before(u.due) {
+	if time.Now().Before(u.nextAttempt) {
 		return
 	}
 	if len(c.Wrappers) > 0 {
 		only, known := u.Node.SharesOnly(ctx)
-		if only || !known && u.seen.sealed {
+		if only || !known && u.inputs.sealed {
 			state := ceremony.AutoUnsealShares
 			if !only {
 				state = ceremony.AutoUnsealWaiting
 			}
-			u.note(state, nil)
-			u.due = time.Now().Add(askAgain)
+			u.setState(state, nil)
+			u.nextAttempt = time.Now().Add(sharesOnlyRetry)
 			return
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	err := u.attempt(ctx, c, epoch)
 	needs := u.Provider.Clusters(ctx)
 	u.mu.Lock()
-	u.needs = needs
+	u.requiredClusters = needs
 	u.mu.Unlock()
 	switch {
 	case errors.Is(err, errNoWrapper):
-		u.note(ceremony.AutoUnsealMissing, err)
+		u.setState(ceremony.AutoUnsealMissing, err)
 	case err != nil:
-		u.note(ceremony.AutoUnsealFailing, err)
+		u.setState(ceremony.AutoUnsealFailing, err)
 	case slices.Contains(needs, hex.EncodeToString(c.ClusterID[:])):
-		u.note(ceremony.AutoUnsealCycle, errCycle)
-		u.seen.sealed = false
+		u.setState(ceremony.AutoUnsealCycle, errCycle)
+		u.inputs.sealed = false
 	default:
-		u.note(ceremony.AutoUnsealReady, nil)
-		u.seen.sealed = false
+		u.setState(ceremony.AutoUnsealReady, nil)
+		u.inputs.sealed = false
 	}
 	wait := testEvery
 	if err != nil {
-		wait = min(firstRetry<<min(u.failed, 10), lastRetry)
+		wait = min(minRetryDelay<<min(u.failed, 10), maxRetryDelay)
 		u.failed++
 	}
-	u.due = time.Now().Add(wait/2 + rand.N(wait/2)) // nodes that lost their power together do not ask together
+	// Add jitter, so that nodes that lost power together do not call the provider at the same time.
+	u.nextAttempt = time.Now().Add(wait/2 + rand.N(wait/2))
 }
 
 var errNoWrapper = errors.New("the cluster has no key of this provider: none was added, or key shares, state or TPM were replaced since; 'lockstep operator auto-unseal add' makes one")
 
 var errCycle = errors.New("the cluster that has its key is itself unsealed by this one: when both are down, only key shares unseal them")
 
-// attempt opens the configuration by the provider. A sealed node goes on with that; for one that is unsealed it is a test.
+// attempt obtains a barrier for the configuration through the provider. A sealed node is unsealed with it. For an
+// unsealed node the attempt is only a test.
 func (u *Unsealer) attempt(ctx context.Context, c seal.Config, epoch uint64) error {
 	failed := errNoWrapper
 	for _, w := range c.Wrappers {
-		if w.Epoch != epoch || !provider.Knows(u.At, w.Name) {
+		if w.Epoch != epoch || !provider.SameScheme(u.At, w.Name) {
 			continue
 		}
 		b, err := provider.Open(ctx, u.Provider, c, w, u.AllowUnlocked)
@@ -171,7 +176,7 @@ func (u *Unsealer) attempt(ctx context.Context, c seal.Config, epoch uint64) err
 		case err != nil:
 			failed = err
 			continue
-		case u.seen.sealed:
+		case u.inputs.sealed:
 			err = u.Node.Open(ctx, c, epoch, b, w.Name)
 		default:
 			b.Wipe()
@@ -181,12 +186,12 @@ func (u *Unsealer) attempt(ctx context.Context, c seal.Config, epoch uint64) err
 	return failed
 }
 
-// note keeps the state, and logs what is new of it.
-func (u *Unsealer) note(state ceremony.AutoUnseal, err error) {
+// setState stores the state and logs it if the state or the error has changed.
+func (u *Unsealer) setState(state ceremony.AutoUnseal, err error) {
 	why := fmt.Sprint(err)
 	u.mu.Lock()
-	before, said := u.state, u.why
-	u.state, u.why = state, why
+	before, said := u.state, u.lastError
+	u.state, u.lastError = state, why
 	u.mu.Unlock()
 	if before == state && said == why {
 		return
@@ -196,11 +201,11 @@ func (u *Unsealer) note(state ceremony.AutoUnseal, err error) {
 		u.Logger.Warn("an operator has sealed the node or the cluster: only key shares unseal it ('lockstep operator unseal')")
 	case state == ceremony.AutoUnsealCycle:
 		u.Logger.Warn("two clusters unseal each other", "provider", u.At, "error", err)
-	case err != nil && u.seen.sealed:
+	case err != nil && u.inputs.sealed:
 		u.Logger.Warn("the node did not unseal by itself and tries again; key shares unseal it at any time ('lockstep operator unseal')", "provider", u.At, "error", err)
 	case err != nil:
 		u.Logger.Warn("the node would not unseal by itself after a restart", "provider", u.At, "error", err)
-	case state == ceremony.AutoUnsealReady && u.seen.sealed:
+	case state == ceremony.AutoUnsealReady && u.inputs.sealed:
 		u.Logger.Info("the node has unsealed itself", "provider", u.At)
 	case state == ceremony.AutoUnsealReady && (before == ceremony.AutoUnsealFailing || before == ceremony.AutoUnsealMissing):
 		u.Logger.Info("the node can unseal by itself again", "provider", u.At)

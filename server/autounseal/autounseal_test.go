@@ -19,7 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal/provider"
 )
 
-// world is a node and its provider, which keeps keys as they are.
+// world is a fake node and its provider, which stores keys unencrypted.
 type world struct {
 	t   *testing.T
 	log bytes.Buffer
@@ -80,7 +80,7 @@ func (w *world) Clusters(context.Context) []string {
 	return w.clusters
 }
 
-// set changes the world while nothing runs.
+// set calls f to modify the world while all goroutines are blocked.
 func (w *world) set(f func()) {
 	synctest.Wait()
 	w.mu.Lock()
@@ -88,7 +88,7 @@ func (w *world) set(f func()) {
 	f()
 }
 
-// run has an Unsealer look after a sealed node whose cluster has a key of its provider.
+// run starts an Unsealer for a sealed node whose cluster has a key from the node's provider.
 func run(t *testing.T, f func(*world, *Unsealer)) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _, b, err := seal.Initialize(seal.Params{Shares: 3, Threshold: 2, AllowUnlocked: true})
@@ -109,7 +109,7 @@ func run(t *testing.T, f func(*world, *Unsealer)) {
 		u := &Unsealer{Node: w, Provider: w, At: "file:/k", AllowUnlocked: true, Logger: slog.New(slog.NewTextHandler(&w.log, nil))}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		w.mu.Lock() // until f has said how the world is
+		w.mu.Lock() // Hold the lock until f has set up the world.
 		go u.Run(ctx)
 		w.mu.Unlock()
 		f(w, u)
@@ -130,9 +130,9 @@ func TestUnseals(t *testing.T) {
 		if len(w.by) != 1 || w.by[0] != "file:a" {
 			t.Errorf("unsealed by %q", w.by)
 		}
-		// The cluster went on to keys that the node did not get.
+		// The cluster has moved on to keys that the node did not receive.
 		w.set(func() { w.sealed = true })
-		time.Sleep(2 * lookEvery)
+		time.Sleep(2 * checkEvery)
 		w.is(u, ceremony.AutoUnsealReady, false)
 	})
 }
@@ -149,12 +149,12 @@ func TestProviderFails(t *testing.T) {
 			t.Errorf("%s", w.log.String())
 		}
 		w.set(func() { w.fails = nil })
-		time.Sleep(lastRetry)
+		time.Sleep(maxRetryDelay)
 		w.is(u, ceremony.AutoUnsealReady, false)
 	})
 }
 
-// That a restart would leave the node sealed is known before.
+// An unsealed node detects in advance that a restart would leave it sealed.
 func TestTestsWhileUnsealed(t *testing.T) {
 	run(t, func(w *world, u *Unsealer) {
 		w.is(u, ceremony.AutoUnsealReady, false)
@@ -162,7 +162,7 @@ func TestTestsWhileUnsealed(t *testing.T) {
 		time.Sleep(testEvery)
 		w.is(u, ceremony.AutoUnsealFailing, false)
 		w.set(func() { w.fails = nil })
-		time.Sleep(lastRetry)
+		time.Sleep(maxRetryDelay)
 		w.is(u, ceremony.AutoUnsealReady, false)
 		if !strings.Contains(w.log.String(), "would not unseal by itself") || !strings.Contains(w.log.String(), "by itself again") {
 			t.Error(w.log.String())
@@ -178,13 +178,13 @@ func TestSharesOnly(t *testing.T) {
 		if w.asked != 0 {
 			t.Errorf("the provider was asked %d times", w.asked)
 		}
-		w.set(func() { w.sealed, w.sharesOnly = false, false }) // by shares
-		time.Sleep(2 * lookEvery)
+		w.set(func() { w.sealed, w.sharesOnly = false, false }) // unsealed with key shares
+		time.Sleep(2 * checkEvery)
 		w.is(u, ceremony.AutoUnsealReady, false)
 	})
 }
 
-// What is missing is said: a key of this provider, and one that was made since the state was restored.
+// The state reports a missing key, both if no key is from this provider and if none was created since the last restore.
 func TestNoKey(t *testing.T) {
 	for name, change := range map[string]func(*world, *Unsealer){
 		"of another provider": func(w *world, _ *Unsealer) { w.config.Wrappers = []seal.Wrapper{{Name: "aws-kms:k", Epoch: 1}} },
@@ -204,7 +204,7 @@ func TestNoKey(t *testing.T) {
 	}
 }
 
-// A node whose key file is another one than those of the cluster's keys needs its own to be added.
+// If a node's key file matches none of the cluster's provider keys, its key must be added.
 func TestOtherKeyFile(t *testing.T) {
 	run(t, func(w *world, u *Unsealer) {
 		w.set(func() { w.sealed, w.fails = true, fmt.Errorf("%w: a, not b", provider.ErrOtherKey) })
@@ -213,7 +213,8 @@ func TestOtherKeyFile(t *testing.T) {
 	})
 }
 
-// A cluster that has the key and is unsealed by this one helps only as long as one of the two is up.
+// If the cluster that holds the provider key is itself unsealed by this cluster, auto-unseal works only while one of
+// the two is up.
 func TestCycle(t *testing.T) {
 	run(t, func(w *world, u *Unsealer) {
 		w.is(u, ceremony.AutoUnsealReady, false)
@@ -229,7 +230,7 @@ func TestCycle(t *testing.T) {
 	})
 }
 
-// Before the node hears of a leader it does not know whether an operator has sealed the cluster.
+// Until a node hears from a leader, it cannot know whether an operator has sealed the cluster.
 func TestWaitsForALeader(t *testing.T) {
 	run(t, func(w *world, u *Unsealer) {
 		w.set(func() { w.sealed, w.known, w.asked = true, false, 0 })
@@ -238,10 +239,10 @@ func TestWaitsForALeader(t *testing.T) {
 			t.Errorf("sealed %v, asked %d times", w.Sealed(), w.asked)
 		}
 		w.set(func() { w.known = true })
-		time.Sleep(2 * lookEvery)
+		time.Sleep(2 * checkEvery)
 		w.is(u, ceremony.AutoUnsealReady, false)
 	})
-	run(t, func(w *world, u *Unsealer) { // that it has a leader says little while no majority answers
+	run(t, func(w *world, u *Unsealer) { // Knowing a leader is not enough while no majority responds.
 		w.set(func() { w.sealed, w.alone, w.asked = true, true, 0 })
 		time.Sleep(time.Hour)
 		w.is(u, ceremony.AutoUnsealWaiting, true)
@@ -249,7 +250,7 @@ func TestWaitsForALeader(t *testing.T) {
 			t.Errorf("asked %d times", w.asked)
 		}
 		w.set(func() { w.alone = false })
-		time.Sleep(2 * askAgain)
+		time.Sleep(2 * sharesOnlyRetry)
 		w.is(u, ceremony.AutoUnsealReady, false)
 	})
 	var none *Unsealer

@@ -6,8 +6,9 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// Tell returns what a node tells the others of the cluster's being sealed on purpose: one byte, and since when.
-func Tell(h storage.Held) []byte {
+// EncodeHeld encodes for other members whether the cluster is sealed on purpose: one flag byte, followed by the time of
+// the last change.
+func EncodeHeld(h storage.Held) []byte {
 	sealed := byte(0)
 	if h.Cluster {
 		sealed = 1
@@ -15,8 +16,8 @@ func Tell(h storage.Held) []byte {
 	return binary.BigEndian.AppendUint64([]byte{sealed}, uint64(h.At))
 }
 
-// Learn returns what a node knows after others have told theirs: the latest word counts.
-func Learn(h storage.Held, told [][]byte) storage.Held {
+// MergeHeld merges into h the reports of other members, encoded by EncodeHeld. The most recent report wins.
+func MergeHeld(h storage.Held, told [][]byte) storage.Held {
 	for _, t := range told {
 		if len(t) != 9 || t[0] > 1 {
 			continue
@@ -28,7 +29,7 @@ func Learn(h storage.Held, told [][]byte) storage.Held {
 	return h
 }
 
-// Seal is the change of a node that an operator seals, or the whole cluster.
+// Seal returns the update to apply when an operator seals the node, or the whole cluster if cluster is true.
 func Seal(cluster bool, now int64) func(storage.Held) storage.Held {
 	return func(h storage.Held) storage.Held {
 		h.Node = true
@@ -39,7 +40,7 @@ func Seal(cluster bool, now int64) func(storage.Held) storage.Held {
 	}
 }
 
-// Unseal is the change of a node that key shares have unsealed.
+// Unseal returns the update to apply when key shares have unsealed the node.
 func Unseal(now int64) func(storage.Held) storage.Held {
 	return func(h storage.Held) storage.Held {
 		if h.Cluster {

@@ -8,8 +8,9 @@ import (
 	"github.com/lockstep-kms/lockstep/seal/tpm"
 )
 
-// variable is the environment as it counts for unsealing: backups may go to somebody else, with other credentials.
-func variable(name string) string {
+// getenv returns an environment variable for the auto-unseal provider. If AWS credentials are set with the prefix
+// LOCKSTEP_AUTO_UNSEAL_, it reads the prefixed variables, because backups may use different credentials.
+func getenv(name string) string {
 	const own = "LOCKSTEP_AUTO_UNSEAL_"
 	for _, source := range []string{"AWS_ACCESS_KEY_ID", "AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_PROFILE"} {
 		if os.Getenv(own+source) != "" && name != "HOME" && name != "USERPROFILE" {
@@ -19,12 +20,13 @@ func variable(name string) string {
 	return os.Getenv(name)
 }
 
-// Provider returns the one at an address, which the environment says how to reach; nil when there is no address.
+// Provider returns the provider at the given address, configured from the environment. It returns nil if the address is
+// empty.
 func Provider(at, node string, peers func(tpm.Key) provider.Provider) (provider.Provider, error) {
 	if at == "" {
 		return nil, nil
 	}
-	p, err := provider.New(at, provider.Node{Name: node, Env: variable, Peers: peers})
+	p, err := provider.New(at, provider.Node{Name: node, Env: getenv, Peers: peers})
 	if err != nil {
 		return nil, fmt.Errorf("auto_unseal: %w", err)
 	}

@@ -8,7 +8,7 @@ func TestUnsealingHasCredentialsOfItsOwn(t *testing.T) {
 			t.Setenv("HOME", "home")
 			t.Setenv("AWS_SECRET_ACCESS_KEY", "for backups")
 			t.Setenv("LOCKSTEP_AUTO_UNSEAL_"+source, "own")
-			if variable(source) != "own" || variable("AWS_SECRET_ACCESS_KEY") != "" || variable("HOME") != "home" {
+			if getenv(source) != "own" || getenv("AWS_SECRET_ACCESS_KEY") != "" || getenv("HOME") != "home" {
 				t.Error("unsealing does not use its own variables and the node's home directory")
 			}
 		})

@@ -1,8 +1,8 @@
-// Package backup saves the state of a cluster as a backup, and restores a backup.
+// Package backup saves the state of a cluster as a backup, and restores backups.
 //
-// It promises that a restore changes nothing before the backup's own key shares have opened it, down to every record. A restore is one
-// command of the log: whatever fails in between, every node has the old state or the restored one. See package backup for the file, and
-// fsm/restore.go for what a restore keeps.
+// A restore changes nothing until every record of the backup has been decrypted with the backup's own key shares. The
+// restore itself is a single log command, so after any failure every node has either the old state or the restored
+// state. See package archive for the file format, and fsm/restore.go for the data that a restore keeps.
 package backup
 
 import (
@@ -28,32 +28,37 @@ import (
 )
 
 const (
-	stagedPart = 128_000 // bytes of a record of a staged state
-	maxStaged  = 1 << 20 // parts: more than fit into a node's memory
-	maxListed  = 1000    // differences in each list of an answer
+	stagedPartSize = 128_000 // size in bytes of one record of a staged state
+	maxStaged      = 1 << 20 // limit on staged parts, more than a node's memory can hold
+	maxListed      = 1000    // limit on the differences in each list of a response
 
 	abandonedAfter = 24 * time.Hour
 )
 
-// Keeper does so on one node. It implements what gate.Cluster says of snapshots, and is safe for concurrent use.
+// Keeper saves and restores backups on one node. It implements the snapshot methods of gate.Cluster, and is safe for
+// concurrent use.
 type Keeper struct {
 	FSM     *fsm.FSM
 	Catalog *catalog.Catalog
 	Propose func(context.Context, *fsm.Txn) (fsm.Outcome, error) // errors are *kms.Error
 	LogNow  func() int64
-	Clock   func() int64 // the voters' clocks, in ms; unlike log time they come back after a jump
-	// ClusterID returns the cluster that the node's data directory belongs to, "" while that is open.
+	// Clock returns the voters' time, in ms. Unlike log time, it goes back when a clock jump is corrected.
+	Clock func() int64
+	// ClusterID returns the id of the cluster that the node's data directory belongs to, or "" if it has none yet.
 	ClusterID func() string
-	Reach     func() (log, snapshots int64, err error) // how far back Raft's go on this node, in log time; 0: there is none
-	Backups   *Schedule                                // nil when this node makes none
+	// Reach returns the log times back to which this node's Raft log and snapshots go. A value is 0 if there is no such
+	// data.
+	Reach   func() (log, snapshots int64, err error)
+	Backups *Schedule // nil if this node makes no scheduled backups
 
 	Name, Version, Partition string
-	PreviousDir              string // where the state is saved before a restore; made when it is needed
+	PreviousDir              string // directory in which the state is saved before a restore; created on demand
 	AllowUnlocked            bool
 	Logger                   *slog.Logger
 }
 
-// SaveSnapshot implements gate.Cluster. The backup is written while it is read, of the state that the node has then.
+// SaveSnapshot implements gate.Cluster. The backup is streamed, and contains the node's state at the time when
+// streaming starts.
 func (k *Keeper) SaveSnapshot() *ceremony.SnapshotAnswer {
 	return &ceremony.SnapshotAnswer{Content: func(w io.Writer) error {
 		_, err := k.Write(w)
@@ -73,7 +78,7 @@ func (k *Keeper) Copies() ceremony.Copies {
 		k.Logger.Warn("the states that were saved before restores cannot be listed", "error", err)
 		c.Trouble = true
 	}
-	k.Backups.reach(&c)
+	k.Backups.reportOldest(&c)
 	return c
 }
 
@@ -83,25 +88,25 @@ func (k *Keeper) Write(w io.Writer) (*archive.Manifest, error) {
 
 // StageSnapshot implements gate.Cluster.
 func (k *Keeper) StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotRequest) (uint64, error) {
-	stage, err := stageOf(q.Stage, q.Part)
+	stage, err := parseStage(q.Stage, q.Part)
 	if err != nil {
 		return 0, err
 	}
 	if len(q.Data) == 0 || len(q.Data) > ceremony.StagedBytes {
 		return 0, kms.Errorf(kms.CodeValidation, "A part of a staged state has 1 to %d bytes.", ceremony.StagedBytes)
 	}
-	if err := mayBegin(k.FSM.View()); err != nil {
+	if err := checkRestoreAllowed(k.FSM.View()); err != nil {
 		return 0, err
 	}
-	if q.Part == 0 { // one restore at a time: what another one left is in its way
+	if q.Part == 0 { // Only one restore can be staged at a time, so drop the parts left by any other.
 		k.drop(ctx, func(id fsm.ID) bool { return !strings.HasPrefix(string(id), string(stage[:])) })
 	}
-	const each = ceremony.StagedBytes / stagedPart
+	const each = ceremony.StagedBytes / stagedPartSize
 	var writing sync.WaitGroup
 	var outcomes [each]fsm.Outcome
 	var errs [each]error
 	for i := 0; len(q.Data) > 0; i++ {
-		part := q.Data[:min(len(q.Data), stagedPart)]
+		part := q.Data[:min(len(q.Data), stagedPartSize)]
 		q.Data = q.Data[len(part):]
 		writing.Go(func() {
 			id := stage.PartID(uint32(q.Part*each + i))
@@ -120,15 +125,15 @@ func (k *Keeper) StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotReq
 	return index, nil
 }
 
-// stageOf reads the name of a stage, and bounds the number of its parts.
-func stageOf(name string, parts int) (id fsm.StageID, err error) {
+// parseStage parses the name of a stage and checks that the number of parts is in range.
+func parseStage(name string, parts int) (id fsm.StageID, err error) {
 	if raw, err := hex.DecodeString(name); err != nil || copy(id[:], raw) != len(id) || len(raw) != len(id) || parts < 0 || parts > maxStaged {
 		return id, kms.Errorf(kms.CodeValidation, "There is no such part of a staged state.")
 	}
 	return id, nil
 }
 
-// write proposes a transaction of the node's own, and refuses an outcome that did not apply.
+// write proposes a transaction on the node's own behalf, and returns an error if it was not applied.
 func (k *Keeper) write(ctx context.Context, event string, guards []fsm.Guard, writes ...fsm.Write) (fsm.Outcome, error) {
 	txn := &fsm.Txn{Event: event, Based: k.LogNow(), Guards: guards, Writes: writes}
 	if _, err := rand.Read(txn.ID[:]); err != nil {
@@ -144,8 +149,8 @@ func (k *Keeper) write(ctx context.Context, event string, guards []fsm.Guard, wr
 	return out, nil
 }
 
-// RestoreSnapshot implements gate.Cluster. Everything is verified, and the present state is saved, before anything is
-// changed.
+// RestoreSnapshot implements gate.Cluster. It verifies the whole backup and saves the current state before it changes
+// anything.
 func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, uint64, error) {
 	now := k.FSM.View()
 	from, err := k.openStaged(ctx, now, q, false)
@@ -153,7 +158,7 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 		return nil, 0, err
 	}
 	defer from.Seal()
-	answer, err := k.judge(from)
+	answer, err := k.previewRestore(from)
 	switch {
 	case err != nil:
 		return nil, 0, err
@@ -167,11 +172,12 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 		fence, err = k.fence(ctx)
 		defer func() {
 			if answer == nil || !answer.Restored {
-				k.lift(ctx, fence)
+				k.liftFence(ctx, fence)
 			}
 		}()
 		if err == nil {
-			answer, err = k.judge(from) // More may have been made or taken away before the fence stood.
+			// Compare again, because records may have been created or deleted before the fence was set.
+			answer, err = k.previewRestore(from)
 		}
 		if err != nil || !agrees(q, answer) {
 			return answer, 0, err
@@ -193,14 +199,14 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 	return answer, index, nil
 }
 
-// agrees reports whether the request agrees to everything that the answer lists.
+// agrees reports whether the request has confirmed all the differences that the response lists.
 func agrees(q *ceremony.RestoreSnapshotRequest, answer *ceremony.RestoreSnapshotAnswer) bool {
 	return answer.List == "" || q.Revive || q.Agreed == answer.List
 }
 
-// mayBegin refuses a restore that the cluster's level does not allow, and one while key shares are being replaced: of these the state before and
-// the restored one would know different halves.
-func mayBegin(v *fsm.View) error {
+// checkRestoreAllowed refuses a restore if the cluster's format level does not allow it, or if a rekey is pending.
+// During a rekey, the previous state and the restored state would each know a different half of the change.
+func checkRestoreAllowed(v *fsm.View) error {
 	if err := level.Allow(v, level.Restores); err != nil {
 		return err
 	}
@@ -213,7 +219,7 @@ func mayBegin(v *fsm.View) error {
 	return nil
 }
 
-// mayRestore refuses another cluster's state: nodes, shares and ciphertexts are bound to the cluster.
+// mayRestore refuses a backup of another cluster, because nodes, key shares and ciphertexts are bound to their cluster.
 func (k *Keeper) mayRestore(m *archive.Manifest) error {
 	bound := k.ClusterID()
 	if bound == "" || bound == hex.EncodeToString(m.ClusterID[:]) {
@@ -224,8 +230,8 @@ func (k *Keeper) mayRestore(m *archive.Manifest) error {
 		"and start the nodes with empty ones.")
 }
 
-// judge says what a restore of the backup would bring back, and what it would lose.
-func (k *Keeper) judge(from *staged) (*ceremony.RestoreSnapshotAnswer, error) {
+// previewRestore reports what restoring the backup would bring back and what would be lost.
+func (k *Keeper) previewRestore(from *staged) (*ceremony.RestoreSnapshotAnswer, error) {
 	m, then := from.manifest, from.View()
 	answer := &ceremony.RestoreSnapshotAnswer{ClusterID: hex.EncodeToString(m.ClusterID[:]), Index: m.Index,
 		At: m.Time(), Keys: int(m.Keys), Unreadable: then.Unreadable()}
@@ -233,12 +239,12 @@ func (k *Keeper) judge(from *staged) (*ceremony.RestoreSnapshotAnswer, error) {
 		return answer, nil
 	}
 	hold, err := k.Catalog.Hold()
-	if err != nil { // A node that was sealed meanwhile cannot say what would change.
+	if err != nil { // A node that has been sealed in the meantime cannot compute the differences.
 		return nil, err
 	}
 	defer hold.Release()
 	now, list := hold.View(), sha256.New()
-	revived(then, now, func(d ceremony.Difference) {
+	findRevived(then, now, func(d ceremony.Difference) {
 		fmt.Fprintf(list, "back %q\n", d)
 		if len(answer.Revived) == maxListed {
 			answer.Others++
@@ -246,7 +252,7 @@ func (k *Keeper) judge(from *staged) (*ceremony.RestoreSnapshotAnswer, error) {
 			answer.Revived = append(answer.Revived, ceremony.Revived(d))
 		}
 	})
-	lost(then, now, func(d ceremony.Difference) {
+	findLost(then, now, func(d ceremony.Difference) {
 		fmt.Fprintf(list, "lost %q\n", d)
 		if len(answer.Lost) == maxListed {
 			answer.OthersLost++
@@ -264,12 +270,14 @@ func (k *Keeper) judge(from *staged) (*ceremony.RestoreSnapshotAnswer, error) {
 	if len(answer.Revived)+len(answer.Lost) > 0 {
 		answer.List = hex.EncodeToString(list.Sum(nil)[:16])
 	}
-	return answer, hold.Err() // Records that were wiped meanwhile would have passed for unchanged.
+	// If the node was sealed during the comparison, wiped records would have looked unchanged.
+	return answer, hold.Err()
 }
 
 func (k *Keeper) hasKeys() bool { return k.FSM.View().Count(fsm.KindSealConfig) > 0 }
 
-// switchTo replaces the state by the staged one. Nobody may have initialized or restored the cluster, or begun or finished a rekey meanwhile.
+// switchTo replaces the state with the staged state. It fails if, in the meantime, the cluster was initialized or
+// restored, or a rekey was begun or finished.
 func (k *Keeper) switchTo(ctx context.Context, now *fsm.View, s fsm.Switch, epoch uint64, guards []fsm.Guard) (
 	uint64, error) {
 	var random [4]byte
@@ -278,7 +286,8 @@ func (k *Keeper) switchTo(ctx context.Context, now *fsm.View, s fsm.Switch, epoc
 	}
 	s.Epoch = fsm.NextEpoch(k.Clock(), binary.LittleEndian.Uint32(random[:]), now.Epoch(), epoch)
 	unchanged := []fsm.Ref{{Kind: fsm.KindSealConfig, ID: seal.RecordID}, {Kind: fsm.KindRestore, ID: fsm.SwitchID}}
-	if hold, err := k.Catalog.Hold(); err == nil { // a cluster without keys has no shares to replace
+	// A cluster without keys has no catalog, and no rekey to guard against.
+	if hold, err := k.Catalog.Hold(); err == nil {
 		unchanged = append(unchanged, hold.View().IDs().Rekey())
 		hold.Release()
 	} else if k.hasKeys() {
@@ -296,7 +305,8 @@ func (k *Keeper) switchTo(ctx context.Context, now *fsm.View, s fsm.Switch, epoc
 	if kms.CodeOf(err) != kms.CodeOutcomeUnknown {
 		return out.Index, err
 	}
-	// To apply it takes longer than an answer may when the state is large.
+	// Applying the switch to a large state can take longer than the proposal's timeout, so wait for the new epoch to
+	// appear.
 	feed := k.FSM.Subscribe(1)
 	defer feed.Close()
 	for {
@@ -310,9 +320,10 @@ func (k *Keeper) switchTo(ctx context.Context, now *fsm.View, s fsm.Switch, epoc
 	}
 }
 
-// DropAbandoned deletes the parts of a restore that nobody went on with for a day. The leader calls it again and again.
+// DropAbandoned deletes the staged parts of a restore that has been abandoned for a day. The leader calls it
+// periodically.
 func (k *Keeper) DropAbandoned(ctx context.Context) error {
-	k.liftAbandoned(ctx)
+	k.liftAbandonedFence(ctx)
 	abandoned := false
 	k.FSM.View().Ascend(fsm.KindStaged, "", func(_ fsm.ID, first fsm.Record) bool {
 		abandoned = k.LogNow()-first.Stamp > abandonedAfter.Milliseconds()
@@ -326,7 +337,7 @@ func (k *Keeper) DropAbandoned(ctx context.Context) error {
 
 // dropStage deletes the parts of one stage.
 func (k *Keeper) dropStage(ctx context.Context, name string) {
-	if stage, err := stageOf(name, 0); err == nil {
+	if stage, err := parseStage(name, 0); err == nil {
 		k.drop(ctx, func(id fsm.ID) bool { return strings.HasPrefix(string(id), string(stage[:])) })
 	}
 }

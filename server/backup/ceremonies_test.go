@@ -21,7 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// world is a cluster of one node with a backup of itself.
+// world is a single-node cluster with a backup of itself.
 type world struct {
 	t *testing.T
 	*servicetest.Cluster
@@ -30,7 +30,7 @@ type world struct {
 	key    string
 	saved  *archive.File
 
-	beforeSwitch func() // runs when the restore is decided and not yet proposed
+	beforeSwitch func() // runs after the restore is decided and before it is proposed
 }
 
 func newWorld(t *testing.T) *world {
@@ -78,7 +78,7 @@ func (w *world) save() *archive.File {
 	return f
 }
 
-// stage brings the backup to the cluster under a name.
+// stage uploads the backup to the cluster under a name.
 func (w *world) stage(name byte) error {
 	w.t.Helper()
 	state, err := io.ReadAll(w.saved.Snapshot())
@@ -100,7 +100,7 @@ func (w *world) restore(name byte) error {
 	return err
 }
 
-// agreeing restores what was staged, and agrees to what a list names.
+// agreeing restores the staged backup, confirming the differences identified by list.
 func (w *world) agreeing(name byte, list string) (*ceremony.RestoreSnapshotAnswer, error) {
 	answer, _, err := w.keeper.RestoreSnapshot(w.t.Context(), &ceremony.RestoreSnapshotRequest{Stage: stage(name), Parts: 1, Proof: w.saved.Proof, KeyShares: []kms.SensitiveString{w.KeyShare()}, Agreed: list})
 	return answer, err
@@ -126,7 +126,8 @@ func (w *world) must(err error) {
 	}
 }
 
-// Each ceremony meets each other one that can be under way. The later one is refused, with the way out, and nothing was changed.
+// Each ceremony is started while each other ceremony is in progress. The later ceremony must be refused with advice on
+// how to proceed, and must change nothing.
 func TestCeremoniesDoNotRunThroughEachOther(t *testing.T) {
 	for name, tt := range map[string]struct {
 		run  func(w *world) error
@@ -139,7 +140,7 @@ func TestCeremoniesDoNotRunThroughEachOther(t *testing.T) {
 		}, "rekey cancel"},
 		"a rekey that began while the backup came": {func(w *world) error {
 			w.must(w.stage(1))
-			w.Advance(time.Hour) // somebody thinks about what would come back
+			w.Advance(time.Hour) // The operator takes time to consider what would come back.
 			_, err := w.rekey()
 			w.must(err)
 			return w.restore(1)
@@ -197,7 +198,7 @@ func TestCeremoniesDoNotRunThroughEachOther(t *testing.T) {
 	}
 }
 
-// writer runs at every write.
+// writer is an io.Writer that calls itself on every write.
 type writer func()
 
 func (w writer) Write(b []byte) (int, error) {
@@ -205,7 +206,7 @@ func (w writer) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// A restore that was given up is in nobody's way for long, and a rekey that is over is not in that of a restore.
+// An abandoned restore does not block other ceremonies for long, and a finished rekey does not block a restore.
 func TestCeremoniesFollowEachOther(t *testing.T) {
 	w := newWorld(t)
 	w.must(w.stage(1))
@@ -218,7 +219,7 @@ func TestCeremoniesFollowEachOther(t *testing.T) {
 	w.saved = during
 	w.must(w.stage(2))
 	w.must(w.restore(2))
-	for !w.node.Catalog.Sealed() { // which it does by itself after a restore
+	for !w.node.Catalog.Sealed() { // A node seals itself after a restore.
 		runtime.Gosched()
 	}
 	w.node.Unseal()
@@ -229,7 +230,7 @@ func TestCeremoniesFollowEachOther(t *testing.T) {
 	}
 }
 
-// A backup that is made while another one is being restored has nothing of that one.
+// A backup that is made while another backup is being restored contains none of the staged parts.
 func TestBackupDuringARestore(t *testing.T) {
 	w := newWorld(t)
 	w.must(w.stage(1))
@@ -241,7 +242,7 @@ func TestBackupDuringARestore(t *testing.T) {
 	w.must(w.restore(1))
 }
 
-// Who agrees to what a restore brings back has agreed to what he was shown, and to nothing that was taken away after that.
+// Confirming a restore covers only the differences that were shown, not anything that was revoked afterwards.
 func TestAgreementToARestore(t *testing.T) {
 	w := newWorld(t)
 	other := w.node.CreateKey(w.Root)
@@ -270,7 +271,8 @@ func TestAgreementToARestore(t *testing.T) {
 	}
 }
 
-// What a drill brings into the log is there after its parts are forgotten: who asks what is left of deleted keys has to know.
+// The data that a drill writes to the log remains after its parts are dropped, so the destruction status of deleted
+// keys must account for it.
 func TestDrillIsRemembered(t *testing.T) {
 	w := newWorld(t)
 	if at := w.State().BroughtAt(); at != 0 {
@@ -289,7 +291,7 @@ func TestDrillIsRemembered(t *testing.T) {
 	}
 }
 
-// A node that is sealed during the call cannot say what would come back, and must not take that for nothing.
+// A node that is sealed during the call cannot tell what would come back, and must not report that nothing would.
 func TestRestoreAtANodeThatWasSealedMeanwhile(t *testing.T) {
 	w := newWorld(t)
 	w.must(w.stage(1))

@@ -5,5 +5,5 @@ import (
 	"time"
 )
 
-// Look does one round of Run.
-func (s *Schedule) Look(ctx context.Context) { s.look(ctx, time.Now()) }
+// Look runs one iteration of Run.
+func (s *Schedule) Look(ctx context.Context) { s.backUpIfDue(ctx, time.Now()) }

@@ -19,7 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 )
 
-// This file has what the tests of restores and merges do with a world.
+// This file has the world helpers that the restore and merge tests share.
 
 func (w *world) do(op *kms.Operation, request any) any {
 	w.t.Helper()
@@ -34,7 +34,7 @@ func (w *world) encrypt(key string) []byte {
 		Plaintext: []byte("kept")}).(*kms.EncryptAnswer).CiphertextBlob
 }
 
-// decrypts fails unless decrypting each ciphertext ends with the code; "" is success.
+// decrypts checks that decrypting each ciphertext ends with the given code, where "" means success.
 func (w *world) decrypts(code kms.Code, ciphertexts ...[]byte) {
 	w.t.Helper()
 	for i, ciphertext := range ciphertexts {
@@ -50,7 +50,7 @@ func (w *world) describe(key string) kms.KeyMetadata {
 	return w.do(kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key}).(*kms.KeyAnswer).Key
 }
 
-// rotate rotates a key and returns a ciphertext of its new material.
+// rotate rotates a key and returns a ciphertext made with the new material.
 func (w *world) rotate(key string) []byte {
 	w.t.Helper()
 	w.do(kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key})
@@ -81,7 +81,7 @@ func (w *world) putSecret(name string, values ...string) {
 	}
 }
 
-// secretIs fails unless the versions of a secret have these values; "-" is a version that cannot be read.
+// secretIs checks that a secret's versions have the given values. "-" stands for a version that cannot be read.
 func (w *world) secretIs(name string, want ...string) {
 	w.t.Helper()
 	var got []string
@@ -98,8 +98,8 @@ func (w *world) secretIs(name string, want ...string) {
 	}
 }
 
-// bring stages a backup, and returns the request that restores it.
-func (w *world) bring(f *archive.File) *ceremony.RestoreSnapshotRequest {
+// stageForRestore stages a backup, and returns the request that restores it.
+func (w *world) stageForRestore(f *archive.File) *ceremony.RestoreSnapshotRequest {
 	w.t.Helper()
 	q := &ceremony.RestoreSnapshotRequest{Stage: stage(9), Proof: f.Proof,
 		KeyShares: []kms.SensitiveString{w.KeyShare()}}
@@ -114,10 +114,11 @@ func (w *world) bring(f *archive.File) *ceremony.RestoreSnapshotRequest {
 	return q
 }
 
-// rollBack restores w.saved whatever that loses, unseals the node, and returns the state that the restore saved.
+// rollBack restores w.saved regardless of what is lost, unseals the node, and returns the previous state that the
+// restore saved.
 func (w *world) rollBack() *archive.File {
 	w.t.Helper()
-	q := w.bring(w.saved)
+	q := w.stageForRestore(w.saved)
 	q.Revive = true
 	answer, _, err := w.keeper.RestoreSnapshot(w.t.Context(), q)
 	w.must(err)
@@ -132,10 +133,10 @@ func (w *world) rollBack() *archive.File {
 	return f
 }
 
-// tryMerge merges a backup with a request that has the options.
+// tryMerge merges a backup, using the options in q.
 func (w *world) tryMerge(f *archive.File, q ceremony.MergeSnapshotRequest) (*ceremony.MergeSnapshotAnswer, error) {
 	w.t.Helper()
-	staged := w.bring(f)
+	staged := w.stageForRestore(f)
 	q.Stage, q.Parts, q.Proof = staged.Stage, staged.Parts, staged.Proof
 	if q.KeyShares == nil {
 		q.KeyShares = staged.KeyShares
@@ -147,7 +148,7 @@ func (w *world) tryMerge(f *archive.File, q ceremony.MergeSnapshotRequest) (*cer
 	return answer.(*ceremony.MergeSnapshotAnswer), nil
 }
 
-// merge merges a backup, or the keys of it that are named. It fails unless the preview was true and a second merge
+// merge merges a backup, or only the named keys in it. It checks that the preview was accurate and that a second merge
 // finds nothing to add.
 func (w *world) merge(f *archive.File, keys ...string) *ceremony.MergeSnapshotAnswer {
 	w.t.Helper()
@@ -168,7 +169,7 @@ func (w *world) mergeNamed(f *archive.File, keys, secrets []string) *ceremony.Me
 	return answer
 }
 
-// lists fails unless a list has exactly one difference for each text, which is a part of it.
+// lists checks that the list has exactly one difference for each text, and that the difference contains that text.
 func lists[D ceremony.Difference | ceremony.Revived](t *testing.T, all []D, texts ...string) {
 	t.Helper()
 	for _, text := range texts {

@@ -12,17 +12,17 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// lostKinds are the kinds of records whose loss a restore names, the irreplaceable ones first.
+// lostKinds lists the kinds of records whose loss a restore reports. Irreplaceable kinds come first.
 var lostKinds = []fsm.Kind{
 	fsm.KindKey, fsm.KindSecret, fsm.KindAccount, fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy,
 	fsm.KindProvider, fsm.KindAlias, fsm.KindGrant,
 }
 
-// lost calls found for everything that the present state (now) has and a restore of the earlier one (then) would lose.
-func lost(then, now *catalog.View, found func(ceremony.Difference)) {
+// findLost calls found for everything in the current state (now) that a restore of the earlier state (then) would lose.
+func findLost(then, now *catalog.View, found func(ceremony.Difference)) {
 	for _, kind := range lostKinds {
 		eachChanged(now, then, kind, func(is, was any) {
-			if d := loses(is, was); d.How != "" {
+			if d := describeLoss(is, was); d.How != "" {
 				d.How += aliasNote(is, then, now)
 				found(d)
 			}
@@ -30,19 +30,19 @@ func lost(then, now *catalog.View, found func(ceremony.Difference)) {
 	}
 }
 
-// loses describes what is lost by reverting a record from is to was. A missing record is nil.
-func loses(is, was any) ceremony.Difference {
+// describeLoss describes the data lost by reverting a record from is to was. A missing record is nil.
+func describeLoss(is, was any) ceremony.Difference {
 	var d ceremony.Difference
 	switch is := is.(type) {
 	case *kms.Key:
 		d.What, d.Name = "key", is.ID
 		if was != nil {
-			d.How = keyLoses(is, was.(*kms.Key))
+			d.How = describeKeyLoss(is, was.(*kms.Key))
 		}
 	case *kms.Secret:
 		d.What, d.Name = "secret", is.Name
 		if was != nil {
-			d.How = secretLoses(is, was.(*kms.Secret))
+			d.How = describeSecretLoss(is, was.(*kms.Secret))
 		}
 	case *kms.Account:
 		d.What, d.Name = "account", is.ID
@@ -65,7 +65,7 @@ func loses(is, was any) ceremony.Difference {
 	return d
 }
 
-func keyLoses(is, was *kms.Key) string {
+func describeKeyLoss(is, was *kms.Key) string {
 	var versions, all []string
 	for _, m := range is.AllMaterials() {
 		if !m.Missing && !was.Holds(m.ID) {
@@ -73,7 +73,7 @@ func keyLoses(is, was *kms.Key) string {
 		}
 	}
 	if len(versions) > 0 {
-		all = append(all, losesVersions(versions))
+		all = append(all, describeLostVersions(versions))
 	}
 	if was.Deletion > 0 && (is.Deletion == 0 || was.Deletion < is.Deletion) {
 		all = append(all, "is pending deletion again, due "+kms.Time(was.Deletion).Format("2006-01-02"))
@@ -81,7 +81,7 @@ func keyLoses(is, was *kms.Key) string {
 	return strings.Join(all, " and ")
 }
 
-func secretLoses(is, was *kms.Secret) string {
+func describeSecretLoss(is, was *kms.Secret) string {
 	var versions []string
 	for _, v := range is.Versions {
 		if old := was.Version(v.Version); !v.Destroyed && (old == nil || old.Destroyed || old.Created != v.Created) {
@@ -91,10 +91,10 @@ func secretLoses(is, was *kms.Secret) string {
 	if len(versions) == 0 {
 		return ""
 	}
-	return losesVersions(versions)
+	return describeLostVersions(versions)
 }
 
-func losesVersions(versions []string) string {
+func describeLostVersions(versions []string) string {
 	if len(versions) > 5 {
 		return fmt.Sprintf("loses %d versions", len(versions))
 	}

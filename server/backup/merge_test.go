@@ -16,7 +16,7 @@ const day = 24 * time.Hour
 
 func (w *world) enable(key string) { w.t.Helper(); w.do(kms.OpEnableKey, &kms.KeyRequest{KeyID: key}) }
 
-// destroy deletes a key and waits that out.
+// destroy schedules a key's deletion and waits until the key is destroyed.
 func (w *world) destroy(key string) {
 	w.t.Helper()
 	w.do(kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: new(7)})
@@ -105,7 +105,7 @@ func TestMergeOfAKeyThatBothHistoriesRotated(t *testing.T) {
 		t.Errorf("rotations: %v", ids)
 	}
 
-	// Merged material survives the next slip, and is destroyed with its key.
+	// Merged material survives another mistaken restore, and is destroyed with its key.
 	lists(t, w.merge(w.rollBack()).Left)
 	w.decrypts("", all...)
 	w.do(kms.OpDestroySecret, &kms.SecretRequest{Name: "kv/a"})
@@ -161,7 +161,7 @@ func TestDestroyedKeyComesBackOnlyByName(t *testing.T) {
 	}
 }
 
-// The state that a restore saved needs no names for as long as it is kept.
+// As long as the state saved by a restore is kept, it can be merged without naming its keys.
 func TestLateMergeOfTheSavedState(t *testing.T) {
 	w := newWorld(t)
 	key := w.node.CreateKey(w.Root)
@@ -183,7 +183,7 @@ func TestMergeOfSecrets(t *testing.T) {
 	w.putSecret("kv/both", "theirs 3", "theirs 4")
 	w.putSecret("kv/hidden", "1", "2")
 	w.do(kms.OpDestroySecretVersions, &kms.SecretVersionsRequest{Name: "kv/hidden", Versions: []int{2}})
-	var large []string // more than fits into one transaction
+	var large []string // more values than fit into one transaction
 	for i := range 12 {
 		large = append(large, strings.Repeat(string(rune('a'+i)), 30_000))
 	}
@@ -220,7 +220,8 @@ func TestDestroyedSecretStaysAway(t *testing.T) {
 	}
 }
 
-// A secret that lists the most versions, nearly all of them destroyed, still takes the backup's newer ones.
+// A secret that has the maximum number of versions, nearly all of them destroyed, still accepts the backup's newer
+// versions.
 func TestMergeOfAMuchWrittenSecret(t *testing.T) {
 	w := newWorld(t)
 	w.do(kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/a", MaxVersions: new(2)})
@@ -275,7 +276,7 @@ func TestMergeOfImportedMaterial(t *testing.T) {
 	w.enable(key)
 	w.decrypts("", ofFirst)
 
-	// Each history has imported other material as version 1.
+	// Each history has imported different material as version 1.
 	w.rollBack()
 	w.importInto(key, "")
 	w.merge(previous)
@@ -326,7 +327,7 @@ func TestMergeOfVeryManyVersions(t *testing.T) {
 	w.decrypts("", all...)
 }
 
-// An interrupted merge says so, and the next one adds the rest.
+// An interrupted merge reports the interruption, and the next merge adds the rest.
 func TestInterruptedMerge(t *testing.T) {
 	w := newWorld(t)
 	keys := []string{w.node.CreateKey(w.Root), w.node.CreateKey(w.Root)}
@@ -344,7 +345,7 @@ func TestInterruptedMerge(t *testing.T) {
 	}
 }
 
-// A backup is refused by its keys, even if it bears the cluster's id.
+// Another cluster's backup is refused because of its keys, even if it carries this cluster's id.
 func TestMergeRefusesAnotherCluster(t *testing.T) {
 	w, other := newWorld(t), newWorld(t)
 	w.keeper.ClusterID = other.keeper.ClusterID

@@ -18,22 +18,24 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
-// Before a restore replaces the state of a running cluster, the node that was asked saves that state as a backup: the
-// previous state. The node does it, and not the command line, so that every caller is protected.
+// Before a restore replaces the state of a running cluster, the node that serves the request saves that state as a
+// backup, called the previous state. The node does this instead of the command line tool, so that every caller is
+// protected.
 
 const (
-	// KeepPrevious is how long a previous state is kept: as long as a key's deletion waits by default.
+	// KeepPrevious is how long a previous state is kept. It equals the default waiting period for deleting a key.
 	KeepPrevious = 30 * 24 * time.Hour
 
-	// previousSpare is how much of the data directory's disk a previous state leaves to the log.
+	// previousSpare is the disk space that must remain free for the log after a previous state is saved.
 	previousSpare = 32 << 20
 
-	// A fence counts as abandoned after a minute, and a little longer for each record that has to be saved.
+	// A fence counts as abandoned after fenceTime, plus fenceTimePerRecord for each record that must be saved.
 	fenceTime, fenceTimePerRecord = time.Minute, 100 * time.Microsecond
 )
 
-// fence stops new key material and secret values until the switch or lift. It returns the guard that the fence still
-// stands. Below level 3 there is no fence, and what is written while the state is being saved is in no backup.
+// fence blocks writes of new key material and secret values until the state is replaced or liftFence is called. It
+// returns a guard that holds while the fence is in place. Below level 3 there is no fence, so data written while the
+// state is being saved ends up in no backup.
 func (k *Keeper) fence(ctx context.Context) ([]fsm.Guard, error) {
 	v := k.FSM.View()
 	if !level.Taken(v, level.RestoreFence) {
@@ -43,14 +45,15 @@ func (k *Keeper) fence(ctx context.Context) ([]fsm.Guard, error) {
 	guards := []fsm.Guard{{Kind: fsm.KindRestore, ID: fsm.FenceID, Revision: revision}}
 	_, err := k.write(ctx, "restore.fenced", nil,
 		fsm.Write{Kind: fsm.KindRestore, ID: fsm.FenceID, Revision: revision, Body: []byte{0}})
-	if kms.CodeOf(err) == kms.CodeOutcomeUnknown { // Whatever became of the fence, no restore has taken place.
+	if kms.CodeOf(err) == kms.CodeOutcomeUnknown { // Whether or not the fence was written, no restore has taken place.
 		err = kms.Errorf(kms.CodeUnavailable, "The cluster did not answer in time. Nothing was restored; try again.")
 	}
 	return guards, err
 }
 
-// lift ends the fence that the guards name, even if the caller is gone. If that fails, the leader lifts it later.
-func (k *Keeper) lift(ctx context.Context, guards []fsm.Guard) {
+// liftFence removes the fence that the guards name, even if ctx has been canceled. If that fails, the leader removes
+// the fence later.
+func (k *Keeper) liftFence(ctx context.Context, guards []fsm.Guard) {
 	if len(guards) == 0 {
 		return
 	}
@@ -63,18 +66,19 @@ func (k *Keeper) lift(ctx context.Context, guards []fsm.Guard) {
 	}
 }
 
-// liftAbandoned lifts the fence of a node that died during a restore. Its switch can no longer apply then.
-func (k *Keeper) liftAbandoned(ctx context.Context) {
+// liftAbandonedFence removes the fence of a node that died during a restore. That node's restore can then no longer be
+// applied.
+func (k *Keeper) liftAbandonedFence(ctx context.Context) {
 	v := k.FSM.View()
 	fence, stands := v.Get(fsm.KindRestore, fsm.FenceID)
 	age := (time.Duration(k.LogNow()-fence.Stamp) * time.Millisecond).Abs()
 	records := v.Count(fsm.KindKey) + v.Count(fsm.KindMaterial) + v.Count(fsm.KindSecretValue)
 	if stands && age > fenceTime+time.Duration(records)*fenceTimePerRecord {
-		k.lift(ctx, []fsm.Guard{{Kind: fsm.KindRestore, ID: fsm.FenceID, Revision: fence.Revision}})
+		k.liftFence(ctx, []fsm.Guard{{Kind: fsm.KindRestore, ID: fsm.FenceID, Revision: fence.Revision}})
 	}
 }
 
-// savePrevious saves the present state, reads it back record by record, and says in the answer where it is.
+// savePrevious saves the current state, verifies the file record by record, and stores its location in the response.
 func (k *Keeper) savePrevious(ctx context.Context, answer *ceremony.RestoreSnapshotAnswer) error {
 	name := archive.PreviousName{Saved: kms.Time(k.Clock()), Index: k.FSM.View().Index(), Node: k.Name}
 	write := func(w io.Writer) error { _, err := k.Write(w); return err }
@@ -109,7 +113,7 @@ func (k *Keeper) previousState(name archive.PreviousName) ceremony.PreviousState
 	}
 }
 
-// previousStates lists the previous states on this node, the oldest first.
+// previousStates lists the previous states on this node, oldest first.
 func (k *Keeper) previousStates() (all []ceremony.PreviousState, err error) {
 	files, err := store.Directory{Path: k.PreviousDir}.List(context.Background())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -123,8 +127,8 @@ func (k *Keeper) previousStates() (all []ceremony.PreviousState, err error) {
 	return all, err
 }
 
-// OpenPrevious implements gate.Cluster. A node that is not the one in its name refuses as unavailable,
-// so that the client asks the next one.
+// OpenPrevious implements gate.Cluster. If the file is missing and its name refers to another node, the error is
+// CodeUnavailable, so that the client tries the next node.
 func (k *Keeper) OpenPrevious(file string) (*ceremony.SnapshotAnswer, error) {
 	name, ok := archive.ParsePreviousName(file)
 	if !ok {
@@ -149,8 +153,9 @@ func (k *Keeper) OpenPrevious(file string) (*ceremony.SnapshotAnswer, error) {
 	}}, nil
 }
 
-// RemovePrevious removes the previous states whose time is over, and returns their paths. They may be the last copy of
-// a key, so they stay until a restore is released, and time that the cluster has not seen pass does not count.
+// RemovePrevious removes the expired previous states and returns their paths. A previous state may hold the last copy
+// of a key. It is therefore kept until the restore is released, and only time that the cluster has observed counts
+// toward its age.
 func (k *Keeper) RemovePrevious() (removed []string, err error) {
 	all, err := k.previousStates()
 	v := k.FSM.View()
@@ -167,7 +172,7 @@ func (k *Keeper) RemovePrevious() (removed []string, err error) {
 	return removed, err
 }
 
-// SweepPrevious removes what an interrupted save has left. The node calls it before it serves.
+// SweepPrevious removes the files left behind by an interrupted save. The node calls it before it starts serving.
 func (k *Keeper) SweepPrevious(ctx context.Context) error {
 	err := store.Directory{Path: k.PreviousDir}.Sweep(ctx, func(string) bool { return true })
 	if errors.Is(err, fs.ErrNotExist) {

@@ -37,7 +37,7 @@ func TestRestoreAsksBeforeItLoses(t *testing.T) {
 			w.putSecret("kv/old", "a")
 			w.saved = w.save()
 			c.since(w)
-			q := w.bring(w.saved)
+			q := w.stageForRestore(w.saved)
 			answer, _, err := w.keeper.RestoreSnapshot(t.Context(), q)
 			w.must(err)
 			lists(t, answer.Lost, c.lost...)
@@ -63,7 +63,7 @@ func TestRestoreNamesRightsThroughAliasesAndTags(t *testing.T) {
 	w.do(kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/deleted"})
 	w.do(kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/moved", TargetKeyID: other})
 	w.do(kms.OpUntagResource, &kms.UntagResourceRequest{KeyID: w.key, TagKeys: []string{"team"}})
-	answer, _, err := w.keeper.RestoreSnapshot(t.Context(), w.bring(w.saved))
+	answer, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved))
 	w.must(err)
 	lists(t, answer.Revived, "alias/deleted names key "+w.key, "alias/moved names key "+w.key, "has the tags of then")
 	if answer.Restored {
@@ -71,7 +71,8 @@ func TestRestoreNamesRightsThroughAliasesAndTags(t *testing.T) {
 	}
 }
 
-// Between the saving of the present state and the switch, nothing is acknowledged that the saved state would lack.
+// Between saving the current state and the switch, no new key material or secret is acknowledged that the saved state
+// would lack.
 func TestNothingIsMadeBehindTheSavedState(t *testing.T) {
 	w := newWorld(t)
 	w.putSecret("kv/a", "1")
@@ -85,7 +86,7 @@ func TestNothingIsMadeBehindTheSavedState(t *testing.T) {
 				t.Errorf("%s behind the fence: %v", op.Name, err)
 			}
 		}
-		w.do(kms.OpDisableKey, &kms.KeyRequest{KeyID: w.key}) // Revocations go on.
+		w.do(kms.OpDisableKey, &kms.KeyRequest{KeyID: w.key}) // Revocations still work.
 	}
 	w.rollBack()
 	w.node.CreateKey(w.Root)
@@ -93,8 +94,8 @@ func TestNothingIsMadeBehindTheSavedState(t *testing.T) {
 
 func TestNoRestoreWithoutASavedState(t *testing.T) {
 	w := newWorld(t)
-	w.must(os.WriteFile(w.keeper.PreviousDir, nil, 0o600)) // A file is in the directory's place.
-	_, _, err := w.keeper.RestoreSnapshot(t.Context(), w.bring(w.saved))
+	w.must(os.WriteFile(w.keeper.PreviousDir, nil, 0o600)) // A file is where the directory should be.
+	_, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved))
 	if err == nil || !strings.Contains(err.Error(), "could not save the present state") {
 		t.Fatal(err)
 	}
@@ -104,7 +105,7 @@ func TestNoRestoreWithoutASavedState(t *testing.T) {
 	w.node.CreateKey(w.Root) // The fence is gone.
 }
 
-// The fence of a node that stalls is lifted by the leader, and then that node's switch no longer applies.
+// The leader lifts the fence of a stalled node, after which that node's switch no longer applies.
 func TestAbandonedFenceIsLifted(t *testing.T) {
 	w := newWorld(t)
 	w.beforeSwitch = func() {
@@ -116,7 +117,8 @@ func TestAbandonedFenceIsLifted(t *testing.T) {
 		w.must(w.keeper.DropAbandoned(context.Background()))
 		w.node.CreateKey(w.Root)
 	}
-	if _, _, err := w.keeper.RestoreSnapshot(t.Context(), w.bring(w.saved)); kms.CodeOf(err) != kms.CodeConflict {
+	if _, _, err := w.keeper.RestoreSnapshot(t.Context(),
+		w.stageForRestore(w.saved)); kms.CodeOf(err) != kms.CodeConflict {
 		t.Fatal(err)
 	}
 }
@@ -188,7 +190,7 @@ func TestRestoreShowsTheAliasesOfKeys(t *testing.T) {
 	w.do(kms.OpDisableKey, &kms.KeyRequest{KeyID: w.key})
 	made := w.node.CreateKey(w.Root)
 	alias(made, "a", "b", "c", "d")
-	answer, _, err := w.keeper.RestoreSnapshot(t.Context(), w.bring(w.saved))
+	answer, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved))
 	w.must(err)
 	lists(t, answer.Revived, "key "+w.key+" is enabled again (alias/then)", "alias/then names key")
 	lists(t, answer.Lost, "key "+made+" is not in the backup (alias/a, alias/b, alias/c and more)",
@@ -200,7 +202,7 @@ func TestRestoreSaysWhatBecomesOfASecret(t *testing.T) {
 	w.putSecret("kv/a", "1")
 	w.saved = w.save()
 	w.putSecret("kv/a", "2")
-	answer, _, err := w.keeper.RestoreSnapshot(t.Context(), w.bring(w.saved))
+	answer, _, err := w.keeper.RestoreSnapshot(t.Context(), w.stageForRestore(w.saved))
 	w.must(err)
 	lists(t, answer.Revived, "kv/a has version 1 as its current version again")
 	lists(t, answer.Lost, "kv/a loses version 2")

@@ -11,29 +11,29 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
-// probation is how long backups must have gone on after a gap in their dates before old ones are removed again.
-const probation = 24 * time.Hour
+// gapGracePeriod is how long backups must have run again after a gap before old backups are removed.
+const gapGracePeriod = 24 * time.Hour
 
-// stock is what a place has of this cluster's scheduled backups.
-type stock struct {
-	dated   []archive.Name // of this epoch, the earliest first
-	future  []archive.Name // of this epoch, but dated in the future
-	hidden  []archive.Name // of this epoch, and behind a delete marker
-	earlier []archive.Name // of other epochs, hidden or not
-	unseen  error          // why hidden ones may be missing here
+// inventory lists this cluster's scheduled backups in a store.
+type inventory struct {
+	dated       []archive.Name // from this epoch, oldest first
+	future      []archive.Name // from this epoch, but dated in the future
+	hidden      []archive.Name // from this epoch, and behind a delete marker
+	otherEpochs []archive.Name // from other epochs, hidden or not
+	hiddenErr   error          // error that prevented listing the hidden backups
 }
 
-// takeStock sorts the files of a place. The caller has the name that a backup made now would get.
-func (s *Schedule) takeStock(ctx context.Context, own archive.Name, files []store.File) *stock {
-	st := &stock{}
+// takeInventory classifies the files of a store. own is the name that a backup made now would get.
+func (s *Schedule) takeInventory(ctx context.Context, own archive.Name, files []store.File) *inventory {
+	st := &inventory{}
 	add := func(file string, hidden bool) {
 		switch n, ok := archive.ParseName(file); {
 		case !ok || n.Cluster != own.Cluster:
-		case !n.Same(own):
-			st.earlier = append(st.earlier, n)
+		case !n.SameHistory(own):
+			st.otherEpochs = append(st.otherEpochs, n)
 		case hidden:
 			st.hidden = append(st.hidden, n)
-		case n.Future(own.Made):
+		case n.IsFuture(own.Made):
 			st.future = append(st.future, n)
 		default:
 			st.dated = append(st.dated, n)
@@ -44,8 +44,8 @@ func (s *Schedule) takeStock(ctx context.Context, own archive.Name, files []stor
 	}
 	slices.SortFunc(st.dated, archive.Name.Compare)
 	var hidden []string
-	if hidden, st.unseen = s.Place.Hidden(ctx); st.unseen != nil && ctx.Err() == nil {
-		s.Logger.WarnContext(ctx, "it is unknown whether removed backups are gone", "error", st.unseen)
+	if hidden, st.hiddenErr = s.Place.Hidden(ctx); st.hiddenErr != nil && ctx.Err() == nil {
+		s.Logger.WarnContext(ctx, "it is unknown whether removed backups are gone", "error", st.hiddenErr)
 	}
 	for _, file := range hidden {
 		add(file, true)
@@ -53,23 +53,24 @@ func (s *Schedule) takeStock(ctx context.Context, own archive.Name, files []stor
 	return st
 }
 
-// noteReach remembers how far back the backups go, for 'destruction status'.
-func (s *Schedule) noteReach(own archive.Name, st *stock) {
-	oldest, kept := own.Made, time.Time{} // Another node may make one right after this.
+// recordOldest records how far back the backups go, for 'destruction status'.
+func (s *Schedule) recordOldest(own archive.Name, st *inventory) {
+	oldest, kept := own.Made, time.Time{} // Start from now, because another node may make a backup right after this.
 	for _, n := range st.dated {
 		oldest = earlier(oldest, n.Made)
 	}
 	for _, n := range st.hidden {
-		if s.expired(own, n) { // No date can be promised for a version that should be gone already.
+		if s.expired(own, n) { // This version should already be gone, so no removal date can be promised.
 			kept = earlier(kept, n.Made)
 		} else {
 			oldest = earlier(oldest, n.Made)
 		}
 	}
-	for _, n := range st.earlier {
+	for _, n := range st.otherEpochs {
 		kept = earlier(kept, earlier(n.Made, own.Made))
 	}
-	// The true date of a backup from the future is unknown, but retain leaves none from before the last that expired.
+	// The true date of a future-dated backup is unknown. It is bounded, because removeExpired leaves no such backup
+	// that is older than the last expired backup.
 	if s.misdated == nil {
 		s.misdated = map[archive.Name]time.Time{}
 	}
@@ -87,29 +88,29 @@ func (s *Schedule) noteReach(own archive.Name, st *stock) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.looked, s.oldest, s.kept = st.unseen == nil, oldest, kept
-	s.unseen = errors.Is(st.unseen, store.ErrVersionsUnseen)
+	s.listed, s.oldest, s.oldestKept = st.hiddenErr == nil, oldest, kept
+	s.versionsUnseen = errors.Is(st.hiddenErr, store.ErrVersionsUnseen)
 }
 
-// expired reports whether n is older than Retain, by its date and by the time that the cluster has seen pass.
+// expired reports whether n is older than Retain, both by its date and by the time that the cluster has observed.
 func (s *Schedule) expired(own, n archive.Name) bool {
 	return s.Retain > 0 && own.Made.Sub(n.Made) > s.Retain &&
 		s.Keeper.FSM.View().Clock().Elapsed(n.Made.UnixMilli(), n.Made.Add(s.Retain).UnixMilli())
 }
 
-// afterGap reports whether backups were missing for a while within the last day. The cluster may have been off, but
-// its clocks may as well have jumped, and then every good backup looks expired. This needs nothing but the place, so
-// it also holds at a level at which the cluster keeps no record of its time.
+// afterGap reports whether there was a gap in the backups within the last day. The cluster may have been down, but its
+// clocks may also have jumped, which makes every good backup look expired. The check uses only the store, so it also
+// works at levels at which the cluster keeps no record of its time.
 func (s *Schedule) afterGap(ctx context.Context, own archive.Name, dated []archive.Name) bool {
-	within := func(made time.Time) bool { return own.Made.Sub(made) <= probation+2*s.Every }
+	within := func(made time.Time) bool { return own.Made.Sub(made) <= gapGracePeriod+2*s.Every }
 	for _, n := range slices.Backward(dated) {
-		if own.Made.Sub(n.Made) < probation {
+		if own.Made.Sub(n.Made) < gapGracePeriod {
 			continue
 		}
 		if within(n.Made) {
 			return false
 		}
-		if m, err := ReadManifest(ctx, s.Place, n); !damaged(err) {
+		if m, err := ReadManifest(ctx, s.Place, n); !isDamaged(err) {
 			return err != nil || !within(time.UnixMilli(m.Made))
 		}
 	}
@@ -117,7 +118,7 @@ func (s *Schedule) afterGap(ctx context.Context, own archive.Name, dated []archi
 }
 
 // ReadManifest returns the manifest of a scheduled backup, without verifying the rest of the file.
-func ReadManifest(ctx context.Context, p store.Place, n archive.Name) (*archive.Manifest, error) {
+func ReadManifest(ctx context.Context, p store.Store, n archive.Name) (*archive.Manifest, error) {
 	c, err := p.Open(ctx, n.String())
 	if err != nil {
 		return nil, err
@@ -130,8 +131,8 @@ func ReadManifest(ctx context.Context, p store.Place, n archive.Name) (*archive.
 	return &f.Manifest, nil
 }
 
-// retain removes old backups, after a newer one was verified.
-func (s *Schedule) retain(ctx context.Context, made archive.Name, st *stock) {
+// removeExpired removes expired backups. It is called after a newer backup has been verified.
+func (s *Schedule) removeExpired(ctx context.Context, made archive.Name, st *inventory) {
 	fresh := func(n archive.Name) bool { return !s.expired(made, n) }
 	old := slices.DeleteFunc(slices.Clone(st.dated), fresh)
 	all := slices.Concat(old, slices.DeleteFunc(slices.Clone(st.hidden), fresh))
@@ -139,7 +140,7 @@ func (s *Schedule) retain(ctx context.Context, made archive.Name, st *stock) {
 		s.Logger.WarnContext(ctx, "old backups stay for a day, because backups were missed or the clocks jumped")
 		all, old = nil, nil
 	}
-	// A backup that is dated in the future expires with the first one whose state is at least as late.
+	// A future-dated backup expires together with the first backup whose state is at least as recent.
 	if len(old) > 0 && len(st.future) > 0 {
 		if last, err := ReadManifest(ctx, s.Place, old[len(old)-1]); err == nil {
 			for _, n := range st.future {
@@ -154,12 +155,12 @@ func (s *Schedule) retain(ctx context.Context, made archive.Name, st *stock) {
 		case err == nil:
 			s.Tell(EventRemoved, n.String())
 			s.Logger.InfoContext(ctx, "an old backup was removed", "file", n.String())
-		case !errors.Is(err, fs.ErrNotExist): // Otherwise another node was first.
+		case !errors.Is(err, fs.ErrNotExist): // ErrNotExist means that another node removed the backup first.
 			s.Logger.WarnContext(ctx, "an old backup could not be removed", "file", n.String(), "error", err)
 		}
 	}
-	// The place says what is gone, not the answers to the deletions.
+	// List the store again, because the results of the deletions do not prove that the files are gone.
 	if files, err := s.Place.List(ctx); err == nil {
-		s.noteReach(made, s.takeStock(ctx, made, files))
+		s.recordOldest(made, s.takeInventory(ctx, made, files))
 	}
 }

@@ -14,12 +14,12 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
-// Clocks that jump ahead make every good backup look expired, and leave a backup that looks like the newest.
+// Clocks that jump ahead make every good backup look expired, and leave behind a backup that looks like the newest.
 func TestClocksAheadAndBack(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "a", store.Directory{Path: dir}, true)
-		day := func(d time.Duration) { n.look(t.Context(), time.Now().Add(d*24*time.Hour)) }
+		day := func(d time.Duration) { n.backUpIfDue(t.Context(), time.Now().Add(d*24*time.Hour)) }
 		day(0)
 		day(1)
 		day(20)
@@ -28,20 +28,21 @@ func TestClocksAheadAndBack(t *testing.T) {
 		same(t, made(t, dir), "01 00:00 a", "02 00:00 a", "03 00:00 a", "21 00:00 a")
 		day(3)
 		day(4)
-		same(t, made(t, dir), "02 00:00 a", "03 00:00 a", "04 00:00 a", "05 00:00 a") // All have the same state.
+		// All of these backups have the same state.
+		same(t, made(t, dir), "02 00:00 a", "03 00:00 a", "04 00:00 a", "05 00:00 a")
 	})
 }
 
-// locking is a versioned place that cannot remove versions for a while.
-type locking struct {
+// lockingStore is a versioned store that temporarily cannot remove versions.
+type lockingStore struct {
 	store.Directory
 	locked bool
 	hidden []string
 }
 
-func (l *locking) Hidden(context.Context) ([]string, error) { return l.hidden, nil }
+func (l *lockingStore) Hidden(context.Context) ([]string, error) { return l.hidden, nil }
 
-func (l *locking) Purge(ctx context.Context, name string) error {
+func (l *lockingStore) Purge(ctx context.Context, name string) error {
 	l.hidden = slices.DeleteFunc(l.hidden, func(other string) bool { return other == name })
 	err := l.Remove(ctx, name)
 	if l.locked {
@@ -52,16 +53,16 @@ func (l *locking) Purge(ctx context.Context, name string) error {
 }
 
 func TestVersionsThatStayAreCounted(t *testing.T) {
-	at := &locking{Directory: store.Directory{Path: t.TempDir()}, locked: true}
+	at := &lockingStore{Directory: store.Directory{Path: t.TempDir()}, locked: true}
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "a", at, true)
 		kept := func(days int) int64 {
 			for range days {
-				n.look(t.Context(), time.Now())
+				n.backUpIfDue(t.Context(), time.Now())
 				pass(24 * time.Hour)
 			}
 			var c ceremony.Copies
-			n.reach(&c)
+			n.reportOldest(&c)
 			return c.Kept
 		}
 		if first, got := time.Now().UnixMilli(), kept(6); got != first || len(n.told) != 6 {
@@ -83,7 +84,7 @@ func TestNodeWithoutAClusterCountsBackups(t *testing.T) {
 	}
 	n := newNode(t, "a", store.Directory{Path: dir}, true)
 	n.Keeper.ClusterID = func() string { return "" }
-	if n.look(t.Context(), time.Now()); n.State().Found != 1 {
+	if n.backUpIfDue(t.Context(), time.Now()); n.State().Found != 1 {
 		t.Errorf("%+v", n.State())
 	}
 }

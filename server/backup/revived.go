@@ -15,18 +15,18 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// revivedKinds are the kinds of records on which rights depend.
+// revivedKinds lists the kinds of records on which permissions depend.
 var revivedKinds = []fsm.Kind{
 	fsm.KindAccount, fsm.KindKey, fsm.KindPolicy, fsm.KindGrant, fsm.KindAlias, fsm.KindIdentity, fsm.KindCredential,
 	fsm.KindManagedPolicy, fsm.KindProvider, fsm.KindSecret, fsm.KindSetting,
 }
 
-// revived calls found for everything that a restore would bring back: the keys, access keys and other rights that the
-// earlier state (then) has and the present one (now) has no more.
-func revived(then, now *catalog.View, found func(ceremony.Difference)) {
+// findRevived calls found for everything that a restore would bring back: the keys, access keys and permissions that
+// the earlier state (then) has and the current state (now) no longer has.
+func findRevived(then, now *catalog.View, found func(ceremony.Difference)) {
 	for _, kind := range revivedKinds {
 		eachChanged(then, now, kind, func(was, is any) {
-			if what, name, how := revives(was, is); how != "" {
+			if what, name, how := describeRevival(was, is); how != "" {
 				found(ceremony.Difference{What: what, Name: name, How: how + aliasNote(was, then, now)})
 			}
 		})
@@ -37,8 +37,8 @@ func revived(then, now *catalog.View, found func(ceremony.Difference)) {
 	}
 }
 
-// eachChanged visits the records of a kind that view a has and view b has differently or lacks; then inB is nil. A
-// record that does not open in a is passed over, since it is of no use there.
+// eachChanged visits the records of a kind that exist in view a and are different or missing in view b. If the record
+// is missing, inB is nil. A record that cannot be decrypted in a is skipped, because it is unusable there.
 func eachChanged(a, b *catalog.View, kind fsm.Kind, visit func(inA, inB any)) {
 	a.State().Ascend(kind, "", func(id fsm.ID, r fsm.Record) bool {
 		ref := fsm.Ref{Kind: kind, ID: id}
@@ -54,7 +54,7 @@ func eachChanged(a, b *catalog.View, kind fsm.Kind, visit func(inA, inB any)) {
 		if live {
 			inB, _ = b.Open(ref)
 		}
-		if !reflect.DeepEqual(inA, inB) { // Otherwise it was only sealed anew.
+		if !reflect.DeepEqual(inA, inB) { // Equal contents mean that the record was only re-encrypted.
 			visit(inA, inB)
 		}
 		for _, body := range []any{inA, inB} {
@@ -66,8 +66,9 @@ func eachChanged(a, b *catalog.View, kind fsm.Kind, visit func(inA, inB any)) {
 	})
 }
 
-// revives describes the access regained by reverting a record from is to was, or returns "" if there is none. A missing record is nil.
-func revives(was, is any) (what, name, how string) {
+// describeRevival describes the access regained by reverting a record from is to was, or returns "" if there is none. A
+// missing record is nil.
+func describeRevival(was, is any) (what, name, how string) {
 	back := func(enabled string) string {
 		if is == nil {
 			return "exists again"
@@ -77,7 +78,7 @@ func revives(was, is any) (what, name, how string) {
 	switch was := was.(type) {
 	case *kms.Key:
 		if now, there := is.(*kms.Key); there {
-			how = keyRevives(was, now)
+			how = describeKeyRevival(was, now)
 		}
 		return "key", was.ID, back(how)
 	case *kms.Alias:
@@ -121,8 +122,8 @@ func revives(was, is any) (what, name, how string) {
 	return "", "", ""
 }
 
-// keyRevives describes the access regained by reverting a key from now to was.
-func keyRevives(was, now *kms.Key) string {
+// describeKeyRevival describes the access regained by reverting a key from now to was.
+func describeKeyRevival(was, now *kms.Key) string {
 	var all []string
 	note := func(when bool, how string) {
 		if when {
@@ -137,7 +138,7 @@ func keyRevives(was, now *kms.Key) string {
 	note(was.MinDecryption < now.MinDecryption || was.MinEncryption < now.MinEncryption,
 		"has older versions enabled again")
 	note(was.DefaultPolicy && !now.DefaultPolicy, "has the default policy again")
-	// A policy may allow by a tag that was removed, or deny by one that was added.
+	// A policy may allow access based on a tag that was removed, or deny it based on a tag that was added.
 	note(!maps.Equal(was.Tags, now.Tags), "has the tags of then")
 	note(slices.ContainsFunc(was.AllMaterials(), func(m kms.Material) bool { return !m.Missing && !now.Holds(m.ID) }),
 		"has material again that the cluster no longer has")

@@ -23,57 +23,62 @@ import (
 )
 
 const (
-	lookEvery   = 5 * time.Second  // whether a backup is due, by what is in memory
-	askAgain    = 10 * time.Minute // the place for its newest backup, while this node may make none
-	longestWait = 10 * time.Minute // how long the others wait for the leader
-	firstRetry  = time.Minute
-	lastRetry   = time.Hour
+	checkInterval  = 5 * time.Second  // interval between in-memory checks of whether a backup is due
+	relistInterval = 10 * time.Minute // interval between store listings while this node may not make backups
+	maxLeaderWait  = 10 * time.Minute // cap on the base delay for which other nodes wait for the leader
+	minRetryDelay  = time.Minute
+	maxRetryDelay  = time.Hour
 )
 
-// Schedule makes backups by itself, one for each period of Every in UTC. Nodes agree by looking at the place: one that has a backup of the period
-// needs no other, whoever made it. So nodes with a place in common make one together, the leader first, and each node with a place of its own has all.
+// Schedule makes automatic backups, one for each period of length Every, aligned in UTC. Nodes coordinate only through
+// the backup store: if the store already has a backup of the current period, from any node, no other is made. Nodes
+// that share a store therefore make one backup between them, with the leader going first. A node with a store of its
+// own makes every backup itself.
 //
-// It promises that the newest backup that was verified stays, and that it removes none but those that nodes of this cluster made by schedule since its
-// last restore. A restored cluster makes none before it is released, because it may be a rehearsal.
+// Schedule never removes the newest verified backup. It only removes scheduled backups that this cluster's nodes made
+// since the last restore. A restored cluster makes no backups until it is released, because the restore may be a
+// rehearsal.
 type Schedule struct {
 	Keeper *Keeper
-	Place  store.Place
+	Place  store.Store
 	Every  time.Duration
-	Retain time.Duration // 0: for ever
-	// Turn says whether this node may make a backup now, and whether it leads.
+	Retain time.Duration // how long backups are kept; 0 means forever
+	// Turn reports whether this node may make a backup now, and whether it is the leader.
 	Turn   func() (may, leads bool)
 	Tell   func(event, file string)
 	Logger *slog.Logger
 
-	next   time.Time    // owned by Run, as are those below: nothing is done before
-	asked  time.Time    // when the place was last asked for its newest backup
-	due    time.Time    // since when this node waits for the leader
-	failed int          // times, since the last success
-	read   archive.Name // the last one that was read back
-	// askedFor has the cluster and epoch for which the place was last asked.
-	askedFor archive.Name
-	// misdated has the backups that were seen with a date in the future, each with a time before it was really made.
+	// next is the earliest time of the next attempt. It and the fields below, up to mu, are owned by Run.
+	next         time.Time
+	listedAt     time.Time    // when the store was last listed
+	waitingSince time.Time    // when this node started waiting for the leader's backup
+	failed       int          // failures since the last success
+	lastVerified archive.Name // the last backup that was read back and verified
+	// listedFor holds the cluster and epoch for which the store was last listed.
+	listedFor archive.Name
+	// misdated holds the backups that were found with a date in the future. Each maps to a lower bound on its real
+	// creation time.
 	misdated map[archive.Name]time.Time
 
-	mu     sync.Mutex
-	began  time.Time    // guarded by mu, as are those below: when Run did
-	newest archive.Name // zero while none is known
-	bytes  int64
-	why    string    // the last one failed; "" when one was made since
-	looked bool      // the place has said what is there
-	oldest time.Time // when the oldest backup was made that retain may remove; there is none before
-	kept   time.Time // the same of the others of this cluster, from before a restore
-	others int       // backups in the place, counted while this node belongs to no cluster
-	unseen bool      // the place has versions that this node cannot list
+	mu             sync.Mutex
+	began          time.Time    // began is the time at which Run started. It and the fields below are guarded by mu.
+	newest         archive.Name // the newest backup; zero if none is known
+	bytes          int64
+	failure        string    // why the last attempt failed; "" if a backup has been made since
+	listed         bool      // whether the store has been listed successfully
+	oldest         time.Time // creation time of the oldest backup that retention may remove
+	oldestKept     time.Time // creation time of this cluster's oldest backup from before a restore
+	others         int       // number of backups in the store, counted while this node has no cluster
+	versionsUnseen bool      // whether the store has object versions that this node cannot list
 }
 
-// What Tell is told of.
+// The events that are passed to Schedule.Tell.
 const (
-	EventSaved   = "BackupSaved" // and verified
+	EventSaved   = "BackupSaved" // a backup was saved and verified
 	EventRemoved = "BackupRemoved"
 )
 
-// State returns how the backups are, as far as this node knows; nil without a schedule.
+// State returns the status of scheduled backups as far as this node knows it, or nil if there is no schedule.
 func (s *Schedule) State() *ceremony.BackupAnswer {
 	if s == nil {
 		return nil
@@ -81,9 +86,9 @@ func (s *Schedule) State() *ceremony.BackupAnswer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	due := s.began
-	a := &ceremony.BackupAnswer{Bytes: s.bytes, Failure: s.why, Found: s.others, VersionsUnseen: s.unseen}
+	a := &ceremony.BackupAnswer{Bytes: s.bytes, Failure: s.failure, Found: s.others, VersionsUnseen: s.versionsUnseen}
 	a.AwaitsRelease = s.awaitsRelease()
-	began := archive.Name{Epoch: s.Keeper.FSM.View().Epoch()}.Began()
+	began := archive.Name{Epoch: s.Keeper.FSM.View().Epoch()}.EpochStart()
 	if !due.IsZero() && began.After(due) && began.Before(time.Now()) {
 		due = began
 	}
@@ -97,23 +102,23 @@ func (s *Schedule) State() *ceremony.BackupAnswer {
 	return a
 }
 
-// awaitsRelease reports whether the state is a restore that was not released. Other holds do not stop backups: a
-// recovery begins an epoch of its own, without a staged snapshot.
+// awaitsRelease reports whether the state comes from a restore that has not been released. Other holds do not stop
+// backups. In particular, a recovery begins a new epoch without a staged snapshot, so it does not count.
 func (s *Schedule) awaitsRelease() bool {
 	v := s.Keeper.FSM.View()
 	restore, _ := v.Restored()
 	return v.Held() && restore.Parts > 0 && restore.Epoch == v.Epoch()
 }
 
-// reach notes from when the oldest backups are. Without a schedule there are none.
-func (s *Schedule) reach(c *ceremony.Copies) {
+// reportOldest fills in c with the times of the oldest backups. It does nothing if there is no schedule.
+func (s *Schedule) reportOldest(c *ceremony.Copies) {
 	if s == nil {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c.Trouble = c.Trouble || !s.looked
-	removed, kept := s.oldest, s.kept
+	c.Trouble = c.Trouble || !s.listed
+	removed, kept := s.oldest, s.oldestKept
 	if s.Retain == 0 {
 		removed, kept = time.Time{}, earlier(removed, kept)
 	}
@@ -125,7 +130,7 @@ func (s *Schedule) reach(c *ceremony.Copies) {
 	}
 }
 
-// earlier returns the earlier of two times, of which a zero one is none.
+// earlier returns the earlier of two times, ignoring a zero time.
 func earlier(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		return b
@@ -139,64 +144,68 @@ func (s *Schedule) Run(ctx context.Context) {
 	s.began = time.Now()
 	s.mu.Unlock()
 	for {
-		s.look(ctx, time.Now())
+		s.backUpIfDue(ctx, time.Now())
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.Next(lookEvery):
+		case <-tick.Next(checkInterval):
 		}
 	}
 }
 
-// look makes a backup if one is due and it is this node's turn.
-func (s *Schedule) look(ctx context.Context, now time.Time) {
-	own := archive.Name{Cluster: s.Keeper.ClusterID(), Epoch: s.Keeper.FSM.View().Epoch(), Made: now.UTC().Truncate(time.Second), Node: s.Keeper.Name}
+// backUpIfDue makes a backup if one is due and it is this node's turn.
+func (s *Schedule) backUpIfDue(ctx context.Context, now time.Time) {
+	own := archive.Name{Cluster: s.Keeper.ClusterID(), Epoch: s.Keeper.FSM.View().Epoch(),
+		Made: now.UTC().Truncate(time.Second), Node: s.Keeper.Name}
 	may, leads := s.Turn()
 	may = may && !s.awaitsRelease()
-	if now.Before(s.asked) { // The clock was set back.
-		s.asked, s.next, s.due = time.Time{}, time.Time{}, time.Time{}
+	if now.Before(s.listedAt) { // The clock was set back.
+		s.listedAt, s.next, s.waitingSince = time.Time{}, time.Time{}, time.Time{}
 	}
-	if now.Before(s.next) || s.has(own) || !may && now.Sub(s.asked) < askAgain && own.Same(s.askedFor) {
+	if now.Before(s.next) || s.hasCurrent(own) || !may && now.Sub(s.listedAt) < relistInterval &&
+		own.SameHistory(s.listedFor) {
 		return
 	}
-	s.asked, s.askedFor = now, own
+	s.listedAt, s.listedFor = now, own
 	if own.Cluster == "" {
 		s.countOthers(ctx)
 		return
 	}
-	files, err := s.ask(ctx, own)
+	files, err := s.list(ctx, own)
 	if err == nil {
 		s.reread(ctx, own)
 	}
 	switch {
 	case err != nil:
-	case s.has(own) || !may:
-		s.due = time.Time{}
+	case s.hasCurrent(own) || !may:
+		s.waitingSince = time.Time{}
 		return
-	case !leads && s.due.IsZero():
-		wait := min(s.Every/4, longestWait)
-		s.due, s.next = now, now.Add(wait+rand.N(wait))
+	case !leads && s.waitingSince.IsZero():
+		wait := min(s.Every/4, maxLeaderWait)
+		s.waitingSince, s.next = now, now.Add(wait+rand.N(wait))
 		return
 	default:
 		err = s.save(ctx, own)
 	}
-	s.due = time.Time{}
+	s.waitingSince = time.Time{}
 	if err != nil {
 		s.fail(ctx, now, err)
 		return
 	}
 	s.failed = 0
-	s.retain(ctx, own, files)
+	s.removeExpired(ctx, own, files)
 }
 
-// has reports whether there is a backup of the period in which own would be made.
-func (s *Schedule) has(own archive.Name) bool {
+// hasCurrent reports whether a backup already exists for the period in which own would be made.
+func (s *Schedule) hasCurrent(own archive.Name) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.newest.Same(own) && !s.newest.Future(own.Made) && !s.newest.Made.Before(own.Made.Truncate(s.Every))
+	return s.newest.SameHistory(own) && !s.newest.IsFuture(own.Made) &&
+		!s.newest.Made.Before(own.Made.Truncate(s.Every))
 }
 
-// countOthers counts the backups in the place of a node without a cluster, which then may be meant to be restored.
+// countOthers counts the backups in the store. It is for a node that has no cluster yet, where existing backups suggest
+// that a restore may be intended.
 func (s *Schedule) countOthers(ctx context.Context) {
 	files, err := s.Place.List(ctx)
 	if err != nil && ctx.Err() == nil {
@@ -212,33 +221,34 @@ func (s *Schedule) countOthers(ctx context.Context) {
 	}
 }
 
-// ask lists the backups at the destination and notes the newest. It ignores backups that a wrong clock dated in the future.
-func (s *Schedule) ask(ctx context.Context, own archive.Name) (*stock, error) {
+// list lists the backups in the store and records the newest. It ignores backups that a wrong clock dated in the
+// future.
+func (s *Schedule) list(ctx context.Context, own archive.Name) (*inventory, error) {
 	files, err := s.Place.List(ctx)
 	if err != nil {
 		return nil, err
 	}
-	st := s.takeStock(ctx, own, files)
-	s.noteReach(own, st)
+	st := s.takeInventory(ctx, own, files)
+	s.recordOldest(own, st)
 	var newest archive.Name
 	var bytes int64
 	for _, f := range files {
 		n, ok := archive.ParseName(f.Name)
-		if _, misdated := s.misdated[n]; ok && n.Same(own) && !misdated && n.Made.After(newest.Made) {
+		if _, misdated := s.misdated[n]; ok && n.SameHistory(own) && !misdated && n.Made.After(newest.Made) {
 			newest, bytes = n, f.Size
 		}
 	}
-	s.note(newest, bytes)
+	s.setNewest(newest, bytes)
 	return st, nil
 }
 
-// reread reads the newest backup if this node made it before its start: it may have been killed before it had read it back. One that cannot be read
-// does not count, and does not stay if it is damaged.
+// reread verifies the newest backup if this node made it before its last restart, because the node may have been killed
+// before verifying it. An unreadable backup does not count, and a damaged backup is also removed.
 func (s *Schedule) reread(ctx context.Context, own archive.Name) {
 	s.mu.Lock()
 	newest := s.newest
 	s.mu.Unlock()
-	if newest.Node != own.Node || newest == s.read {
+	if newest.Node != own.Node || newest == s.lastVerified {
 		return
 	}
 	c, err := s.Place.Open(ctx, newest.String())
@@ -247,21 +257,22 @@ func (s *Schedule) reread(ctx context.Context, own archive.Name) {
 		err = errors.Join(err, c.Close())
 	}
 	if err == nil {
-		s.read = newest
+		s.lastVerified = newest
 		return
 	}
 	s.Logger.ErrorContext(ctx, "the newest backup cannot be read", "file", newest.String(), "error", err)
-	if damaged(err) {
+	if isDamaged(err) {
 		if err := s.Place.Remove(ctx, newest.String()); err != nil {
 			s.Logger.WarnContext(ctx, "a damaged backup could not be removed", "file", newest.String(), "error", err)
 		}
 	}
-	s.note(archive.Name{}, 0)
+	s.setNewest(archive.Name{}, 0)
 }
 
-// verify reads all of a backup. What cannot be read is an error of the place, and says nothing of the backup.
+// verify reads and verifies a whole backup. A read failure is returned as the store's own error, because it does not
+// show that the backup is damaged.
 func verify(r io.ReaderAt, size int64) (*archive.Manifest, error) {
-	from := &noting{ReaderAt: r}
+	from := &errRecordingReader{ReaderAt: r}
 	f, err := archive.Open(from, size)
 	if err == nil {
 		err = f.Verify()
@@ -275,13 +286,13 @@ func verify(r io.ReaderAt, size int64) (*archive.Manifest, error) {
 	return &f.Manifest, nil
 }
 
-// noting remembers what went wrong with reading. It is read by one at a time.
-type noting struct {
+// errRecordingReader is an io.ReaderAt that remembers its last read error. It is not safe for concurrent use.
+type errRecordingReader struct {
 	io.ReaderAt
 	err error
 }
 
-func (n *noting) ReadAt(p []byte, off int64) (int, error) {
+func (n *errRecordingReader) ReadAt(p []byte, off int64) (int, error) {
 	read, err := n.ReaderAt.ReadAt(p, off)
 	if err != nil && err != io.EOF {
 		n.err = err
@@ -289,21 +300,21 @@ func (n *noting) ReadAt(p []byte, off int64) (int, error) {
 	return read, err
 }
 
-func damaged(err error) bool {
+func isDamaged(err error) bool {
 	return errors.Is(err, archive.ErrFile) || errors.Is(err, fsm.ErrSnapshot)
 }
 
-// note remembers the newest backup. With one of this period whatever failed before is over.
-func (s *Schedule) note(newest archive.Name, bytes int64) {
+// setNewest records the newest backup. A backup that is newer than the previous newest clears the last failure.
+func (s *Schedule) setNewest(newest archive.Name, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if newest.Made.After(s.newest.Made) {
-		s.why = ""
+		s.failure = ""
 	}
 	s.newest, s.bytes, s.others = newest, bytes, 0
 }
 
-// save makes a backup, which counts once it was read back.
+// save makes a backup. The backup counts only after it has been read back and verified.
 func (s *Schedule) save(ctx context.Context, own archive.Name) error {
 	began := time.Now()
 	if err := s.Place.Sweep(ctx, func(file string) bool {
@@ -328,29 +339,31 @@ func (s *Schedule) save(ctx context.Context, own archive.Name) error {
 	if err != nil {
 		return err
 	}
-	s.read = own
-	s.note(own, bytes)
+	s.lastVerified = own
+	s.setNewest(own, bytes)
 	s.Tell(EventSaved, own.String())
 	s.Logger.InfoContext(ctx, "a backup was made and verified", "file", own.String(), "bytes", bytes, "keys", written.Keys, "index", written.Index, "took", time.Since(began).Round(time.Millisecond))
 	return nil
 }
 
-// fail has the next attempt wait, the longer the more have failed. A node that is sealed or stopped meanwhile has not failed.
+// fail records a failed attempt and delays the next attempt with exponential backoff. An attempt that ended because the
+// node was sealed or stopped does not count as a failure.
 func (s *Schedule) fail(ctx context.Context, now time.Time, err error) {
 	if ctx.Err() != nil || kms.CodeOf(err) == kms.CodeSealed {
 		return
 	}
-	wait := min(firstRetry<<min(s.failed, 10), lastRetry)
+	wait := min(minRetryDelay<<min(s.failed, 10), maxRetryDelay)
 	s.failed++
 	s.next = now.Add(wait)
 	s.mu.Lock()
-	s.why = reason(err)
+	s.failure = publicFailureReason(err)
 	s.mu.Unlock()
 	s.Logger.ErrorContext(ctx, "no backup was made", "error", err, "next_attempt_in", wait)
 }
 
-// reason says why a backup failed, to everybody: it names no file, address or bucket.
-func reason(err error) string {
+// publicFailureReason explains why a backup failed. The text may be shown to anyone, so it names no file, address or
+// bucket.
+func publicFailureReason(err error) string {
 	var network net.Error
 	switch {
 	case platform.DiskFull(err), errors.Is(err, store.ErrNoSpace):
@@ -361,7 +374,7 @@ func reason(err error) string {
 		return "the place where backups go does not exist"
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &network):
 		return "the place where backups go does not answer"
-	case damaged(err):
+	case isDamaged(err):
 		return "what was written could not be read back"
 	}
 	return "the node's log says why"

@@ -27,7 +27,8 @@ import (
 
 const clusterID = "0123456789abcdef0123456789abcdef"
 
-// keeper returns that of a node with a state that can be saved. Its catalog is sealed at the end.
+// keeper returns the Keeper of a node whose state can be backed up. The node's catalog is sealed at the end of the
+// test.
 func keeper(t *testing.T, name string) *Keeper {
 	t.Helper()
 	config, _, barrier, err := seal.Initialize(seal.Params{Shares: 3, Threshold: 2, AllowUnlocked: true})
@@ -53,7 +54,7 @@ func keeper(t *testing.T, name string) *Keeper {
 	return k
 }
 
-// node is one that makes backups each day.
+// node is a node that makes a backup every day.
 type node struct {
 	*Schedule
 	may   atomic.Bool
@@ -62,7 +63,7 @@ type node struct {
 	stop  context.CancelFunc
 }
 
-func newNode(t *testing.T, name string, where store.Place, leads bool) *node {
+func newNode(t *testing.T, name string, where store.Store, leads bool) *node {
 	n := &node{leads: leads}
 	n.may.Store(true)
 	n.Schedule = &Schedule{Keeper: keeper(t, name), Place: where, Every: 24 * time.Hour, Retain: 72 * time.Hour, Logger: slog.New(slog.DiscardHandler),
@@ -76,13 +77,13 @@ func (n *node) start(t *testing.T) {
 	go n.Run(ctx)
 }
 
-// pass lets time go by.
+// pass lets time pass.
 func pass(d time.Duration) {
-	time.Sleep(d) // the bubble's clock
+	time.Sleep(d) // This advances the synctest bubble's fake clock.
 	synctest.Wait()
 }
 
-// made returns when the backups in a directory were made, and by whom. Each is whole.
+// made returns when, and by which node, each backup in a directory was made. It checks that each backup is intact.
 func made(t *testing.T, dir string) (all []string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
@@ -118,7 +119,8 @@ func same(t *testing.T, got []string, want ...string) {
 	}
 }
 
-// A backup is made in each period, and old ones go; whatever else is in the directory stays. The bubble begins at midnight of January 1, 2000.
+// A backup is made in each period and old backups are removed, but other files in the directory are kept. The synctest
+// clock starts at midnight on January 1, 2000.
 func TestSchedule(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -134,12 +136,14 @@ func TestSchedule(t *testing.T) {
 		reach := func(want time.Time) {
 			t.Helper()
 			var c ceremony.Copies
-			if n.reach(&c); c.Trouble || c.Backups != want.UnixMilli() || c.Keep != (96*time.Hour).Milliseconds() || c.Kept != time.Date(1999, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli() {
+			if n.reportOldest(&c); c.Trouble || c.Backups != want.UnixMilli() ||
+				c.Keep != (96*time.Hour).Milliseconds() ||
+				c.Kept != time.Date(1999, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli() {
 				t.Errorf("the oldest backups are %+v, want %v", c, want)
 			}
 		}
 		var c ceremony.Copies
-		if n.reach(&c); !c.Trouble {
+		if n.reportOldest(&c); !c.Trouble {
 			t.Errorf("before it has looked: %+v", c)
 		}
 		pass(90 * time.Minute)
@@ -173,11 +177,13 @@ func TestSchedule(t *testing.T) {
 	})
 }
 
-// Nodes with a directory in common make one backup a period: the leader, or another one when no leader does. One with a directory of its own has all.
+// Nodes that share a directory make one backup per period. The leader makes it, or another node if the leader does not.
+// A node with its own directory makes every backup itself.
 func TestNodesTakeTurns(t *testing.T) {
 	shared, own := t.TempDir(), t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		a, b := newNode(t, "a", store.Directory{Path: shared}, true), newNode(t, "b", store.Directory{Path: shared}, false)
+		a, b := newNode(t, "a", store.Directory{Path: shared}, true), newNode(t, "b", store.Directory{Path: shared},
+			false)
 		c := newNode(t, "c", store.Directory{Path: own}, false)
 		for _, n := range []*node{a, b, c} {
 			n.start(t)
@@ -202,7 +208,7 @@ func TestNodesTakeTurns(t *testing.T) {
 	})
 }
 
-// A node that may make none says how old the newest one is, and makes one as soon as it may.
+// A node that may not make backups still reports the age of the newest backup, and makes a backup as soon as it may.
 func TestSealedNodeTellsAge(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -224,7 +230,7 @@ func TestSealedNodeTellsAge(t *testing.T) {
 	})
 }
 
-// What a node had not read back when it was killed it reads when it starts, and makes anew if it is damaged.
+// A node that was killed before verifying a backup verifies it at the next start, and replaces it if it is damaged.
 func TestUnreadBackup(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -233,7 +239,7 @@ func TestUnreadBackup(t *testing.T) {
 			t.Fatal(err)
 		}
 		pass(time.Hour)
-		for range 2 { // the second time it is whole, and stays
+		for range 2 { // The second time, the backup is intact and is kept.
 			n := newNode(t, "a", store.Directory{Path: dir}, true)
 			n.start(t)
 			pass(time.Hour)
@@ -243,13 +249,13 @@ func TestUnreadBackup(t *testing.T) {
 	})
 }
 
-// failing is a place whose files cannot be read for a while.
-type failing struct {
+// failingStore is a store whose files temporarily cannot be read.
+type failingStore struct {
 	store.Directory
 	down bool
 }
 
-func (f *failing) Open(ctx context.Context, name string) (store.Content, error) {
+func (f *failingStore) Open(ctx context.Context, name string) (store.Content, error) {
 	c, err := f.Directory.Open(ctx, name)
 	if f.down && err == nil {
 		return unreadable{c}, nil
@@ -261,11 +267,11 @@ type unreadable struct{ store.Content }
 
 func (unreadable) ReadAt([]byte, int64) (int, error) { return 0, context.DeadlineExceeded }
 
-// A place that does not answer is no reason to remove what is in it, nor to make no new backup.
+// An unresponsive store must not cause its backups to be removed, or keep a new backup from being made.
 func TestUnreadablePlace(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		at := &failing{Directory: store.Directory{Path: dir}}
+		at := &failingStore{Directory: store.Directory{Path: dir}}
 		for _, at.down = range []bool{false, true} {
 			n := newNode(t, "a", at, true)
 			n.start(t)
@@ -276,13 +282,14 @@ func TestUnreadablePlace(t *testing.T) {
 	})
 }
 
-// flipping is a place that stores another bit than it was given, or is full.
-type flipping struct {
+// flippingStore is a store that flips a bit in the data it stores, or is full.
+type flippingStore struct {
 	store.Directory
 	flip, full atomic.Bool
 }
 
-func (f *flipping) Put(ctx context.Context, name string, write func(io.Writer) error, check func(io.ReaderAt, int64) error) error {
+func (f *flippingStore) Put(ctx context.Context, name string, write func(io.Writer) error,
+	check func(io.ReaderAt, int64) error) error {
 	d := f.Directory
 	if f.full.Load() {
 		d.Spare = 1 << 62
@@ -304,11 +311,11 @@ func (f *bitFlipper) Write(p []byte) (int, error) {
 	return f.Writer.Write(q)
 }
 
-// What fails is told and tried again, and the backup before stays, however old it is.
+// A failed backup is reported and retried, and the previous backup is kept however old it is.
 func TestFailures(t *testing.T) {
 	root := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		at := &flipping{Directory: store.Directory{Path: filepath.Join(root, "later")}}
+		at := &flippingStore{Directory: store.Directory{Path: filepath.Join(root, "later")}}
 		n := newNode(t, "a", at, true)
 		n.start(t)
 		pass(90 * time.Second)

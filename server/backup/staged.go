@@ -13,22 +13,23 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// staged is a backup that was brought to the cluster, opened with its own key shares down to every record.
+// staged is an uploaded backup that has been decrypted, record by record, with its own key shares.
 type staged struct {
-	*catalog.Catalog // The caller seals it.
+	*catalog.Catalog // The caller must seal the catalog.
 	manifest         *archive.Manifest
 	id               fsm.StageID
 	parts            uint32
 }
 
-// openStaged opens the backup that the state has under a name. An unsigned one is taken without its MAC.
+// openStaged loads and decrypts the backup that is staged under the name q.Stage. If unsigned is true, the backup's MAC
+// is not checked.
 func (k *Keeper) openStaged(ctx context.Context, now *fsm.View, q *ceremony.RestoreSnapshotRequest, unsigned bool) (
 	*staged, error) {
-	id, err := stageOf(q.Stage, q.Parts)
+	id, err := parseStage(q.Stage, q.Parts)
 	if err != nil {
 		return nil, err
 	}
-	if err := mayBegin(now); err != nil {
+	if err := checkRestoreAllowed(now); err != nil {
 		return nil, err
 	}
 	s := &staged{id: id}
@@ -75,7 +76,8 @@ func (k *Keeper) openBarrier(v *fsm.View, q *ceremony.RestoreSnapshotRequest, un
 	return c.Open(shares, k.AllowUnlocked)
 }
 
-// sharesError names the set of key shares that a backup needs. The seal's own words would advise the newest set.
+// sharesError rewrites an unseal error so that it names the set of key shares that the backup needs. The original
+// message would recommend the newest set.
 func sharesError(err error, m *archive.Manifest) error {
 	switch code := kms.CodeOf(err); {
 	case code == kms.CodeShareSuperseded:

@@ -84,11 +84,12 @@ func TestAwaitAllHeldAndSealed(t *testing.T) {
 	if f.r.Lease() == nil || f.r.lease.seals.Load() == before {
 		t.Fatal("a member that reported itself sealed kept its lease")
 	}
-	// A poll sent before the report gives no lease after it, not even to a node unsealed meanwhile.
+	// A poll that was sent before the node reported itself sealed yields no lease, even if the node has been unsealed
+	// since.
 	f.opened.sealed.Store(false)
 	f.r.dropLease()
-	f.r.renew(polled{sent: f.clock.Boot(), bound: time.Hour, seals: before})
-	if l := f.r.lease.now.Load(); l != nil && l.bound == time.Hour {
+	f.r.renew(pollResult{sent: f.clock.Boot(), bound: time.Hour, seals: before})
+	if l := f.r.lease.current.Load(); l != nil && l.bound == time.Hour {
 		t.Fatal("a poll from before the seal renewed the lease")
 	}
 }
@@ -118,7 +119,7 @@ func TestAwaitAllCountsTheRemoved(t *testing.T) {
 	}
 }
 
-// A removed node that is there is told, serves nothing from then on, and nobody waits for its lease to end.
+// A removed node that is reachable is notified and stops serving, so nobody has to wait for its lease to expire.
 func TestRemovedNodeLeaves(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
@@ -147,11 +148,11 @@ func TestRemovedNodeLeaves(t *testing.T) {
 	}
 }
 
-// A replaced incarnation may have a lease although nothing was written, and so log time stood still, for long.
+// A replaced incarnation may still hold a lease, even if log time has stood still for long because nothing was written.
 func TestAwaitAllCountsTheReplacedAfterIdleTime(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
-	old := c.settled() // the next leader has no poll of it
+	old := c.settled() // The next leader has never been polled by this node.
 	c.pass(5 * testBound)
 	c.until("leases after the idle time", func() bool {
 		for _, n := range c.nodes {
@@ -170,7 +171,9 @@ func TestAwaitAllCountsTheReplacedAfterIdleTime(t *testing.T) {
 		t.Fatal("the replaced incarnation has no lease; the test shows nothing")
 	}
 	awaited := func() bool {
-		return slices.ContainsFunc(next.r.holders(next.r.leadership.Load()), func(h holder) bool { return h.id == old.r.nodeID })
+		return slices.ContainsFunc(next.r.leaseHolders(next.r.leadership.Load()), func(h leaseHolder) bool {
+			return h.id == old.r.nodeID
+		})
 	}
 	next.put("revoked")
 	if !awaited() {
@@ -183,7 +186,7 @@ func TestAwaitAllCountsTheReplacedAfterIdleTime(t *testing.T) {
 	}
 }
 
-// forget makes n a leader that knows no bound but its own, and of no report.
+// forget resets leader n so that it knows only its own bound and no reports from members.
 func (n *testNode) forget(bound time.Duration) {
 	n.bound.Store(int64(bound))
 	l := &n.r.longBound
@@ -197,7 +200,7 @@ func (n *testNode) forget(bound time.Duration) {
 	g.since = n.clock.Boot() - time.Second
 }
 
-// How long a lease may be is known from the settings, and so only once they are opened.
+// The longest possible lease is known from the settings, so the leader must decrypt them before it starts counting.
 func TestAwaitAllOpensBeforeItCounts(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
@@ -235,7 +238,7 @@ func TestAwaitAllOpensBeforeItCounts(t *testing.T) {
 	}
 }
 
-// A bound that any member reported may be another member's too.
+// A bound that one member reported may apply to other members too.
 func TestLongestBoundOfTheReports(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
@@ -248,14 +251,14 @@ func TestLongestBoundOfTheReports(t *testing.T) {
 	if _, err := leader.r.servePoll(context.Background(), peerOf(near, near.r.nodeID), q); err != nil {
 		t.Fatal(err)
 	}
-	for _, h := range leader.r.holders(leader.r.leadership.Load()) {
+	for _, h := range leader.r.leaseHolders(leader.r.leadership.Load()) {
 		if h.id == far.r.nodeID && h.until-leader.clock.Boot() < testBound/2 {
 			t.Fatalf("the unheard member is awaited for %v", h.until-leader.clock.Boot())
 		}
 	}
 }
 
-// A sealed node does not know the bound in force and takes no lease: what it says of a bound delays nobody.
+// A sealed node does not know the current bound and takes no lease, so the bound that it reports must not delay anyone.
 func TestSealedNodesLengthenNoBound(t *testing.T) {
 	const bound = time.Second
 	c := newCluster(t, names(3)...)
@@ -264,7 +267,8 @@ func TestSealedNodesLengthenNoBound(t *testing.T) {
 	}
 	c.start()
 	c.settled()
-	for _, n := range c.nodes { // is restarted, and knows the default only until it is unsealed
+	// Simulate a restart, after which the node knows only the default bound until it is unsealed.
+	for _, n := range c.nodes {
 		n.opened.sealed.Store(true)
 		n.bound.Store(int64(testBound))
 		c.until("a report of the sealed node", func() bool {
@@ -277,7 +281,7 @@ func TestSealedNodesLengthenNoBound(t *testing.T) {
 	c.settled()
 	for _, n := range c.nodes {
 		newly := &leadership{since: n.clock.Boot(), members: map[string]*contact{}}
-		for _, h := range n.r.holders(newly) {
+		for _, h := range n.r.leaseHolders(newly) {
 			if wait := h.until - newly.since; wait > 2*bound {
 				t.Errorf("%s, just elected, awaits %s for %v under a bound of %v", n.name, h.name, wait, bound)
 			}
@@ -285,7 +289,7 @@ func TestSealedNodesLengthenNoBound(t *testing.T) {
 	}
 }
 
-// The leader never waits less than the lease that a report with a lowered bound leaves.
+// After a member reports a lower bound, the leader still waits for any lease that the member may hold.
 func TestLoweredBound(t *testing.T) {
 	const long, short, contactTime = time.Minute, time.Second, 5 * time.Second
 	g := &leadership{members: map[string]*contact{}}
@@ -295,7 +299,7 @@ func TestLoweredBound(t *testing.T) {
 	if until := g.members["a"].until; until != time.Second+short+drift(short) {
 		t.Errorf("a report shortened the lease to %v", until)
 	}
-	g.note("a", pollRequest{Bound: ms(long), Sent: 2}, 2*time.Second, contactTime) // overtaken
+	g.note("a", pollRequest{Bound: ms(long), Sent: 2}, 2*time.Second, contactTime) // an older poll that arrives late
 	if until := g.members["a"].until; until < 2*time.Second+long {
 		t.Errorf("an overtaken report counts to %v only", until)
 	}
@@ -306,24 +310,24 @@ func TestLoweredBound(t *testing.T) {
 
 	state := fsm.New(fsm.Options{})
 	r := &Node{cfg: Config{Opened: &testOpened{f: state}}, fsm: state}
-	first := polled{sent: 1, bound: long, lowered: r.lease.report(long)}
+	first := pollResult{sent: 1, bound: long, lowered: r.lease.report(long)}
 	r.renew(first)
-	stale := polled{sent: 2, bound: long, lowered: r.lease.report(long)}
-	low := polled{sent: 3, bound: short, lowered: r.lease.report(short)}
-	if l := r.lease.now.Load(); l.bound != short {
+	stale := pollResult{sent: 2, bound: long, lowered: r.lease.report(long)}
+	low := pollResult{sent: 3, bound: short, lowered: r.lease.report(short)}
+	if l := r.lease.current.Load(); l.bound != short {
 		t.Errorf("the lease lasts %v after a shorter bound was reported", l.bound)
 	}
-	again := polled{sent: 4, bound: long, lowered: r.lease.report(long)}
+	again := pollResult{sent: 4, bound: long, lowered: r.lease.report(long)}
 	r.renew(stale)
-	if l := r.lease.now.Load(); l.sent != 1 || l.bound != short {
+	if l := r.lease.current.Load(); l.sent != 1 || l.bound != short {
 		t.Errorf("a poll from before a shorter bound gave the lease %+v", *l)
 	}
 	r.renew(low)
-	if l := r.lease.now.Load(); l.sent != 3 || l.bound != short {
+	if l := r.lease.current.Load(); l.sent != 3 || l.bound != short {
 		t.Errorf("the poll with the shorter bound gave the lease %+v", *l)
 	}
 	r.renew(again)
-	if l := r.lease.now.Load(); l.sent != 4 || l.bound != long {
+	if l := r.lease.current.Load(); l.sent != 4 || l.bound != long {
 		t.Errorf("the poll after it gave the lease %+v", *l)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 )
 
-// BenchmarkPropose counts proposals through a follower, each waited for until the follower opened it.
+// BenchmarkPropose measures proposals through a follower. Each proposal waits until the follower has decrypted it.
 func BenchmarkPropose(b *testing.B) {
 	for _, clients := range []int{1, 32, 256} {
 		b.Run(fmt.Sprintf("clients=%d", clients), func(b *testing.B) {
@@ -22,7 +22,7 @@ func BenchmarkPropose(b *testing.B) {
 			c.start()
 			c.settled()
 			f := c.follower()
-			body := make([]byte, 600) // about a key, its policy and its material
+			body := make([]byte, 600) // roughly the size of a key with its policy and material
 			var next, failed atomic.Int64
 			var wg sync.WaitGroup
 			b.ResetTimer()
@@ -46,7 +46,7 @@ func BenchmarkPropose(b *testing.B) {
 	}
 }
 
-// BenchmarkConfirm counts confirmations shared by many refusals on a follower.
+// BenchmarkConfirm measures confirmations on a follower when many rejected requests share them.
 func BenchmarkConfirm(b *testing.B) {
 	c := newCluster(b, names(3)...)
 	c.start()

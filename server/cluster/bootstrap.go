@@ -16,13 +16,13 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// belong is the goroutine that gets this node a place: it forms the cluster when every expected peer
-// is there without state, asks the leader to be taken in when there is a cluster, and keeps this
-// node's record true.
+// joinLoop is the goroutine that makes this node a member. It forms the cluster once all expected peers are up and have
+// no state, asks the leader to admit this node if a cluster already exists, and keeps this node's membership record up
+// to date.
 func (n *Node) joinLoop() {
 	told := ""
 	for {
-		err := n.settleIn()
+		err := n.joinStep()
 		interval := n.timing.Join
 		switch {
 		case err == nil:
@@ -34,7 +34,7 @@ func (n *Node) joinLoop() {
 			why := err.Error()
 			told = why
 			n.joinStatus.Store(&why)
-			n.log.Info("this node looks for its place in the cluster", "because", told)
+			n.log.Info("this node is waiting to form or join the cluster", "because", told)
 		}
 		if !tick.Wait(n.ctx, interval) {
 			return
@@ -42,8 +42,8 @@ func (n *Node) joinLoop() {
 	}
 }
 
-// settleIn takes the next step; nil means that nothing is left to do.
-func (n *Node) settleIn() error {
+// joinStep takes the next step toward membership. It returns nil if nothing is left to do.
+func (n *Node) joinStep() error {
 	ctx, cancel := context.WithTimeout(n.ctx, n.timing.Confirm)
 	defer cancel()
 	if len(n.raft.Servers()) == 0 {
@@ -58,18 +58,19 @@ func (n *Node) settleIn() error {
 		return n.join(ctx, n.id.record())
 	case leader != "" && leader != n.name:
 		_, err := rpc.Call[empty](ctx, n.transport, leader, n.id.joinMethod(), empty{})
-		return n.heedRefusal(err)
+		return n.noteRejection(err)
 	}
-	// Without a leader, as a node is when the others dropped it, the others say how it stands.
+	// This node knows no leader, perhaps because the others removed it, so ask the peers for their status.
 	peers := n.askStatus(ctx)
-	why := lack(n.raft.Servers(), n.nodeID, n.status(), peers)
+	why := explainAwaitedVoters(n.raft.Servers(), n.nodeID, n.status(), peers)
 	n.awaitedVoters.Store(&why)
 	return n.joinAnywhere(ctx, peers)
 }
 
-// lack says which nodes an election waits for when voters have come back without what they had acknowledged, or "". own is
-// the answer of this node, which has the id self, to askStatus, peers are those of the others.
-func lack(servers []raft.Server, self string, own statusAnswer, peers map[string]statusAnswer) string {
+// explainAwaitedVoters describes which nodes an election is waiting for, when some voters have restarted without the
+// data they had acknowledged. Otherwise it returns "". self is this node's id, own is its status, and peers holds the
+// statuses of the other nodes from askStatus.
+func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, peers map[string]statusAnswer) string {
 	var lost, moved, away []string
 	voters := 0
 	for _, s := range servers {
@@ -93,7 +94,7 @@ func lack(servers []raft.Server, self string, own statusAnswer, peers map[string
 	slices.Sort(moved)
 	slices.Sort(away)
 	whole, need := voters-len(lost)-len(moved)-len(away), voters/2+1
-	if len(lost) > 0 { // nobody can tell any more whether the others are up to date
+	if len(lost) > 0 { // Once a voter has lost its data, the moved directories can no longer be verified as up to date.
 		lost, moved = append(lost, moved...), nil
 	}
 	slices.Sort(lost)
@@ -106,17 +107,18 @@ func lack(servers []raft.Server, self string, own statusAnswer, peers map[string
 	case whole+len(away) >= need:
 		return fmt.Sprintf("no leader is elected before %d of these nodes are back with their own data: %s. The data directories of %s were emptied or may be old copies, and cannot stand in for them",
 			need-whole, strings.Join(away, ", "), strings.Join(lost, ", "))
-	case own.Doubt != consensus.Sure && whole+len(away) > 0: // a recovery is nothing to advise by an old list of voters
+	case own.Doubt != consensus.Sure && whole+len(away) > 0:
+		// Do not advise a recovery based on a list of voters that may be outdated.
 		return "no leader is elected, and this node cannot tell why, since its data directory may be an old copy. Start all other nodes, and go by what they say"
 	}
 	return fmt.Sprintf("the data directories of %s were emptied or may be old copies, so no majority of the %d voters has its data, and no leader is elected. "+
 		"Put their own directories back if they still exist. If not, the rest is for a person to decide: see 'lockstep operator recover --help'", strings.Join(lost, ", "), voters)
 }
 
-// formOrJoin is for a node without state.
+// formOrJoin forms a new cluster or joins an existing cluster. It is for a node that has no state.
 func (n *Node) formOrJoin(ctx context.Context) error {
 	peers := n.askStatus(ctx)
-	servers, err := formation(n.id.cfg.Peers, n.name, n.status(), peers)
+	servers, err := initialServers(n.id.cfg.Peers, n.name, n.status(), peers)
 	switch {
 	case err != nil:
 		return err
@@ -132,12 +134,13 @@ func (n *Node) formOrJoin(ctx context.Context) error {
 	return nil
 }
 
-// formation decides whether the node called name, which has no state and whose own answer is own,
-// forms the cluster: its first servers. Only the first voter of the list does, and only when every
-// node of the list is there, has the same list and no state. None and no error: one has state, which
-// shows that the cluster was formed already.
-func formation(list []Peer, name string, own statusAnswer, peers map[string]statusAnswer) ([]raft.Server, error) {
-	// Before the lists are compared: they differ while members are replaced, and only forming needs them equal.
+// initialServers returns the servers with which this node should form the cluster. The node is called name, has no
+// state, and has the status own. Only the first voter in the list forms the cluster, and only when every listed node is
+// up, has the same list and has no state. A nil result with no error means that a peer has state, so the cluster was
+// already formed.
+func initialServers(list []Peer, name string, own statusAnswer, peers map[string]statusAnswer) ([]raft.Server, error) {
+	// Check for state before comparing the lists. The lists differ while members are being replaced, and only forming a
+	// cluster needs them to be equal.
 	if slices.ContainsFunc(list, func(p Peer) bool { return p.Name != name && peers[p.Name].HasState }) {
 		return nil, nil
 	}
@@ -153,7 +156,7 @@ func formation(list []Peer, name string, own statusAnswer, peers map[string]stat
 		switch {
 		case ok && answer.List != own.List:
 			return nil, rpc.Errorf(rpc.KindRefused, "node %s expects other peers than this node does: the lists in the configurations must be equal", p.Name)
-		case answer.Replica: // joins afterwards
+		case answer.Replica: // A replica joins after the cluster is formed.
 		case ok:
 			servers = append(servers, raft.Server{ID: raft.ServerID(answer.NodeID), Address: raft.ServerAddress(p.Name)})
 		default:
@@ -171,7 +174,7 @@ func formation(list []Peer, name string, own statusAnswer, peers map[string]stat
 	return servers, nil
 }
 
-// joinAnywhere asks the leader that the peers name to take this node in.
+// joinAnywhere asks each leader named by the peers to admit this node, until a request succeeds.
 func (n *Node) joinAnywhere(ctx context.Context, peers map[string]statusAnswer) error {
 	err := error(rpc.Errorf(rpc.KindNoQuorum, "the cluster has no leader now"))
 	asked := map[string]bool{"": true, n.name: true}
@@ -185,12 +188,13 @@ func (n *Node) joinAnywhere(ctx context.Context, peers map[string]statusAnswer) 
 			return nil
 		}
 	}
-	return n.heedRefusal(err)
+	return n.noteRejection(err)
 }
 
-// heedRefusal remembers that the others refuse this node, for it to say so.
-func (n *Node) heedRefusal(err error) error {
-	n.heedRemoval(err)
+// noteRejection records the reason if err shows that the cluster rejects this node, so that the node can report it. It
+// returns err.
+func (n *Node) noteRejection(err error) error {
+	n.handleRemovalError(err)
 	if kind := rpc.KindOf(err); kind == rpc.KindRefused || kind == rpc.KindNoMember {
 		why := err.Error()
 		n.rejectedReason.Store(&why)
@@ -198,7 +202,7 @@ func (n *Node) heedRefusal(err error) error {
 	return err
 }
 
-// askStatus asks every node that is expected or known.
+// askStatus requests the status of every other node that is an expected peer or a known member.
 func (n *Node) askStatus(ctx context.Context) map[string]statusAnswer {
 	names := map[string]bool{}
 	for _, p := range n.id.cfg.Peers {
@@ -216,10 +220,11 @@ func (n *Node) askStatus(ctx context.Context) map[string]statusAnswer {
 	for name := range names {
 		wg.Go(func() {
 			answer, err := rpc.Call[statusAnswer](ctx, n.transport, name, methodStatus, empty{})
-			if rpc.KindOf(err) == rpc.KindQuarantined { // its data directory is of an earlier epoch: it is there, and not as a voter
+			// The peer's data directory is from an earlier epoch, so the peer is up but does not count as a voter.
+			if rpc.KindOf(err) == rpc.KindQuarantined {
 				answer, err = statusAnswer{HasState: true}, nil
 			}
-			if n.heedRefusal(err) == nil {
+			if n.noteRejection(err) == nil {
 				mu.Lock()
 				answers[name] = answer
 				mu.Unlock()
@@ -230,10 +235,11 @@ func (n *Node) askStatus(ctx context.Context) map[string]statusAnswer {
 	return answers
 }
 
-// status is this node's answer to askStatus.
+// status returns this node's response to askStatus.
 func (n *Node) status() statusAnswer {
 	return statusAnswer{
 		NodeID: n.nodeID, List: n.id.listHash(), Leader: n.raft.LeaderName(), Replica: n.id.cfg.Replica,
-		HasState: len(n.raft.Servers()) > 0 || n.raft.LastIndex() > 0 || n.id.cfg.Dir.ClusterID() != "", Doubt: n.raft.Doubt(),
+		HasState: len(n.raft.Servers()) > 0 || n.raft.LastIndex() > 0 || n.id.cfg.Dir.ClusterID() != "",
+		Doubt:    n.raft.Doubt(),
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// FuzzMessages decodes bytes as every message between nodes. What decodes has
-// to survive being encoded and decoded again.
+// FuzzMessages decodes arbitrary bytes as each type of message between nodes. Anything that decodes must survive a
+// round trip.
 func FuzzMessages(f *testing.F) {
 	f.Add([]byte{})
 	for _, v := range []any{
@@ -27,23 +27,23 @@ func FuzzMessages(f *testing.F) {
 		f.Add(rpc.Encode(v))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		again[statusAnswer](t, b)
-		again[pollRequest](t, b)
-		again[pollAnswer](t, b)
-		again[termAnswer](t, b)
-		again[[][]byte](t, b)
-		again[[]propose.Result](t, b)
-		again[uint64](t, b)
-		again[openedAnswer](t, b)
-		again[[]string](t, b)
-		again[[]Member](t, b)
-		again[adminRequest](t, b)
-		again[levelAnswer](t, b)
-		again[Levels](t, b)
+		checkRoundTrip[statusAnswer](t, b)
+		checkRoundTrip[pollRequest](t, b)
+		checkRoundTrip[pollAnswer](t, b)
+		checkRoundTrip[termAnswer](t, b)
+		checkRoundTrip[[][]byte](t, b)
+		checkRoundTrip[[]propose.Result](t, b)
+		checkRoundTrip[uint64](t, b)
+		checkRoundTrip[openedAnswer](t, b)
+		checkRoundTrip[[]string](t, b)
+		checkRoundTrip[[]Member](t, b)
+		checkRoundTrip[adminRequest](t, b)
+		checkRoundTrip[levelAnswer](t, b)
+		checkRoundTrip[Levels](t, b)
 	})
 }
 
-func again[T any](t *testing.T, b []byte) {
+func checkRoundTrip[T any](t *testing.T, b []byte) {
 	v, err := rpc.Decode[T](b)
 	if err != nil {
 		return
@@ -55,19 +55,19 @@ func again[T any](t *testing.T, b []byte) {
 	}
 }
 
-// An answer that does not decode says nothing of what the leader did.
+// A response that cannot be decoded leaves the outcome on the leader unknown.
 func TestUndecodableAnswerIsUnknown(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
 	leader := c.settled()
 	leader.transport.Handle("test.garbage", func(context.Context, transport.Peer, []byte) ([]byte, error) { return []byte{0xff}, nil })
 	_, err := rpc.Call[[]propose.Result](context.Background(), c.follower().transport, leader.name, "test.garbage", empty{})
-	if err == nil || rpc.KindOf(err) != "" || transport.NeverRan(err) || !rpc.Elsewhere(err) {
+	if err == nil || rpc.KindOf(err) != "" || transport.NeverRan(err) || !rpc.Retryable(err) {
 		t.Fatalf("%v, of kind %q", err, rpc.KindOf(err))
 	}
 }
 
-// A leadership is cancelled before it is taken out of sight, so that becomeReady cannot put it back.
+// A leadership is cancelled before it is unpublished, so that becomeReady cannot publish it again.
 func TestDepose(t *testing.T) {
 	r := &Node{}
 	g := &leadership{}

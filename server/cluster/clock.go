@@ -14,9 +14,10 @@ type systemClock struct{}
 func (systemClock) Wall() time.Time { return time.Now() }
 
 // Boot implements Clock.
-func (systemClock) Boot() time.Duration { return platform.Running() }
+func (systemClock) Boot() time.Duration { return platform.BootClock() }
 
-const clockTolerance = 10 * time.Second // off the voters' median by more: no scheduled work
+// A node whose clock differs from the voters' median by more than clockTolerance does no scheduled work.
+const clockTolerance = 10 * time.Second
 
 func (n *Node) voterIDs() (ids []string) {
 	for _, s := range n.raft.Voters() {
@@ -25,7 +26,8 @@ func (n *Node) voterIDs() (ids []string) {
 	return ids
 }
 
-// noteClock keeps what a voter told, halfway between question and answer.
+// noteClock records the wall clock that a voter reported. boot is the local boot time halfway between request and
+// response.
 func (n *Node) noteClock(g *leadership, id string, wall int64, boot time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -36,7 +38,7 @@ func (n *Node) noteOwnClock(g *leadership) {
 	n.noteClock(g, n.nodeID, n.clock.Wall().UnixMilli(), n.clock.Boot())
 }
 
-// stamp is the log time, in ms, of an entry that the leader logs now.
+// stamp returns the log time, in ms, for an entry that the leader appends now.
 func (n *Node) stamp(g *leadership) int64 {
 	voters := n.voterIDs()
 	g.mu.Lock()
@@ -44,7 +46,7 @@ func (n *Node) stamp(g *leadership) int64 {
 	return g.clocks.Next(voters, n.clock.Boot())
 }
 
-// median is the voters' median clock now.
+// median returns the voters' median clock at this moment.
 func (n *Node) median(g *leadership) int64 { return n.medianAt(g, n.clock.Boot()) }
 
 func (n *Node) medianAt(g *leadership, boot time.Duration) int64 {
@@ -54,22 +56,23 @@ func (n *Node) medianAt(g *leadership, boot time.Duration) int64 {
 	return g.clocks.Median(voters, boot)
 }
 
-// LogNow is the log time in Unix milliseconds that a proposal made now would get, as far as known here. It stays ahead
-// after clocks that were wrong, so dates are taken from Clock.
+// LogNow estimates the log time, in Unix milliseconds, that a proposal made now would get. Log time stays ahead after
+// wrong clocks have been corrected, so use Clock for dates.
 func (n *Node) LogNow() int64 { return max(n.fsm.View().LogTime(), n.Clock()) }
 
-// Clock is the voters' median clock in Unix milliseconds, as far as known here, and log time before it is known.
+// Clock returns this node's estimate of the voters' median clock in Unix milliseconds. Until there is an estimate, it
+// returns log time.
 func (n *Node) Clock() int64 {
 	if g := n.leadership.Load(); g != nil {
 		return n.median(g)
 	}
-	if line := n.timeline.Load(); line != nil {
+	if line := n.medianClock.Load(); line != nil {
 		return line.At(n.clock.Boot())
 	}
 	return n.fsm.View().LogTime()
 }
 
-// Ahead returns how far log time is ahead of the voters' clocks, or 0 when that is too little to be wrong.
+// Ahead returns how far log time is ahead of the voters' clocks, or 0 if the difference is within fsm.TimeAhead.
 func (n *Node) Ahead() time.Duration {
 	if ahead := n.fsm.View().LogTime() - n.Clock(); ahead > fsm.TimeAhead {
 		return time.Duration(ahead) * time.Millisecond
@@ -77,9 +80,9 @@ func (n *Node) Ahead() time.Duration {
 	return 0
 }
 
-// clockOffset is this node's clock against the voters' median, as the leader last told it.
+// clockOffset returns the offset of this node's clock from the voters' median, as last reported by the leader.
 func (n *Node) clockOffset() (offset time.Duration, known bool) {
-	line := n.timeline.Load()
+	line := n.medianClock.Load()
 	if line == nil {
 		return 0, false
 	}
@@ -92,7 +95,7 @@ func (n *Node) clockOK() bool {
 	return known && offset.Abs() <= clockTolerance
 }
 
-// calm reports whether the last election and the last jump of a clock are long enough ago.
+// calm reports whether at least Timing.Calm has passed since the last election and the last clock jump.
 func (n *Node) calm(g *leadership) bool {
 	now := n.clock.Boot()
 	g.mu.Lock()
@@ -100,9 +103,9 @@ func (n *Node) calm(g *leadership) bool {
 	return now-g.since >= n.timing.Calm && (g.clocks.Jumped == 0 || now-g.clocks.Jumped >= n.timing.Calm)
 }
 
-// Due reports, on the leader, whether a majority of the voters say that t (Unix milliseconds) has
-// passed, in calm times and by a clock of this node that agrees with theirs: what irreversible work
-// has to ask before it is proposed.
+// Due reports, on the leader, whether a majority of the voters agree that t (Unix milliseconds) has passed. It returns
+// false shortly after an election or a clock jump, or if this node's clock disagrees with the voters. Irreversible work
+// must check Due before it is proposed.
 func (n *Node) Due(t int64) bool {
 	g := n.leadership.Load()
 	if g == nil || !n.clockOK() || !n.calm(g) {

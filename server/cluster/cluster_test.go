@@ -127,8 +127,8 @@ func TestLeaderKilledProposalsApplyOnce(t *testing.T) {
 	t.Logf("%d writes", count)
 }
 
-// proposeUntilKnown proposes the same transaction until its outcome is known; a second application
-// would show as a conflict with the first.
+// proposeUntilKnown repeats the same transaction until its outcome is known. If it were applied twice, the second
+// application would show up as a conflict.
 func proposeUntilKnown(t *testing.T, n *testNode, txn *fsm.Txn) bool {
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
 		out, err := n.r.Propose(context.Background(), txn)
@@ -197,18 +197,17 @@ func TestLeaseNeedsTheCatalog(t *testing.T) {
 	c.leader().put("x")
 	wantKind(t, f.r.Confirm(context.Background()), rpc.KindCannotConfirm)
 	c.pass(testBound)
-	for range 3 { // polls after the write go well and do not help
+	for range 3 { // Polls after the write succeed, but do not renew the lease.
 		before := f.r.lease.fresh.Load()
 		c.until("another poll", func() bool { return f.r.lease.fresh.Load() > before })
 		wantKind(t, f.r.Lease(), rpc.KindNoLease)
 	}
-	sent := f.r.lease.now.Load().sent
+	sent := f.r.lease.current.Load().sent
 	f.opened.held.Store(0)
-	c.until("the lease returns", func() bool { return f.r.Lease() == nil && f.r.lease.now.Load().sent > sent })
+	c.until("the lease returns", func() bool { return f.r.Lease() == nil && f.r.lease.current.Load().sent > sent })
 }
 
-// A leader that was deposed without noticing, here because its thread hangs in a write, must not
-// hand out read indices.
+// A leader that was deposed without noticing, here because it hangs in a write, must not hand out read indexes.
 func TestHungLeader(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
@@ -269,14 +268,14 @@ func TestSealedLeaderHandsOver(t *testing.T) {
 	leader.opened.sealed.Store(false)
 	c.until("the lease returns", func() bool { return leader.r.Lease() == nil })
 
-	// When all are sealed somebody leads all the same.
+	// Even if all nodes are sealed, one of them leads.
 	for _, n := range c.nodes {
 		n.opened.sealed.Store(true)
 	}
 	c.leader().put("sealed")
 }
 
-// A leader that is unfit for a reason of its own follows, and none that is unfit is chosen while another is not.
+// A leader that becomes unfit steps down, and an unfit node is not chosen while a fit node is available.
 func TestUnfitLeaderHandsOver(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
@@ -294,12 +293,13 @@ func TestUnfitLeaderHandsOver(t *testing.T) {
 	c.until("the second unfit node follows", func() bool { return !second.r.Status().Leader })
 	third.put("y")
 
-	// When all are unfit somebody leads all the same.
+	// Even if all nodes are unfit, one of them leads.
 	third.unfit.Store(true)
 	c.leader().put("z")
 }
 
-// A node that stops leads no more, also when all are sealed; the last one to stop waits for nobody.
+// A stopping node gives up leadership, even if all nodes are sealed. The last node to stop does not wait for a
+// successor.
 func TestStoppingLeaderHandsOver(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
@@ -334,8 +334,7 @@ func memberOf(t *testing.T, n *testNode, name string) Member {
 	return Member{}
 }
 
-// What is on its way to a leader that hangs must not hold up what goes to the next one, nor what the
-// next one itself proposes.
+// Proposals that were forwarded to a hung leader must not delay proposals to or by the next leader.
 func TestForwardsLeaveAHungLeader(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	var hang atomic.Pointer[chan struct{}]
@@ -384,7 +383,7 @@ func TestForwardsLeaveAHungLeader(t *testing.T) {
 	}
 }
 
-// A poll of a leader that has gone silent must not hold up the polls of the next one.
+// A poll of an unresponsive leader must not delay polls of the next leader.
 func TestPollsLeaveASilentLeader(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	for _, n := range c.nodes {
@@ -411,7 +410,7 @@ func TestPollsLeaveASilentLeader(t *testing.T) {
 	}
 }
 
-// Closing does not wait for a disk that hangs, also before the store has said that it does.
+// Close does not wait for a hung disk, even before the store has reported the hang.
 func TestCloseWhileTheDiskHangs(t *testing.T) {
 	c := newCluster(t, names(1)...)
 	n := c.nodes["node1"]

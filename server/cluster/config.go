@@ -14,76 +14,83 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// FeatureLevel is the highest level that this release knows, which a node tells the others; see package
-// level.
+// FeatureLevel is the highest format level that this release supports. Each node announces it to the others; see
+// package level.
 const FeatureLevel = level.Newest
 
 // Peer is a node expected to form the cluster.
 type Peer struct {
 	Name string
-	Addr string // host:port of its transport
+	Addr string // host:port of the peer's transport
 }
 
-// Opened is the node's opened view, the catalog.
+// Opened is the interface to the node's catalog, the decrypted view of the state.
 type Opened interface {
 	OpenedIndex() uint64
-	// WaitOpened returns nil once OpenedIndex is at least index, an error when the node is or gets
-	// sealed or ctx ends.
+	// WaitOpened blocks until OpenedIndex is at least index. It returns an error if the node is sealed before or during
+	// the wait, or if ctx ends.
 	WaitOpened(ctx context.Context, index uint64) error
 	Sealed() bool
 }
 
-// Clock is time as this package sees it; tests shift it.
+// Clock is this package's source of time. Tests replace it to shift time.
 type Clock interface {
-	Wall() time.Time     // what the node believes the date to be
-	Boot() time.Duration // since some fixed moment, running through suspend and never set
+	Wall() time.Time     // the node's wall clock
+	Boot() time.Duration // time since a fixed moment; counts during suspend and is never adjusted
 }
 
-// Config makes a Replica. Identity, Transport and Opened are required; every zero elsewhere means
-// its default.
+// Config configures a Node. Identity, Transport and Opened are required. For the other fields, the zero value selects
+// the default.
 type Config struct {
 	Identity  *Identity
 	Transport *transport.Transport
 	Opened    Opened
-	// Bound returns the revocation bound now; default 60 s. Called for every lease check.
+	// Bound returns the current revocation bound. It is called for every lease check. The default is 60 s.
 	Bound func() time.Duration
-	// Longest returns the longest bound that a lease may still have on a node that has not heard of
-	// the present one; default Bound.
+	// Longest returns the longest revocation bound that a lease may still have on a node that has not learned of the
+	// current bound. The default is Bound.
 	Longest func() time.Duration
-	// Unfit says why this node should not lead although its log is well, or ""; default "".
+	// Unfit returns a reason why this node should not lead even though its log is healthy, or "". The default always
+	// returns "".
 	Unfit      func() string
 	Clock      Clock
 	Timing     Timing
-	Log        storage.LogOptions // OnTrouble and OnRecovered are taken by the replica
+	Log        storage.LogOptions // OnTrouble and OnRecovered are set by the node itself
 	Logger     *slog.Logger
-	RaftLogger *slog.Logger // of Raft's own lines; nil: Logger
-	// Events is told what changes. It must not block; nil: nobody listens.
+	RaftLogger *slog.Logger // logger for Raft's own messages; nil means Logger
+	// Events is called for each Event. It must not block, and may be nil.
 	Events func(Event)
-	// ApplyHook, for tests, sees every entry before it is applied on this node and may change it.
+	// ApplyHook is a test hook that is called with every entry before this node applies it. The hook may modify the
+	// entry.
 	ApplyHook func(*raft.Log)
 }
 
-// Timing holds every duration and count. The zero value is replaced by the defaults.
+// Timing holds the package's timeouts, intervals and log size limits. Zero fields get the defaults that are noted
+// beside them.
 type Timing struct {
 	HeartbeatTimeout, ElectionTimeout, LeaderLease, CommitTimeout time.Duration // 400 ms, 400 ms, 400 ms, 5 ms
 
 	TrailingLogs, SnapshotThreshold uint64        // 200,000 and 50,000
-	TrailingBytes, SnapshotBytes    int64         // no limit
+	TrailingBytes, SnapshotBytes    int64         // no limit by default
 	SnapshotInterval                time.Duration // 30 s
 
-	Propose time.Duration // how long a proposal looks for a leader, and from a fault on for its outcome: 2 s
-	Confirm time.Duration // how long Confirm tries: 1 s
-	PollGap time.Duration // least time between polls that Confirm causes: 5 ms
+	// Propose is how long a proposal waits for a leader, and how long it keeps trying to learn its outcome after a
+	// failure. The default is 2 s.
+	Propose time.Duration
+	Confirm time.Duration // timeout of Confirm: 1 s
+	PollGap time.Duration // minimum time between polls triggered by Confirm: 5 ms
 
-	Join       time.Duration // between attempts to form or join: 250 ms
-	Contact    time.Duration // a member heard of within this is alive and not replaced: 5 s
-	Stable     time.Duration // a new member is promoted after so long in contact: 10 s
-	Checkpoint time.Duration // between digest comparisons: 1 min
-	Schedule   time.Duration // between looks for scheduled work: 1 min
-	Calm       time.Duration // scheduled work waits so long after an election or a clock jump: 5 min
-	Duty       time.Duration // between the leader's looks at membership and at itself: 200 ms
+	Join       time.Duration // interval between attempts to form or join the cluster: 250 ms
+	Contact    time.Duration // a member heard from within this time counts as alive and is not replaced: 5 s
+	Stable     time.Duration // time in contact after which a new member is promoted: 10 s
+	Checkpoint time.Duration // interval between digest comparisons: 1 min
+	Schedule   time.Duration // interval between checks for scheduled work: 1 min
+	Calm       time.Duration // pause in scheduled work after an election or a clock jump: 5 min
+	Duty       time.Duration // interval between the leader's checks of membership and its own health: 200 ms
 	Stall      time.Duration // a longer pause between the leader's ticks counts for no waiting period: 15 min
-	Soak       time.Duration // every member runs a release for so long before the cluster takes its level by itself: 24 h
+	// Soak is how long every member must have run a release before the cluster moves to that release's format level
+	// automatically. The default is 24 h.
+	Soak time.Duration
 }
 
 func (t Timing) withDefaults() Timing {
@@ -94,7 +101,7 @@ func (t Timing) withDefaults() Timing {
 	}
 	set(&t.HeartbeatTimeout, 400*time.Millisecond)
 	set(&t.ElectionTimeout, 400*time.Millisecond)
-	// An idle leader hears of its followers by heartbeats only.
+	// An idle leader hears from its followers only through heartbeats.
 	set(&t.LeaderLease, min(300*time.Millisecond+consensus.HeartbeatGap(t.HeartbeatTimeout), t.HeartbeatTimeout))
 	set(&t.CommitTimeout, 5*time.Millisecond)
 	set(&t.SnapshotInterval, 30*time.Second)

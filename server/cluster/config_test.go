@@ -7,7 +7,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
 )
 
-// Otherwise an idle leader steps down between two heartbeats.
+// The leader lease must outlast the gap between heartbeats, or an idle leader would step down.
 func TestLeaderLeaseOutlastsThePauseBetweenHeartbeats(t *testing.T) {
 	for _, timeout := range []time.Duration{500 * time.Millisecond, 2 * time.Second, time.Minute} {
 		if lease := (Timing{HeartbeatTimeout: timeout}).withDefaults().LeaderLease; lease-consensus.HeartbeatGap(timeout) < 300*time.Millisecond || lease > timeout {

@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	splitReason  = "the nodes' states differ and no majority agrees: nothing is written until an operator finds out which is right"
-	keptCheckups = 4
+	splitReason     = "the nodes' states differ and no majority agrees: nothing is written until an operator finds out which is right"
+	keptCheckpoints = 4
 )
 
-// verdict is what the leader says of the digests at one checkpoint.
+// verdict is the leader's conclusion from the state digests reported for one checkpoint.
 type verdict struct {
-	Index    uint64 `cbor:"1,keyasint"` // of the checkpoint; 0: nothing to say
-	Majority []byte `cbor:"2,keyasint"` // digest that a majority of the voters has; nil: none, or not yet
-	Split    bool   `cbor:"3,keyasint"` // digests differ and none has a majority
+	Index    uint64 `cbor:"1,keyasint"` // index of the checkpoint; 0 if there is no verdict
+	Majority []byte `cbor:"2,keyasint"` // the digest of a majority of the voters; nil if there is none yet
+	Split    bool   `cbor:"3,keyasint"` // whether digests differ and none has a majority
 }
 
-// digests is what the voters reported: checkpoint index, node id, digest. A leader keeps the newest
+// digests holds the state digests that voters reported, by checkpoint index and node id. A leader keeps only the newest
 // few checkpoints.
 type digests map[uint64]map[string][32]byte
 
@@ -30,7 +30,7 @@ func (d digests) note(id string, index uint64, digest []byte) {
 		return
 	}
 	if d[index] == nil {
-		if len(d) >= keptCheckups {
+		if len(d) >= keptCheckpoints {
 			oldest := index
 			for i := range d {
 				oldest = min(oldest, i)
@@ -45,8 +45,9 @@ func (d digests) note(id string, index uint64, digest []byte) {
 	d[index][id] = [32]byte(digest)
 }
 
-// judge decides over one checkpoint. A majority is one of all voters, heard of or not: a minority
-// that agrees with itself proves nothing. It is a split only once nobody's report is awaited.
+// judge returns the verdict for one checkpoint. A majority is counted over all voters, including those that have not
+// reported, because agreement within a minority proves nothing. A split is declared only when no more reports are
+// expected.
 func (d digests) judge(index uint64, voters []string, awaited func(id string) bool) verdict {
 	count, open := map[[32]byte]int{}, false
 	for _, id := range voters {
@@ -64,7 +65,7 @@ func (d digests) judge(index uint64, voters []string, awaited func(id string) bo
 	return verdict{Index: index, Split: len(count) > 1 && !open}
 }
 
-// newest is the last checkpoint that anyone reported.
+// newest returns the index of the latest checkpoint that any node reported.
 func (d digests) newest() (index uint64) {
 	for i := range d {
 		index = max(index, i)
@@ -72,7 +73,7 @@ func (d digests) newest() (index uint64) {
 	return index
 }
 
-// report is how this node is, for the leader.
+// report builds this node's status report for the leader.
 func (n *Node) report() pollRequest {
 	bound := n.ownBound()
 	n.longBound.note(bound, n.clock.Boot())
@@ -89,7 +90,7 @@ func (n *Node) report() pollRequest {
 	return q
 }
 
-// illness says why this node should not lead, or "".
+// unhealthyReason returns the reason why this node should not lead, or "" if it is healthy.
 func (n *Node) unhealthyReason() string {
 	if why := n.quarantined(); why != "" {
 		return why
@@ -106,7 +107,7 @@ func (n *Node) unhealthyReason() string {
 	return n.cfg.Unfit()
 }
 
-// verdict notes a member's digest and answers with what is known of its checkpoint.
+// verdict records a member's digest and returns the current verdict for that checkpoint.
 func (n *Node) verdict(g *leadership, id string, q pollRequest) verdict {
 	if q.CheckIndex == 0 {
 		return verdict{}
@@ -114,7 +115,8 @@ func (n *Node) verdict(g *leadership, id string, q pollRequest) verdict {
 	voters := n.voterIDs()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if q.Quarantined { // judged already: it neither counts nor makes a split
+	// A quarantined node is already known to differ, so its digest neither counts nor causes a split.
+	if q.Quarantined {
 		delete(g.digests[q.CheckIndex], id)
 	} else {
 		g.digests.note(id, q.CheckIndex, q.CheckDigest)
@@ -122,7 +124,8 @@ func (n *Node) verdict(g *leadership, id string, q pollRequest) verdict {
 	return g.digests.judge(q.CheckIndex, voters, n.awaited(g))
 }
 
-// awaited says of a voter whether its digest is still to come: it is alive and well. g.mu is held.
+// awaited returns a function that reports whether a voter's digest is still expected, which is the case if the voter is
+// alive and healthy. The caller must hold g.mu.
 func (n *Node) awaited(g *leadership) func(id string) bool {
 	now := n.clock.Boot()
 	return func(id string) bool {
@@ -134,7 +137,7 @@ func (n *Node) awaited(g *leadership) func(id string) bool {
 	}
 }
 
-// judge looks at the newest checkpoint as the leader: a split stops writes, until a majority shows.
+// judge evaluates the newest checkpoint on the leader. A split blocks writes until a majority agrees again.
 func (n *Node) judge(g *leadership) {
 	voters := n.voterIDs()
 	g.mu.Lock()
@@ -142,32 +145,33 @@ func (n *Node) judge(g *leadership) {
 	v := g.digests.judge(index, voters, n.awaited(g))
 	g.mu.Unlock()
 	if index != 0 {
-		n.heedSplit(v)
+		n.updateSplit(v)
 	}
 }
 
-func (n *Node) heedSplit(v verdict) {
+func (n *Node) updateSplit(v verdict) {
 	switch {
 	case v.Split && n.split.CompareAndSwap(false, true):
 		n.log.Error("digests have no majority", "checkpoint", v.Index, "consequence", splitReason)
-		n.tell(Event{Name: EventSplit, Reason: splitReason})
+		n.emit(Event{Name: EventSplit, Reason: splitReason})
 	case v.Majority != nil && n.split.CompareAndSwap(true, false):
 		n.log.Info("a majority of the digests agrees again", "checkpoint", v.Index)
-		n.tell(Event{Name: EventSplitEnded})
+		n.emit(Event{Name: EventSplitEnded})
 	}
 }
 
-// heed acts on the leader's verdict over the digest in q: a node whose state is not the majority's
-// quarantines itself.
-func (n *Node) heed(q pollRequest, v verdict) {
-	n.heedSplit(v)
+// applyVerdict acts on the leader's verdict about the digest in q. If this node's state differs from the majority's,
+// the node quarantines itself.
+func (n *Node) applyVerdict(q pollRequest, v verdict) {
+	n.updateSplit(v)
 	if v.Index != 0 && v.Index == q.CheckIndex && v.Majority != nil && !bytes.Equal(v.Majority, q.CheckDigest) {
-		n.quarantine(fmt.Sprintf("at checkpoint %d the state of this node differs from the majority's, so it serves nothing", v.Index))
+		n.quarantine(fmt.Sprintf(
+			"at checkpoint %d the state of this node differs from the majority's, so it serves nothing", v.Index))
 	}
 }
 
-// keepAdvice is what to do with the directory of a node that differs from the others. It never costs the last copy of
-// anything: the majority may be the ones that are wrong.
+// keepAdvice tells the operator what to do with the data directory of a node that differs from the others. The advice
+// never destroys the last copy of any data, because the majority may be wrong.
 const keepAdvice = "its data directory may be the only one that has what the others lack: stop the node, move the directory away and keep it, start the node to let it join anew, and compare the two with 'lockstep operator fsck --compare'"
 
 // quarantine takes this node out of service until the process ends.
@@ -175,12 +179,13 @@ func (n *Node) quarantine(why string) {
 	why += "; " + keepAdvice
 	if n.quarantineReason.CompareAndSwap(nil, &why) {
 		n.log.Error("this node is quarantined", "reason", why)
-		n.tell(Event{Name: EventQuarantined, Reason: why})
+		n.emit(Event{Name: EventQuarantined, Reason: why})
 	}
 	n.dropLease()
 }
 
-// quarantined says why this node is quarantined, or "". One whose state machine has stopped is too.
+// quarantined returns the reason why this node is quarantined, or "". A node whose state machine has stopped also
+// counts as quarantined.
 func (n *Node) quarantined() string {
 	if err := n.fsm.Err(); err != nil {
 		return "the state machine has stopped: " + err.Error()
@@ -191,7 +196,7 @@ func (n *Node) quarantined() string {
 	return ""
 }
 
-// Sound returns nil unless this node's state is known to be wrong; then KindQuarantined.
+// Sound returns a KindQuarantined error if this node's state is known to be wrong, and otherwise nil.
 func (n *Node) Sound() error {
 	if why := n.quarantined(); why != "" {
 		return rpc.Errorf(rpc.KindQuarantined, "%s", why)
@@ -199,13 +204,14 @@ func (n *Node) Sound() error {
 	return nil
 }
 
-// checkpoint marks an index for the digests to be compared at, when something changed since the last.
+// checkpoint periodically proposes a checkpoint, at which the nodes compare their digests. It does nothing if the state
+// has not changed since the last checkpoint.
 func (n *Node) checkpoint(g *leadership) {
 	now := n.clock.Boot()
 	g.mu.Lock()
-	due := now-g.checked >= n.timing.Checkpoint
+	due := now-g.lastCheckpoint >= n.timing.Checkpoint
 	if due {
-		g.checked = now
+		g.lastCheckpoint = now
 	}
 	g.mu.Unlock()
 	v := n.fsm.View()

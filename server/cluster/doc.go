@@ -1,20 +1,20 @@
-// Package cluster is a node's part in the cluster: it forms the cluster, takes proposals to the leader and brings their outcomes back, and
-// says how fresh this node's view is.
+// Package cluster implements a node's participation in the cluster. It forms the cluster, forwards proposals to the
+// leader and returns their outcomes, and reports how fresh this node's view is.
 //
-// It promises:
+// The package guarantees the following:
 //
-//   - A proposal is applied once or not at all, however often it had to be sent. Failed is told from
-//     unknown: an error says "not applied" only when that is certain (rpc.Kind).
-//   - A lease that holds means that everything acknowledged before it was taken is opened here.
-//     A confirmation means that everything acknowledged before Confirm was called is opened here.
-//   - Exactly one cluster comes out of a list of expected peers, in whatever order they start; a
-//     wiped node takes the place of its dead incarnation, a removed name stays out until allowed.
-//   - A node that is cut off, quarantined, short of a working disk or of a sane clock says so
-//     ([Status]) and does not lead for longer than it takes to hand over.
+//   - A proposal is applied at most once, however often it is resent. A definite failure is distinguished from an
+//     unknown outcome: an error says "not applied" only when that is certain (see rpc.Kind).
+//   - While a lease is valid, this node's catalog contains every change that was acknowledged before the lease was
+//     taken. After Confirm succeeds, the catalog contains every change that was acknowledged before Confirm was called.
+//   - A list of expected peers forms exactly one cluster, in whatever order the peers start. A wiped node replaces its
+//     dead previous incarnation. A removed name cannot rejoin until it is allowed again.
+//   - A node that is cut off, is quarantined, or lacks a working disk or a correct clock reports this in its [Status],
+//     and leads only for as long as it takes to hand leadership over.
 //
-// It does not promise availability, nor that a node's clock is right; it promises what a wrong clock
-// cannot do. It knows neither keys nor names of keys: transactions are opaque to it.
+// The package does not guarantee availability or that a node's clock is right, but it limits the harm that a wrong
+// clock can do. It knows nothing about keys or their names, because transactions are opaque to it.
 //
-// The invariant that matters most: no read index leaves a leader before a majority of the voters said, after the question arrived, that
-// they have seen no later term. See DESIGN.md.
+// The most important invariant is that a leader returns a read index only after a majority of the voters have stated,
+// since the request arrived, that they have seen no later term. See DESIGN.md.
 package cluster

@@ -11,35 +11,41 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// The cluster id does not tell a cluster from what it was before it was restored into empty nodes, or before one of its nodes was recovered by
-// itself: it goes on in another log, and the directories of before look like its own. So each such log begins an epoch. Nodes tell each other the latest epoch that they know of, and
-// remember it. A node that hears of a later epoch than that of its own log was left behind: it takes no part in anything any more.
+// A cluster keeps its id when it is restored into empty nodes or recovered from a single node. It then continues in a
+// new log, but the old data directories still look like its own. To tell them apart, each new log begins an epoch.
+// Nodes tell each other the latest epoch that they know of, and persist it. A node that learns of an epoch later than
+// that of its own log has been left behind, and stops taking part in the cluster.
 
-// leftBehind returns why a peer shows that this node was left behind, or nil. It is this node that refuses then, since it has to know.
+// leftBehind returns an error if the peer's epoch shows that this node was left behind. The outdated node refuses the
+// connection itself, because it needs to learn that it is outdated.
 func (i *Identity) leftBehind(p transport.Peer) error {
 	began, _ := i.cfg.Dir.Epochs()
 	if began == 0 || i.cfg.Dir.ClusterID() == "" || p.ClusterID == "" || p.Epoch <= began {
 		return nil
 	}
-	if i.cfg.Dir.Recovered() { // takeOver asks the others first, whatever their epoch; once it has, they are judged again
+	// takeOver first queries the peers regardless of their epoch, and then has them checked again.
+	if i.cfg.Dir.Recovered() {
 		return nil
 	}
-	if rpc.WasRemoved(membership.Refusal(i.cfg.FSM.View(), p)) { // a machine that was removed could put an end to the others
+	// Otherwise a removed machine could shut down the remaining nodes.
+	if rpc.WasRemoved(membership.CheckPeer(i.cfg.FSM.View(), p)) {
 		return nil
 	}
-	if behind := i.behind.Load(); behind != nil {
+	if behind := i.onLeftBehind.Load(); behind != nil {
 		(*behind)(p.Epoch, p.Name)
 	}
-	return rpc.Errorf(rpc.KindQuarantined, "the data directory of node %s is from before %s", i.cfg.Name, beginning(p.Epoch))
+	return rpc.Errorf(rpc.KindQuarantined, "the data directory of node %s is from before %s", i.cfg.Name,
+		describeEpochStart(p.Epoch))
 }
 
-// beginning says how an epoch began.
-func beginning(epoch uint64) string {
+// describeEpochStart describes how and when an epoch began, for use in messages.
+func describeEpochStart(epoch uint64) string {
 	return fmt.Sprintf("the cluster was restored into empty nodes, or recovered from a single one, on %s", time.Unix(fsm.EpochTime(epoch), 0).UTC().Format("2006-01-02 at 15:04:05 UTC"))
 }
 
-// takeOver lets a directory that a person has recovered become the cluster at its first start. It is refused while others go on that have a
-// leader: then no majority was lost, and this node would put an end to them.
+// takeOver lets a data directory that an operator has recovered become the cluster on its first start. It refuses if
+// the other nodes still have a leader. In that case no majority was lost, and this node's new epoch would shut the
+// others down.
 func (n *Node) takeOver() error {
 	own := n.id.cfg
 	if !own.Dir.Recovered() {
@@ -66,15 +72,19 @@ func (n *Node) takeOver() error {
 	if err := own.Dir.SetRecovered(false); err != nil {
 		return err
 	}
-	n.transport.CutRaft(true) // who was let in meanwhile has not heard of the epoch
+	// Reconnect, because peers that were admitted in the meantime have not learned of the new epoch.
+	n.transport.CutRaft(true)
 	n.transport.CutRaft(false)
 	return nil
 }
 
-// settleEpoch notes in which epoch this node's log began, for a directory that does not say so yet, and heeds what it was told before.
-func (n *Node) settleEpoch() error {
+// initEpoch records the epoch in which this node's log began, if the data directory does not have it yet. If the
+// directory already knows of a later epoch, initEpoch takes the node out of the cluster.
+func (n *Node) initEpoch() error {
 	dir := n.id.cfg.Dir
-	if dir.ClusterID() != "" { // a directory gets its epoch before its cluster id, so one without is of the first, or a snapshot tells
+	// A directory gets its epoch before its cluster id. If it has an id but no epoch, the epoch is the first epoch or
+	// comes from a snapshot.
+	if dir.ClusterID() != "" {
 		if err := dir.SetEpochs(n.fsm.View().Began(), 0); err != nil {
 			return err
 		}
@@ -83,20 +93,23 @@ func (n *Node) settleEpoch() error {
 		n.leaveBehind(latest, "")
 	}
 	behind := n.leaveBehind
-	n.id.behind.Store(&behind)
-	n.transport.Recheck() // who was let in before this node knew
+	n.id.onLeftBehind.Store(&behind)
+	n.transport.Recheck() // Check the peers that were admitted before this node knew its epoch.
 	return nil
 }
 
-// leaveBehind takes this node out of the cluster's way, for good: only a person can say that its state is to go on after all (consensus.Recover).
+// leaveBehind permanently takes this node out of the cluster. Only an operator can decide that its state should
+// continue after all (see consensus.Recover).
 func (n *Node) leaveBehind(latest uint64, from string) {
 	if err := n.id.cfg.Dir.SetEpochs(0, latest); err != nil {
-		n.log.Error("that this node was left behind could not be noted; it hears of it again after a start", "error", err)
+		n.log.Error("that this node was left behind could not be noted; it hears of it again after a start", "error",
+			err)
 	}
 	n.raft.Release()
-	why := "this node's data directory is from before " + beginning(latest)
+	why := "this node's data directory is from before " + describeEpochStart(latest)
 	if from != "" {
 		why += ", as node " + from + " says"
 	}
-	n.quarantine(why + ", and the cluster goes on without it (if the node had another directory since, start it with that one)")
+	n.quarantine(why + ", and the cluster goes on without it (if the node had another directory since, start it with " +
+		"that one)")
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// bind writes into the directories of all running nodes to which cluster they belong, as a server does once the log tells.
+// bind writes the cluster ID into the directories of all running nodes, as a server does once it learns the ID from the
+// log.
 func (c *simCluster) bind() {
 	c.t.Helper()
 	for _, n := range c.running() {
@@ -25,13 +26,13 @@ func (c *simCluster) bind() {
 	}
 }
 
-// swap stops a node, moves its data directory away under a name, and starts it with the one that was moved away under another name, "" for an
-// empty one.
+// swap stops the named nodes, moves each data directory aside under the suffix away, and replaces it with the directory
+// saved under the suffix back. If back is "", the new directory is empty.
 func (c *simCluster) swap(away, back string, names ...string) {
 	c.t.Helper()
 	c.kill(names...)
 	for _, name := range names {
-		c.buried(name)
+		c.waitDead(name)
 		n := c.nodes[name]
 		err := os.Rename(n.dir, n.dir+away)
 		if back != "" {
@@ -43,7 +44,7 @@ func (c *simCluster) swap(away, back string, names ...string) {
 	}
 }
 
-// backup returns the state of the cluster.
+// backup returns a snapshot of the cluster's state.
 func (c *simCluster) backup() []byte {
 	c.t.Helper()
 	var b bytes.Buffer
@@ -53,7 +54,7 @@ func (c *simCluster) backup() []byte {
 	return b.Bytes()
 }
 
-// restoreBackup puts a backup in the place of the cluster's state.
+// restoreBackup replaces the cluster's state with a backup.
 func (c *simCluster) restoreBackup(backup []byte) {
 	c.t.Helper()
 	stage, v := fsm.StageID{byte(len(backup))}, c.leader().opened.f.View()
@@ -77,7 +78,8 @@ func (c *simCluster) restoreBackup(backup []byte) {
 	})
 }
 
-// restoredElsewhere gives a cluster that was restored into empty nodes, with the directories of before moved away as ".before".
+// restoredElsewhere sets up a cluster that was restored onto empty nodes. The old directories are kept with the suffix
+// ".before".
 func restoredElsewhere(c *simCluster) {
 	c.run()
 	c.settled()
@@ -102,14 +104,15 @@ func (c *simCluster) saysLeftBehind(names ...string) {
 	}
 }
 
-// Two nodes are started with what they had before the cluster was restored into empty nodes. They would be a majority of the old one.
+// Two nodes start with their directories from before the cluster was restored onto empty nodes. They would form a
+// majority of the old cluster.
 func TestDirectoriesOfBeforeARestore(t *testing.T) {
 	t.Parallel()
 	t.Run("beside a restored node", func(t *testing.T) {
 		simulate(t, 1, 3, func(c *simCluster) {
 			restoredElsewhere(c)
 			c.swap(".since", ".before", "node2", "node3")
-			time.Sleep(time.Second) // until the leader notices that it is alone
+			time.Sleep(time.Second) // Wait until the leader notices that it is alone.
 			c.run("node2", "node3")
 			c.mustNotElect(10*time.Second, "two nodes had their directories of before")
 			c.saysLeftBehind("node2", "node3")
@@ -123,7 +126,7 @@ func TestDirectoriesOfBeforeARestore(t *testing.T) {
 			c.saysLeftBehind("node2", "node3")
 
 			c.swap(".before", ".since", "node2", "node3")
-			if err := c.faultless(); err != nil {
+			if err := c.healAndCheck(); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -150,14 +153,14 @@ func TestDirectoriesOfBeforeARestore(t *testing.T) {
 			c.saysLeftBehind("node3")
 			c.write("the others go on")
 			c.swap(".before", "", "node3")
-			if err := c.faultless(); err != nil {
+			if err := c.healAndCheck(); err != nil {
 				t.Fatalf("it does not join with an empty directory: %v", err)
 			}
 		})
 	})
 }
 
-// A node was recovered by itself. The directories of the others are a majority of the old cluster.
+// One node was recovered as a single-node cluster. The other nodes' directories form a majority of the old cluster.
 func TestDirectoriesOfBeforeARecovery(t *testing.T) {
 	t.Parallel()
 	simulate(t, 5, 3, func(c *simCluster) {
@@ -166,7 +169,7 @@ func TestDirectoriesOfBeforeARecovery(t *testing.T) {
 		c.write("before")
 		c.bind()
 		c.kill(names(3)...)
-		c.buried("node1")
+		c.waitDead("node1")
 		if r := c.nodes["node1"].recover(true); r.Epoch <= fsm.FirstEpoch {
 			t.Errorf("recovered into epoch %d", r.Epoch)
 		}
@@ -182,13 +185,13 @@ func TestDirectoriesOfBeforeARecovery(t *testing.T) {
 		for _, name := range []string{"node2", "node3"} {
 			c.lose(name)
 		}
-		if err := c.faultless(); err != nil {
+		if err := c.healAndCheck(); err != nil {
 			t.Fatalf("they do not join with empty directories: %v", err)
 		}
 	})
 }
 
-// A node is recovered although others are well, or were recovered, too: it does not start beside them.
+// A recovered node refuses to start if the other nodes are still healthy or were recovered too.
 func TestRecoveredBesideOthersThatGoOn(t *testing.T) {
 	t.Parallel()
 	refuses := func(c *simCluster, name string) {
@@ -204,13 +207,13 @@ func TestRecoveredBesideOthersThatGoOn(t *testing.T) {
 			c.settled()
 			c.bind()
 			c.kill("node3")
-			c.buried("node3")
+			c.waitDead("node3")
 			c.nodes["node3"].recover(true)
 			c.write("without it")
 			refuses(c, "node3")
 			c.write("they go on")
 			c.lose("node3")
-			if err := c.faultless(); err != nil {
+			if err := c.healAndCheck(); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -223,15 +226,15 @@ func TestRecoveredBesideOthersThatGoOn(t *testing.T) {
 				c.bind()
 				c.kill(names(3)...)
 				for _, name := range order {
-					c.buried(name)
+					c.waitDead(name)
 					c.nodes[name].recover(true)
-					time.Sleep(2 * time.Second) // epochs are ordered by the second in which they began
+					time.Sleep(2 * time.Second) // Epochs are ordered by the second in which they began.
 				}
 				c.run("node1")
 				c.write("the first one goes on")
 				refuses(c, "node2")
 				c.kill("node1")
-				c.run("node2") // nobody is there to tell it
+				c.run("node2") // No other node is up to tell node2 of the later epoch.
 				c.until("it leads", func() bool { return len(c.leaders()) == 1 })
 				c.run("node1")
 				time.Sleep(5 * time.Second)
@@ -244,7 +247,7 @@ func TestRecoveredBesideOthersThatGoOn(t *testing.T) {
 	}
 }
 
-// A cluster is restored while a node is away, which then follows by the log: the log is the same one.
+// A node that was down during a restore catches up through the log, because a restore continues the same log.
 func TestNodeThatWasAwayDuringARestore(t *testing.T) {
 	t.Parallel()
 	simulate(t, 4, 3, func(c *simCluster) {
@@ -260,7 +263,7 @@ func TestNodeThatWasAwayDuringARestore(t *testing.T) {
 		c.kill("node1")
 		c.run("node3")
 		c.write("with the one that was away")
-		if err := c.faultless(); err != nil {
+		if err := c.healAndCheck(); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -276,7 +279,8 @@ func TestWhoIsHeededAboutALaterEpoch(t *testing.T) {
 	}
 	p := peerOf(f, f.r.nodeID)
 	p.ClusterID = "00ff"
-	for _, epoch := range []uint64{0, 4, 5} { // release 1 tells none; who is behind has to be let in, to hear of it
+	// Release 1 sends no epoch. A node with an older epoch must be admitted, so that it can learn of the new epoch.
+	for _, epoch := range []uint64{0, 4, 5} {
 		p.Epoch = epoch
 		if err := leader.r.id.Check(p); err != nil {
 			t.Errorf("epoch %d: %v", epoch, err)
@@ -287,8 +291,10 @@ func TestWhoIsHeededAboutALaterEpoch(t *testing.T) {
 	removed.Name, removed.NodeID = "node9", "9"
 	removed.KeyHash[0]++
 	v := leader.opened.f.View()
-	gone := membership.Node{Schema: 1, Name: removed.Name, NodeID: removed.NodeID, KeyHash: removed.KeyHash[:], Removed: true}
-	if out, err := leader.r.Propose(t.Context(), membership.Replace(v, gone, 0, "node.removed", leader.r.LogNow())); err != nil || out.Status != fsm.Applied {
+	gone := membership.Node{Schema: 1, Name: removed.Name, NodeID: removed.NodeID, KeyHash: removed.KeyHash[:],
+		Removed: true}
+	if out, err := leader.r.Propose(t.Context(), membership.Replace(v, gone, 0, "node.removed",
+		leader.r.LogNow())); err != nil || out.Status != fsm.Applied {
 		t.Fatal(out, err)
 	}
 	if err := leader.r.id.Check(removed); !rpc.WasRemoved(err) || leader.r.quarantined() != "" {

@@ -4,67 +4,68 @@ import (
 	"time"
 )
 
-// Event is a change of what this node is or does in the cluster, once for each change. Its name is that of an audit
-// record.
+// Event reports a change in this node's role or condition in the cluster. Each change is reported once, and Name
+// becomes the name of its audit record.
 type Event struct {
 	Name   string
-	Member string        // name of the node that it is about; "" for this one
-	Term   uint64        // of an election
-	Offset time.Duration // of this node's clock against the others'
-	Reason string        // in words; "" when the name says it all
+	Member string        // name of the node concerned; "" for this node
+	Term   uint64        // Raft term, for leadership events
+	Offset time.Duration // offset of this node's clock from the other nodes' clocks
+	Reason string        // human-readable detail; "" if Name is enough
 }
 
-// The names of events. Those of members are told by the leader.
+// The names of events. Events about members are reported by the leader.
 const (
-	EventElected       = "LeadershipGained"
-	EventDeposed       = "LeadershipLost"
-	EventJoined        = "MemberJoined"   // its name is known, it is no voter yet
-	EventReplaced      = "MemberReplaced" // another incarnation has come under a known name
-	EventAllowed       = "MemberAllowed"  // its name may join, expected or not
-	EventPromoted      = "MemberPromoted"
-	EventDemoted       = "MemberDemoted"
-	EventExpelled      = "MemberRemoved" // it is out of Raft's configuration
-	EventRemoved       = "NodeRemoved"   // this node was removed or replaced, and is to be sealed
-	EventQuarantined   = "NodeQuarantined"
-	EventSplit         = "ClusterSplit"
-	EventSplitEnded    = "ClusterSplitEnded"
-	EventDiskTrouble   = "DiskTroubled"
-	EventDiskWell      = "DiskRecovered"
-	EventClockOff      = "ClockTroubled"
-	EventClockWell     = "ClockRecovered"
-	EventForgot        = "NodeForgot" // its data directory lacks what it had acknowledged; Member remembers more of it
-	EventLevelTaken    = "LevelTaken" // by the leader; no node can return to the release before
+	EventElected     = "LeadershipGained"
+	EventDeposed     = "LeadershipLost"
+	EventJoined      = "MemberJoined"   // the member is known by name but is not a voter yet
+	EventReplaced    = "MemberReplaced" // a new incarnation has joined under a known name
+	EventAllowed     = "MemberAllowed"  // the name may join, even if it is not an expected peer
+	EventPromoted    = "MemberPromoted"
+	EventDemoted     = "MemberDemoted"
+	EventExpelled    = "MemberRemoved" // the member was removed from Raft's configuration
+	EventRemoved     = "NodeRemoved"   // this node was removed or replaced, and must be sealed
+	EventQuarantined = "NodeQuarantined"
+	EventSplit       = "ClusterSplit"
+	EventSplitEnded  = "ClusterSplitEnded"
+	EventDiskTrouble = "DiskTroubled"
+	EventDiskWell    = "DiskRecovered"
+	EventClockOff    = "ClockTroubled"
+	EventClockWell   = "ClockRecovered"
+	// This node's data directory lacks entries that it had acknowledged. Member names the node that noticed this.
+	EventForgot        = "NodeForgot"
+	EventLevelTaken    = "LevelTaken" // reported by the leader; no node can return to the previous release
 	EventLeaseLost     = "LeaseLost"
 	EventLeaseRegained = "LeaseRegained"
 )
 
-// tell tells an event to whoever listens.
-func (n *Node) tell(e Event) {
+// emit passes an event to Config.Events, if that is set.
+func (n *Node) emit(e Event) {
 	if n.cfg.Events != nil {
 		n.cfg.Events(e)
 	}
 }
 
-// condition is what is only seen by looking again and again. It belongs to the goroutine that looks.
+// condition tracks the conditions that can only be detected by polling. It is owned by the polling goroutine.
 type condition struct {
-	unleased bool // the lease was lost, and that was told
-	leased   bool // there was a lease since the node was unsealed
-	skewed   bool // the clock was off, and that was told
+	leaseLost bool // EventLeaseLost was reported, and the lease has not been regained
+	hadLease  bool // the node has had a lease since it was unsealed
+	skewed    bool // EventClockOff was reported, and the clock has not recovered
 }
 
-// look tells what has changed since the last look.
-func (n *Node) look(c *condition) {
+// emitConditionChanges emits an event for each change of the lease or the clock since the last call.
+func (n *Node) emitConditionChanges(c *condition) {
 	switch err := n.Lease(); {
-	case n.cfg.Opened.Sealed(): // it has none and needs none
-		c.leased, c.unleased = false, false
-	case err == nil && c.unleased:
-		c.leased, c.unleased = true, false
-		n.tell(Event{Name: EventLeaseRegained})
+	case n.cfg.Opened.Sealed(): // A sealed node has no lease and needs none.
+		c.hadLease, c.leaseLost = false, false
+	case err == nil && c.leaseLost:
+		c.hadLease, c.leaseLost = true, false
+		n.emit(Event{Name: EventLeaseRegained})
 	case err == nil:
-		c.leased = true
-	case c.leased && !c.unleased:
-		c.unleased = true
-		n.tell(Event{Name: EventLeaseLost, Reason: err.Error()})
+		c.hadLease = true
+	case c.hadLease && !c.leaseLost:
+		c.leaseLost = true
+		n.emit(Event{Name: EventLeaseLost, Reason: err.Error()})
 	}
 	offset, known := n.clockOffset()
 	if skewed := offset.Abs() > clockTolerance; known && skewed != c.skewed {
@@ -73,6 +74,6 @@ func (n *Node) look(c *condition) {
 		if skewed {
 			name = EventClockOff
 		}
-		n.tell(Event{Name: name, Offset: offset})
+		n.emit(Event{Name: name, Offset: offset})
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// events are what a node told, in order.
+// events records the events that a node reported, in order.
 type events struct {
 	mu  sync.Mutex
 	all []Event // guarded by mu
@@ -22,7 +22,8 @@ func (e *events) add(one Event) {
 	e.all = append(e.all, one)
 }
 
-// of returns the names of the events whose names are among some, in order; with the member of those that are about one.
+// of returns, in order, the reported events whose names are in some. An event about a member includes the member's
+// name.
 func (e *events) of(some ...string) string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -35,8 +36,9 @@ func (e *events) of(some ...string) string {
 	return strings.Join(names, ", ")
 }
 
-// tells waits until this is the last that a node has told of some, and sees to it that it told nothing twice. On a busy machine more may have happened before.
-func (c *testCluster) tells(n *testNode, want string, some ...string) {
+// waitForEvent waits until want is the last of the events in some that n has reported, and checks that no event was
+// reported twice. On a busy machine, other events may have come first.
+func (c *testCluster) waitForEvent(n *testNode, want string, some ...string) {
 	c.t.Helper()
 	c.until(n.name+" tells "+want, func() bool { return strings.HasSuffix(n.heard.of(some...), want) })
 	all := strings.Split(n.heard.of(some...), ", ")
@@ -45,7 +47,7 @@ func (c *testCluster) tells(n *testNode, want string, some ...string) {
 	}
 }
 
-// Each change of what a node is or does is told once, however often it is looked at.
+// Each change of a node's role or state is reported once, however often it is polled.
 func TestEvents(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
@@ -58,19 +60,19 @@ func TestEvents(t *testing.T) {
 	c.isolate(f.name, true)
 	c.until("the lost leader is noticed", func() bool { return f.r.raft.LeaderName() == "" })
 	c.pass(testBound)
-	c.tells(f, EventLeaseLost, lease...)
+	c.waitForEvent(f, EventLeaseLost, lease...)
 	c.isolate(f.name, false)
-	c.tells(f, EventLeaseRegained, lease...)
+	c.waitForEvent(f, EventLeaseRegained, lease...)
 	before := f.heard.of(lease...)
 	f.opened.sealed.Store(true)
 	c.pass(testBound)
 	c.until("the sealed node looks", func() bool { return f.r.Lease() != nil })
-	// One goroutine tells of clock and lease, so after these events it has seen the node sealed.
+	// One goroutine reports both clock and lease events, so after these events it has seen that the node is sealed.
 	clock := []string{EventClockOff, EventClockWell}
 	f.clock.wall.Add(int64(time.Hour))
-	c.tells(f, EventClockOff, clock...)
+	c.waitForEvent(f, EventClockOff, clock...)
 	f.clock.wall.Add(-int64(time.Hour))
-	c.tells(f, EventClockWell, clock...)
+	c.waitForEvent(f, EventClockWell, clock...)
 	f.opened.sealed.Store(false)
 	c.until("the node has a lease", func() bool { return f.r.Lease() == nil })
 	if now := f.heard.of(lease...); now != before {
@@ -84,11 +86,11 @@ func TestEvents(t *testing.T) {
 	if _, err := leader.r.Propose(context.Background(), leader.txn("stuck", []byte("stuck"))); err == nil {
 		t.Fatal("a hung node wrote")
 	}
-	c.tells(leader, EventDiskTrouble, disk...)
+	c.waitForEvent(leader, EventDiskTrouble, disk...)
 	c.leader(leader.name)
 	leader.faults.set(nil, nil)
 	close(hang)
-	c.tells(leader, EventDiskWell, disk...)
+	c.waitForEvent(leader, EventDiskWell, disk...)
 	c.until("its leadership is over", func() bool { return strings.HasSuffix(leader.heard.of(leaderships...), EventDeposed) })
 	leader.faults.set(nil, errors.New("input/output error"))
 	_, _ = leader.r.Propose(context.Background(), leader.txn("failed", []byte("failed")))
@@ -102,7 +104,7 @@ func TestEvents(t *testing.T) {
 	})
 }
 
-// The leader tells what becomes of members.
+// The leader reports changes of membership.
 func TestMemberEvents(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
@@ -130,7 +132,7 @@ func TestMemberEvents(t *testing.T) {
 	all("MemberAllowed " + f.name + ", MemberReplaced " + f.name + ", MemberPromoted " + f.name)
 }
 
-// A node that differs from the majority says so once.
+// A node whose state differs from the majority's reports that once.
 func TestQuarantineEvent(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	bad := c.nodes["node2"]
@@ -141,7 +143,7 @@ func TestQuarantineEvent(t *testing.T) {
 	c.start()
 	c.settled()
 	c.leader().put("bad")
-	c.tells(bad, EventQuarantined, EventQuarantined)
+	c.waitForEvent(bad, EventQuarantined, EventQuarantined)
 	if e := bad.heard.of(EventSplit); e != "" {
 		t.Error(e)
 	}

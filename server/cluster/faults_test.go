@@ -12,18 +12,18 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// faults sits beneath the guards of a log store.
+// faults injects errors and hangs below a log store's own checks.
 type faults struct {
 	mu   sync.Mutex
-	hang chan struct{} // guarded by mu: writes wait until it is closed; nil: none
+	hang chan struct{} // guarded by mu: if not nil, writes block until it is closed
 	fail error         // guarded by mu
-	held int           // guarded by mu: writes that wait
-	note []byte        // guarded by mu: what the node notes of itself and the others
+	held int           // guarded by mu: number of blocked writes
+	note []byte        // guarded by mu: the last memory record that the node wrote
 
-	term atomic.Pointer[chan struct{}] // a new term is stored once it is closed
+	term atomic.Pointer[chan struct{}] // storing a new term blocks until this channel is closed
 }
 
-// noted returns what the node's disk has of what it notes.
+// noted returns the memory record on the node's disk.
 func (f *faults) noted() noted {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -76,14 +76,15 @@ func (s faultyStore) Set(key, value []byte) error {
 	if err == nil && string(key) == "lockstep.memory" {
 		s.f.mu.Lock()
 		defer s.f.mu.Unlock()
-		s.f.note = slices.Clone(value[:len(value)-crc32.Size]) // the store adds a checksum
+		s.f.note = slices.Clone(value[:len(value)-crc32.Size]) // Strip the checksum that the store added.
 	}
 	return err
 }
 
 func (s faultyStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// noted is what a node has on its disk of its own starts and of the others, in the form that package consensus writes.
+// noted is a node's stored record of its own starts and of the other nodes' progress, in the format of package
+// consensus.
 type noted struct {
 	Starts uint64 `cbor:"1,keyasint"`
 	Others []struct {

@@ -18,8 +18,8 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// keep copies the data directory as it is on the disk now; the node may run.
-func (n *testNode) keep() string {
+// copyDataDir copies the data directory as it is on disk now. The node may be running.
+func (n *testNode) copyDataDir() string {
 	n.c.t.Helper()
 	to := filepath.Join(n.c.t.TempDir(), "copy")
 	if out, err := exec.Command("cp", "-a", n.dir, to).CombinedOutput(); err != nil {
@@ -28,7 +28,7 @@ func (n *testNode) keep() string {
 	return to
 }
 
-// put back a copy as files of their own.
+// restore replaces the data directory with a copy, as new files.
 func (n *testNode) restore(from string) {
 	n.wipe()
 	if out, err := exec.Command("cp", "-a", from, n.dir).CombinedOutput(); err != nil {
@@ -36,7 +36,7 @@ func (n *testNode) restore(from string) {
 	}
 }
 
-// rewind puts back a copy as a disk image would: the files keep their birth.
+// rewind restores a copy as a disk image would, so that the files keep their creation times.
 func (n *testNode) rewind(from string) {
 	n.c.t.Helper()
 	name := filepath.Join("raft", "raft.db")
@@ -54,28 +54,30 @@ func (c *testCluster) has(n *testNode, id string) bool {
 	return ok
 }
 
-// A majority acknowledges a write while one node is down. One of that majority forgets it, in each way in which disks
-// forget, and meets the node that was down before the one that knows is back.
+// A majority acknowledges a write while one node is down. One node of that majority then loses the write, in each way
+// that a disk can lose data. It meets the node that was down before the node that still has the write returns.
 func TestForgetfulMajorityElectsNobody(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
-		before func(n *testNode) string       // what is kept while all are up
-		forget func(n *testNode, kept string) // what happens to the disk
+		before func(n *testNode) string       // saves a copy while all nodes are up
+		forget func(n *testNode, kept string) // makes the disk lose the write
 	}{
 		{"empty disk", func(*testNode) string { return "" }, func(n *testNode, _ string) { n.wipe() }},
-		{"copy put back", func(n *testNode) string { return n.keep() }, func(n *testNode, kept string) { n.restore(kept) }},
+		{"copy put back", func(n *testNode) string { return n.copyDataDir() }, func(n *testNode, kept string) {
+			n.restore(kept)
+		}},
 		{"image from before the last start", func(n *testNode) string {
 			n.stop()
-			kept := n.keep()
+			kept := n.copyDataDir()
 			n.start()
 			n.c.settled()
-			n.c.remembered(n)
+			n.c.waitRemembered(n)
 			return kept
 		}, func(n *testNode, kept string) { n.rewind(kept) }},
 		{"image of the running node", func(n *testNode) string {
-			kept := n.keep()
+			kept := n.copyDataDir()
 			n.put("after the image")
-			n.c.remembered(n)
+			n.c.waitRemembered(n)
 			return kept
 		}, func(n *testNode, kept string) { n.rewind(kept) }},
 	} {
@@ -117,15 +119,15 @@ func TestForgetfulMajorityElectsNobody(t *testing.T) {
 					t.Errorf("%s lacks an acknowledged write", n.name)
 				}
 			}
-			// The one that had forgotten counts again.
+			// The node that lost data counts towards the quorum again.
 			knows.kill()
 			c.leader("node1").put("without the one that knew")
 		})
 	}
 }
 
-// remembered waits until all others have on their disks how far a node is, which takes them about a second.
-func (c *testCluster) remembered(n *testNode) {
+// waitRemembered waits until all other nodes have stored n's progress on disk, which takes about a second.
+func (c *testCluster) waitRemembered(n *testNode) {
 	c.t.Helper()
 	c.until("the others remember "+n.name, func() bool {
 		for _, other := range c.others(n) {
@@ -137,7 +139,8 @@ func (c *testCluster) remembered(n *testNode) {
 	})
 }
 
-// All directories are moved to other disks at once, file by file. Together they know everything, so nobody is asked.
+// All directories are moved to other disks at once, file by file. Together the nodes still have all the data, so no
+// operator has to intervene.
 func TestMovedClusterGoesOn(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
@@ -146,7 +149,7 @@ func TestMovedClusterGoesOn(t *testing.T) {
 		n.stop()
 	}
 	for _, n := range c.nodes {
-		n.restore(n.keep())
+		n.restore(n.copyDataDir())
 	}
 	c.start()
 	c.settled()
@@ -157,7 +160,7 @@ func TestMovedClusterGoesOn(t *testing.T) {
 	}
 }
 
-// Two of three disks are lost. What the last one has is recovered by a person, and the others join it.
+// Two of three disks are lost. An operator recovers the remaining node, and the other nodes join it.
 func TestRecover(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
@@ -200,7 +203,7 @@ func TestLack(t *testing.T) {
 		name  string
 		own   statusAnswer
 		peers map[string]statusAnswer
-		says  string // "" when an election can go on, or waits for nodes that are merely down
+		says  string // "" if an election can proceed, or waits only for nodes that are down
 	}{
 		{"all there", sound("1"), map[string]statusAnswer{"b": sound("2"), "c": sound("3")}, ""},
 		{"two down", sound("1"), nil, ""},
@@ -216,7 +219,7 @@ func TestLack(t *testing.T) {
 		{"two empty", sound("1"), map[string]statusAnswer{"b": sound("8"), "c": sound("9")}, "lockstep operator recover"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			got := lack(voters, "1", tt.own, tt.peers)
+			got := explainAwaitedVoters(voters, "1", tt.own, tt.peers)
 			if (got == "") != (tt.says == "") || !strings.Contains(got, tt.says) {
 				t.Fatalf("it says %q", got)
 			}
@@ -224,7 +227,8 @@ func TestLack(t *testing.T) {
 	}
 }
 
-// recover makes the directory of a stopped node a cluster of one, or says what it would do.
+// recover turns a stopped node's directory into a single-node cluster. If do is false, it only reports what it would
+// do.
 func (n *testNode) recover(do bool) consensus.Recovery {
 	n.c.t.Helper()
 	dir, err := storage.Open(n.dir)
@@ -239,8 +243,8 @@ func (n *testNode) recover(do bool) consensus.Recovery {
 	return r
 }
 
-// A directory of the old cluster is started beside a node that was recovered without it. Neither takes what the other has for its own, and
-// what only one of them has is on neither replaced.
+// A directory from the old cluster is started next to a node that was recovered without it. Neither accepts the other's
+// entries, and neither loses the entries that only it has.
 func TestOldDirectoryBesideARecoveredNode(t *testing.T) {
 	for name, snapshot := range map[string]bool{"by log": false, "by snapshot": true} {
 		t.Run(name, func(t *testing.T) {
@@ -290,7 +294,8 @@ func TestOldDirectoryBesideARecoveredNode(t *testing.T) {
 	}
 }
 
-// Followers are moved to other disks, one right after the other, and the leader stays. Nobody is left who cannot confirm.
+// The followers are moved to other disks in quick succession while the leader stays up. Afterwards every node can
+// confirm its state again.
 func TestMovedOneAfterTheOther(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
@@ -298,7 +303,7 @@ func TestMovedOneAfterTheOther(t *testing.T) {
 	leader.put("kept")
 	for _, n := range c.others(leader) {
 		n.stop()
-		n.restore(n.keep())
+		n.restore(n.copyDataDir())
 		n.start()
 	}
 	c.until("everyone is sure", func() bool {
@@ -311,7 +316,8 @@ func TestMovedOneAfterTheOther(t *testing.T) {
 	})
 }
 
-// The first leader stopped before it had sent anything: the others are empty, and it has more than the entry that forms the cluster.
+// The first leader stopped before it replicated anything. The other nodes are empty, and its log has more than the
+// formation entry.
 func TestFormingGoesOn(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	var servers []raft.Server

@@ -16,34 +16,35 @@ type measurement struct {
 	last  time.Duration // the boot clock at the latest tick
 }
 
-// watchTime keeps the replicated fsm.Clock up to date. The leader calls it at every tick. Whatever ends by time asks
-// that record, so nothing is destroyed on the strength of a jump that a leader had no time to write down.
+// watchTime keeps the replicated fsm.Clock up to date. The leader calls it at every tick. Every waiting period is
+// checked against that record, so nothing is destroyed because of a clock jump that a leader has not yet recorded.
 func (n *Node) watchTime(g *leadership) {
 	v := n.fsm.View()
-	if !g.noting.CompareAndSwap(false, true) {
+	if !g.notingTime.CompareAndSwap(false, true) {
 		return
 	}
-	// Nobody can cancel a deletion now, so this time is not measured.
-	if n.refusesProposals() != nil || n.split.Load() {
+	// No deletion can be canceled now, so this time does not count as observed.
+	if n.checkCanPropose() != nil || n.split.Load() {
 		g.measured = nil
-		g.noting.Store(false)
+		g.notingTime.Store(false)
 		return
 	}
 	if !level.Taken(v, level.SeenTime) {
-		g.found = n.median(g)
-		g.noting.Store(false)
+		g.clockStart = n.median(g)
+		g.notingTime.Store(false)
 		return
 	}
-	clock := v.ClockAt(g.found)
-	clock.Agreed = v.ClockAt(n.median(g)).Agreed // The first record keeps a release that came after g.found.
+	clock := v.ClockAt(g.clockStart)
+	// The first Clock record must preserve a release that happened after g.clockStart.
+	clock.Agreed = v.ClockAt(n.median(g)).Agreed
 	next, line, write := n.readTime(g, clock)
 	if !write {
 		g.measured = line
-		g.noting.Store(false)
+		g.notingTime.Store(false)
 		return
 	}
 	n.tasks.Go(func() {
-		defer g.noting.Store(false)
+		defer g.notingTime.Store(false)
 		if err := n.putClock(g, v, next); err != nil {
 			n.log.Debug("the time was not noted", "error", err)
 			return
@@ -57,17 +58,17 @@ func (n *Node) watchTime(g *leadership) {
 	})
 }
 
-// readTime compares the voters' clocks with the time that this leader has measured on its boot clock, or else with the
-// time that was last noted. It returns the next Clock, the line to measure from, and whether the Clock is to be
-// written.
+// readTime compares the voters' clocks with the time that this leader has measured on its boot clock or, if it has no
+// measurement, with the last recorded time. It returns the next Clock, the sample to measure from, and whether the
+// Clock needs to be written.
 func (n *Node) readTime(g *leadership, c fsm.Clock) (next fsm.Clock, line *measurement, write bool) {
 	boot := n.clock.Boot()
 	now := n.medianAt(g, boot)
 	first := c.Seen == 0
 	if first {
-		c.Seen = g.found
+		c.Seen = g.clockStart
 	}
-	if n.cfg.Opened.Sealed() { // nobody can cancel a deletion now, so this time is not noted as seen
+	if n.cfg.Opened.Sealed() { // No deletion can be canceled now, so this time is not recorded as observed.
 		return c, nil, first && now-c.Seen >= fsm.ClockStep
 	}
 	expected, before := c.Seen, g.measured
@@ -86,7 +87,7 @@ func (n *Node) readTime(g *leadership, c fsm.Clock) (next fsm.Clock, line *measu
 	return c.Noted(expected, now), line, jumped || now-c.Seen >= fsm.ClockStep
 }
 
-// putClock logs the Clock as a duty of the leader, unless it has changed since v.
+// putClock writes the Clock directly to the leader's log, unless the Clock has changed since v.
 func (n *Node) putClock(g *leadership, v *fsm.View, c fsm.Clock) error {
 	write, guard := v.PutClock(c)
 	stamp := n.stamp(g)
@@ -107,10 +108,11 @@ func (n *Node) putClock(g *leadership, v *fsm.View, c fsm.Clock) error {
 	return nil
 }
 
-// Seen returns what a state says of the time that the cluster has seen pass.
+// Seen returns the state's record of how much time the cluster has observed.
 func (n *Node) Seen(v *fsm.View) fsm.Clock { return v.ClockAt(n.Clock()) }
 
-// Elapsed is Due for the end of a wait from one time until another, in which gaps do not count.
+// Elapsed is like Due for the end of the wait between from and until, but time that the cluster did not observe does
+// not count toward the wait.
 func (n *Node) Elapsed(from, until int64) bool {
 	c := n.fsm.View().Clock()
 	return c.Elapsed(from, until) && n.Due(c.End(from, until))

@@ -12,8 +12,8 @@ import (
 
 const stoppingReason = "this node is stopping"
 
-// Resign ends this node's leading for good, before it stops: another voter that is well takes over, and from then on nobody chooses
-// this node. It returns when another node leads, when there is none that could, or with ctx.
+// Resign permanently gives up leadership before this node stops. A healthy voter takes over, and this node is no longer
+// chosen as a successor. Resign returns when another node leads, when no other node could lead, or when ctx ends.
 func (n *Node) Resign(ctx context.Context) {
 	n.resigned.Store(true)
 	ctx, cancel := context.WithTimeout(ctx, 4*n.timing.ElectionTimeout)
@@ -37,7 +37,7 @@ func (n *Node) Resign(ctx context.Context) {
 	}
 }
 
-// shouldStepDown says why another node would lead better, or "".
+// shouldStepDown returns the reason why this node should hand leadership over, or "".
 func (n *Node) shouldStepDown() string {
 	switch {
 	case n.resigned.Load():
@@ -52,8 +52,9 @@ func (n *Node) shouldStepDown() string {
 	return n.cfg.Unfit()
 }
 
-// handOver begins to give leadership to the fittest voter heard of lately, at most one attempt at a
-// time and per election timeout. A sealed leader keeps it when all are sealed.
+// handOver starts transferring leadership to the best voter that was heard from recently. It makes at most one attempt
+// per two election timeouts, and closes the returned channel when it is done. A sealed leader keeps leading if all
+// voters are sealed.
 func (n *Node) handOver(why string) <-chan struct{} {
 	done := make(chan struct{})
 	now := n.clock.Boot()
@@ -62,8 +63,9 @@ func (n *Node) handOver(why string) <-chan struct{} {
 	if g != nil {
 		to, ok = n.successor(g, now)
 	}
-	last := n.handed.Load()
-	if !ok || last != 0 && now-time.Duration(last) < 2*n.timing.ElectionTimeout || !n.handed.CompareAndSwap(last, int64(now)) {
+	last := n.lastHandover.Load()
+	if !ok || last != 0 && now-time.Duration(last) < 2*n.timing.ElectionTimeout ||
+		!n.lastHandover.CompareAndSwap(last, int64(now)) {
 		close(done)
 		return done
 	}
@@ -77,8 +79,8 @@ func (n *Node) handOver(why string) <-chan struct{} {
 	return done
 }
 
-// successor picks a voter that was heard of within the contact time and is well: an unsealed one
-// before a sealed one, then the one that has applied most. A sealed leader has no sealed successor, unless it is stopping.
+// successor picks a healthy voter that was heard from within Timing.Contact. It prefers unsealed voters, and then the
+// highest applied index. A sealed leader picks a sealed successor only when it is stopping.
 func (n *Node) successor(g *leadership, now time.Duration) (best raft.Server, ok bool) {
 	var found pollRequest
 	g.mu.Lock()

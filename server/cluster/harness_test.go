@@ -27,22 +27,22 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// patience is how long a test waits for something that has to happen; none measures it.
+// patience is how long a test waits for something that must happen. No test asserts on this duration.
 const patience = 30 * time.Second
 
-// testBound is the revocation bound of the tests: longer than any of them, unless it lets time pass.
+// testBound is the revocation bound in tests. It is longer than any test, unless the test advances the clocks.
 const testBound = 2 * time.Minute
 
-// world is what a cluster of the tests runs on. simNet.world makes a simulated one.
+// world is the environment in which a test cluster runs. A simulated world comes from simNet.world.
 type world struct {
-	dir    string                   // of the data directories
-	addr   func(name string) string // where the node called name listens
-	boot   func() time.Duration     // the clock that nobody sets
+	dir    string                   // parent of the data directories
+	addr   func(name string) string // returns the listen address of the named node
+	boot   func() time.Duration     // monotonic clock
 	listen func(addr string) net.Listener
 	dial   func(ctx context.Context, from, addr string) (net.Conn, error)
 }
 
-// thisMachine is a world of loopback and of the system's clock.
+// thisMachine returns a world that uses loopback and the system clock.
 func thisMachine(t testing.TB) world {
 	return world{
 		dir:  t.TempDir(),
@@ -52,7 +52,7 @@ func thisMachine(t testing.TB) world {
 			if err := freeport.Await(addr); err != nil {
 				t.Error(err)
 			}
-			return nil // the transport listens
+			return nil // The transport opens the listener itself.
 		},
 		dial: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			var d net.Dialer
@@ -69,11 +69,11 @@ type testCluster struct {
 	peers []Peer
 	nodes map[string]*testNode
 
-	mu  sync.Mutex
-	cut map[string]bool      // guarded by mu: nodes cut off from all others
-	mum map[string]bool      // guarded by mu: nodes whose connections stay open and carry nothing
-	at  map[string]string    // guarded by mu: name by address
-	net map[net.Conn]linkEnd // guarded by mu: open connections
+	mu       sync.Mutex
+	cut      map[string]bool      // guarded by mu: nodes cut off from all others
+	silenced map[string]bool      // guarded by mu: nodes whose connections stay open but carry no data
+	at       map[string]string    // guarded by mu: name by address
+	net      map[net.Conn]linkEnd // guarded by mu: open connections
 }
 
 type linkEnd struct{ from, to string }
@@ -88,15 +88,15 @@ type testNode struct {
 	faults *faults
 	timing Timing
 	bound  atomic.Int64
-	unfit  atomic.Bool // Config.Unfit says something
+	unfit  atomic.Bool // makes the node report itself unfit to lead
 	opened *testOpened
 	heard  events
-	mangle func(*raft.Log) // changes entries before they are applied; nil: none
-	peers  []Peer          // the list it is configured with
+	mangle func(*raft.Log) // modifies entries before they are applied; may be nil
+	peers  []Peer          // the node's configured peers
 	addr   string
-	alive  time.Duration // between pings of the transport; 0: its default
-	level  uint32        // that its release knows; 0: the newest
-	ticks  int           // of the watchdog until a write counts as hung
+	alive  time.Duration // interval between transport pings; 0 means the default
+	level  uint32        // highest format level that the node knows; 0 means the newest
+	ticks  int           // watchdog ticks after which a write counts as hung
 
 	replica bool
 
@@ -105,7 +105,7 @@ type testNode struct {
 	r         *Node
 }
 
-// testClock is the system's clock, shifted by what a test says.
+// testClock is the system clock plus offsets that a test controls.
 type testClock struct {
 	since      func() time.Duration
 	wall, boot atomic.Int64
@@ -117,7 +117,7 @@ func (c *testClock) Boot() time.Duration {
 	return c.since() + time.Duration(c.boot.Load())
 }
 
-// pass lets d pass on every node, for leases and contacts though not for timers.
+// pass advances every node's clocks by d. This affects leases and contact times, but not timers.
 func (c *testCluster) pass(d time.Duration) {
 	for _, n := range c.nodes {
 		n.clock.boot.Add(int64(d))
@@ -125,11 +125,11 @@ func (c *testCluster) pass(d time.Duration) {
 	}
 }
 
-// testOpened is a catalog that opens what the state machine applies, unless it is held or sealed.
+// testOpened is a fake catalog that keeps up with the state machine, unless it is held or sealed.
 type testOpened struct {
 	f      *fsm.FSM
 	sealed atomic.Bool
-	held   atomic.Uint64 // when not 0: nothing above it opens
+	held   atomic.Uint64 // if not 0, the catalog stops at this index
 }
 
 func (o *testOpened) OpenedIndex() uint64 {
@@ -183,7 +183,7 @@ func fastTiming() Timing {
 func newCluster(t testing.TB, names ...string) *testCluster {
 	t.Helper()
 	if p, ok := t.(*testing.T); ok {
-		p.Parallel() // these tests mostly wait
+		p.Parallel() // These tests mostly wait.
 	}
 	return newClusterIn(t, thisMachine(t), names...)
 }
@@ -195,7 +195,7 @@ func newClusterIn(t testing.TB, w world, names ...string) *testCluster {
 		t.Fatal(err)
 	}
 	c := &testCluster{
-		t: t, world: w, ca: ca, nodes: map[string]*testNode{}, cut: map[string]bool{}, mum: map[string]bool{},
+		t: t, world: w, ca: ca, nodes: map[string]*testNode{}, cut: map[string]bool{}, silenced: map[string]bool{},
 		at: map[string]string{}, net: map[net.Conn]linkEnd{},
 	}
 	for _, name := range names {
@@ -211,7 +211,7 @@ func newClusterIn(t testing.TB, w world, names ...string) *testCluster {
 	return c
 }
 
-// add prepares a node that is not started.
+// add prepares a node without starting it.
 func (c *testCluster) add(name string) *testNode {
 	c.t.Helper()
 	pair, err := c.ca.IssueNode(name, nil, transport.Validity{})
@@ -231,7 +231,7 @@ func (c *testCluster) add(name string) *testNode {
 	return n
 }
 
-// start runs the nodes called names, all when there are none.
+// start starts the named nodes, or all nodes if no names are given.
 func (c *testCluster) start(names ...string) {
 	c.t.Helper()
 	if len(names) == 0 {
@@ -251,7 +251,7 @@ func (n *testNode) start() {
 	}
 }
 
-// open starts the node, or returns why it does not start.
+// open starts the node, or returns the error that prevents it from starting.
 func (n *testNode) open() error {
 	t := n.c.t
 	t.Helper()
@@ -306,7 +306,7 @@ func (n *testNode) open() error {
 	return nil
 }
 
-// kill stops a node without a word to the others.
+// kill stops a node without notifying the others.
 func (n *testNode) kill() {
 	if n.r == nil {
 		return
@@ -355,24 +355,24 @@ func (c *testCluster) dialer(from string) func(context.Context, string) (net.Con
 			c.mu.Lock()
 			c.net[conn] = linkEnd{from, to}
 			c.mu.Unlock()
-			conn = &mumConn{Conn: conn, c: c, end: linkEnd{from, to}}
+			conn = &silentConn{Conn: conn, c: c, end: linkEnd{from, to}}
 		}
 		return conn, err
 	}
 }
 
-// mumConn is a connection that can go silent without ending.
-type mumConn struct {
+// silentConn is a connection that can stop carrying data without being closed.
+type silentConn struct {
 	net.Conn
 	c      *testCluster
 	end    linkEnd
 	closed atomic.Bool
 }
 
-func (m *mumConn) wait() error {
+func (m *silentConn) wait() error {
 	for {
 		m.c.mu.Lock()
-		silent := m.c.mum[m.end.from] || m.c.mum[m.end.to]
+		silent := m.c.silenced[m.end.from] || m.c.silenced[m.end.to]
 		m.c.mu.Unlock()
 		switch {
 		case m.closed.Load():
@@ -384,7 +384,7 @@ func (m *mumConn) wait() error {
 	}
 }
 
-func (m *mumConn) Read(p []byte) (int, error) {
+func (m *silentConn) Read(p []byte) (int, error) {
 	n, err := m.Conn.Read(p)
 	if closed := m.wait(); closed != nil {
 		return 0, closed
@@ -392,26 +392,26 @@ func (m *mumConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (m *mumConn) Write(p []byte) (int, error) {
+func (m *silentConn) Write(p []byte) (int, error) {
 	if err := m.wait(); err != nil {
 		return 0, err
 	}
 	return m.Conn.Write(p)
 }
 
-func (m *mumConn) Close() error {
+func (m *silentConn) Close() error {
 	m.closed.Store(true)
 	return m.Conn.Close()
 }
 
-// silence has every connection of the node called name stay open and carry nothing, or carry again.
+// silence makes all connections of the named node stay open but carry no data, or lets them resume.
 func (c *testCluster) silence(name string, mum bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mum[name] = mum
+	c.silenced[name] = mum
 }
 
-// isolate cuts every link of the node called name, or heals them.
+// isolate cuts or heals all links of the named node.
 func (c *testCluster) isolate(name string, cut bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -424,7 +424,7 @@ func (c *testCluster) isolate(name string, cut bool) {
 	}
 }
 
-// until waits for something to become true.
+// until waits until ok returns true.
 func (c *testCluster) until(what string, ok func() bool) {
 	c.t.Helper()
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
@@ -441,7 +441,7 @@ func (c *testCluster) until(what string, ok func() bool) {
 	c.t.Fatalf("waited in vain: %s", what)
 }
 
-// leader waits for a node that leads, other than those called not.
+// leader waits for a leader whose name is not in not.
 func (c *testCluster) leader(not ...string) *testNode {
 	c.t.Helper()
 	var found *testNode
@@ -476,7 +476,7 @@ func (c *testCluster) follower() *testNode {
 	return nil
 }
 
-// others returns the configured nodes but n, by name.
+// others returns all configured nodes except n, ordered by name.
 func (c *testCluster) others(n *testNode) (all []*testNode) {
 	for _, p := range c.peers {
 		if p.Name != n.name {
@@ -486,7 +486,7 @@ func (c *testCluster) others(n *testNode) (all []*testNode) {
 	return all
 }
 
-// settled waits until all running nodes have a lease and a record, and everyone is a voter.
+// settled waits until all running nodes have a lease and a member record and are voters. It returns the leader.
 func (c *testCluster) settled() *testNode {
 	c.t.Helper()
 	leader := c.leader()
@@ -510,7 +510,7 @@ func (c *testCluster) settled() *testNode {
 	return leader
 }
 
-// txn makes a transaction that writes one record of its own.
+// txn returns a transaction that writes one record with the given ID.
 func (n *testNode) txn(id string, body []byte) *fsm.Txn {
 	v := n.opened.f.View()
 	old, _ := v.GetAny(fsm.KindSetting, fsm.ID(id))
@@ -526,7 +526,7 @@ func (n *testNode) txn(id string, body []byte) *fsm.Txn {
 	return t
 }
 
-// put writes a record and fails the test when it is not applied.
+// put writes a record and fails the test if the write is not applied.
 func (n *testNode) put(id string) fsm.Outcome {
 	n.c.t.Helper()
 	var out fsm.Outcome

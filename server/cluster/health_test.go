@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// corrupt makes a node apply something else than the others when a record called "bad" is written.
+// corrupt makes a node's state diverge from the others' when a record called "bad" is written.
 func corrupt(l *raft.Log) {
 	if l.Type != raft.LogCommand {
 		return
@@ -108,7 +108,7 @@ func TestDigestSplitStopsWrites(t *testing.T) {
 		wantKind(t, err, rpc.KindSplit)
 	}
 
-	// An operator empties one of the wrong nodes; it learns the right state, which has a majority then.
+	// An operator wipes one of the diverged nodes. It gets the correct state, which then has a majority.
 	wiped, wrong := c.nodes["node1"], c.nodes["node2"]
 	if c.leader() == wiped {
 		wiped, wrong = wrong, wiped
@@ -129,7 +129,7 @@ func TestJudge(t *testing.T) {
 		name     string
 		reports  map[string][]byte
 		majority []byte
-		split    bool // when the others are not awaited
+		split    bool // expected if the other nodes are not awaited
 	}{
 		{"nobody", nil, nil, false},
 		{"one", map[string][]byte{"a": one}, nil, false},
@@ -156,12 +156,12 @@ func TestJudge(t *testing.T) {
 	for i := range uint64(20) {
 		d.note("a", i, one)
 	}
-	if len(d) != keptCheckups || d.newest() != 19 {
+	if len(d) != keptCheckpoints || d.newest() != 19 {
 		t.Errorf("kept %d checkpoints up to %d", len(d), d.newest())
 	}
 	d.note("a", 3, one)
 	d.note("a", 50, []byte("short"))
-	if len(d) != keptCheckups || d.newest() != 19 || d[3] != nil {
+	if len(d) != keptCheckpoints || d.newest() != 19 || d[3] != nil {
 		t.Error("an old checkpoint or a malformed digest was kept")
 	}
 }
@@ -189,13 +189,13 @@ func TestLeaderWithWrongClock(t *testing.T) {
 			return err == nil
 		})
 	}
-	for range 3 { // times at which work is due
+	for range 3 { // Wait through three rounds of scheduled work.
 		looked := func() time.Duration {
 			c.lead(wrong)
 			if g := wrong.r.leadership.Load(); g != nil {
 				g.mu.Lock()
 				defer g.mu.Unlock()
-				return g.worked
+				return g.lastScheduledRun
 			}
 			return 0
 		}
@@ -213,7 +213,7 @@ func TestLeaderWithWrongClock(t *testing.T) {
 	}
 }
 
-// delete leaves a tombstone.
+// delete deletes a record, which leaves a tombstone.
 func (c *testCluster) delete(id string) {
 	c.t.Helper()
 	c.until("deleting "+id, func() bool {
@@ -251,7 +251,7 @@ func TestOldTombstonesAreDropped(t *testing.T) {
 	gaps := 0
 	c.until("the tombstone is dropped", func() bool {
 		v := c.leader().opened.f.View()
-		if noted := len(v.Clock().Gaps); noted > gaps { // Days in which an election falls do not count.
+		if noted := len(v.Clock().Gaps); noted > gaps { // Days with an election do not count.
 			gaps = noted
 			c.pass(8 * 24 * time.Hour)
 		}

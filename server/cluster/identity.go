@@ -15,37 +15,40 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// IdentityConfig says who this node is.
+// IdentityConfig describes this node.
 type IdentityConfig struct {
 	Name              string
 	APIAddr, PeerAddr string
 	Version           string
-	Peers             []Peer // expected to form the cluster, this node included unless it is a replica
-	Replica           bool   // it wants no vote
+	Peers             []Peer // nodes expected to form the cluster; includes this node unless it is a replica
+	Replica           bool   // whether this node joins without a vote
 	Dir               *storage.Dir
 	FSM               *fsm.FSM
-	KeyHash           [32]byte // SHA-256 of this node's certificate's SubjectPublicKeyInfo; until Renewed
-	Level             uint32   // the highest that this release knows; default FeatureLevel, tests play earlier releases
+	KeyHash           [32]byte // SHA-256 of the node certificate's SubjectPublicKeyInfo; Renewed replaces it
+	// Level is the highest format level that this node supports. The default is FeatureLevel, and tests lower it to
+	// simulate earlier releases.
+	Level uint32
 }
 
-// Identity is who this node is and whom it accepts. It is made before the transport, whose hooks
-// Local, Check and Resolve are its methods. Safe for concurrent use.
+// Identity describes this node and decides which peers it accepts. It is created before the transport, because its
+// methods serve as the transport's Local, Check and Resolve hooks. It is safe for concurrent use.
 type Identity struct {
 	cfg   IdentityConfig
-	fresh atomic.Pointer[func() bool] // whether this node's view is recent; nil before Open
+	fresh atomic.Pointer[func() bool] // reports whether this node's view is recent; nil before Open
 	hint  atomic.Pointer[func(name string) (addr string, ok bool)]
 
-	key      atomic.Pointer[[32]byte] // of the certificate that this node shows
-	unjudged atomic.Bool              // Check let someone in for want of a fresh view
-	taking   atomic.Uint32            // the level that this leader is taking now; 0: none
-	left     partings
-	behind   atomic.Pointer[func(latest uint64, from string)] // called when this node's state was left behind; nil before Open
+	key          atomic.Pointer[[32]byte] // key hash of the certificate that this node presents
+	needsRecheck atomic.Bool              // set when Check admitted a peer only because the view was not fresh
+	pendingLevel atomic.Uint32            // the format level that this leader is moving to; 0 if none
+	departing    removalState
+	// called when this node's state was left behind; nil before Open
+	onLeftBehind atomic.Pointer[func(latest uint64, from string)]
 
 	mu    sync.Mutex
-	tries map[string]int // guarded by mu: of Resolve, by name
+	tries map[string]int // number of Resolve calls by name; guarded by mu
 }
 
-// NewIdentity makes the identity of a node.
+// NewIdentity returns the identity of a node.
 func NewIdentity(cfg IdentityConfig) *Identity {
 	if cfg.Level == 0 {
 		cfg.Level = FeatureLevel
@@ -55,13 +58,14 @@ func NewIdentity(cfg IdentityConfig) *Identity {
 	return i
 }
 
-// Renewed notes that this node shows a certificate with another key, which the members have accepted (OfferKey).
+// Renewed records that this node now presents a certificate with a new key, which the members have accepted (see
+// OfferKey).
 func (i *Identity) Renewed(key [32]byte) { i.key.Store(&key) }
 
-// Hello is what this node tells of itself.
+// Hello returns the information that this node sends to its peers when connecting.
 func (i *Identity) Hello() transport.Hello {
 	_, latest := i.cfg.Dir.Epochs()
-	if i.cfg.Dir.Recovered() { // it may not be begun yet
+	if i.cfg.Dir.Recovered() { // The new epoch is not announced yet, because takeOver may still refuse it.
 		latest = 0
 	}
 	return transport.Hello{
@@ -70,12 +74,16 @@ func (i *Identity) Hello() transport.Hello {
 	}
 }
 
-// Ready reports whether the replica answers the others: before, they would take this node for one of an earlier release.
+// Ready reports whether the node is ready to handle calls from its peers. Until then, peers would mistake it for a node
+// of an earlier release.
 func (i *Identity) Ready() bool { return i.fresh.Load() != nil }
 
-// Check refuses a peer of another cluster, one of a later epoch, and one of a release that the cluster has left behind; and, while this node's view is fresh, a removed name, a removed node's key, a
-// replaced incarnation and a certificate key that is not the member's. A stale view must not refuse:
-// the peer may have been replaced or allowed meanwhile, and be the one that could tell this node so.
+// Check decides whether to accept a peer. It always refuses a peer from another cluster, from a later epoch, or with a
+// release that is too old for the cluster's format level.
+//
+// While this node's view is fresh, Check also refuses a removed name, a removed node's key, a replaced incarnation, and
+// a certificate key that is not the member's. It must not do so with a stale view: the peer may have been replaced or
+// allowed since, and may be the only node that can deliver that update.
 func (i *Identity) Check(p transport.Peer) error {
 	if own := i.cfg.Dir.ClusterID(); own != "" && p.ClusterID != "" && own != p.ClusterID {
 		return rpc.Errorf(rpc.KindRefused, "node %s belongs to another cluster", p.Name)
@@ -86,21 +94,21 @@ func (i *Identity) Check(p transport.Peer) error {
 	if p.NodeID == i.cfg.Dir.NodeID() {
 		return rpc.Errorf(rpc.KindRefused, "node %s has the node id of node %s: a data directory was copied", p.Name, i.cfg.Name)
 	}
-	if err := i.outdated(p.Name, p.Version, p.FeatureLevel); err != nil {
+	if err := i.checkPeerLevel(p.Name, p.Version, p.FeatureLevel); err != nil {
 		return err
 	}
 	if fresh := i.fresh.Load(); fresh == nil || !(*fresh)() {
-		i.unjudged.Store(true)
+		i.needsRecheck.Store(true)
 		return nil
 	}
-	if p.Dialed && i.left.has(p.NodeID) {
+	if p.Dialed && i.departing.has(p.NodeID) {
 		return nil
 	}
-	return membership.Refusal(i.cfg.FSM.View(), p)
+	return membership.CheckPeer(i.cfg.FSM.View(), p)
 }
 
-// Resolve returns host:port of the node called name. Its record, the configuration and the hint may
-// differ, as when a node moved; then each call gives the next of them.
+// Resolve returns host:port of the node called name. The node's record, the configuration and the hint may disagree,
+// for example after the node has moved. In that case successive calls cycle through the addresses.
 func (i *Identity) Resolve(name string) (string, error) {
 	var known []string
 	add := func(addr string) {
@@ -130,7 +138,7 @@ func (i *Identity) Resolve(name string) (string, error) {
 	return known[i.tries[name]%len(known)], nil
 }
 
-// Hint sets where else Resolve looks; nil for nowhere.
+// Hint sets an additional source of addresses for Resolve. A nil function removes it.
 func (i *Identity) Hint(addr func(name string) (string, bool)) {
 	if addr == nil {
 		i.hint.Store(nil)
@@ -144,8 +152,8 @@ func (i *Identity) expected(name string) bool {
 	return slices.ContainsFunc(i.cfg.Peers, func(p Peer) bool { return p.Name == name })
 }
 
-// listHash names the list of expected peers. Addresses are left out: nodes may see each other under
-// different ones, and membership is by name.
+// listHash returns a hash of the expected peers' names. Addresses are left out because membership is by name, and nodes
+// may reach each other at different addresses.
 func (i *Identity) listHash() string {
 	var names []string
 	for _, p := range i.cfg.Peers {
@@ -156,7 +164,7 @@ func (i *Identity) listHash() string {
 	return hex.EncodeToString(sum[:])
 }
 
-// record is this node's own record as it should be.
+// record returns the membership record that this node should have.
 func (i *Identity) record() membership.Node {
 	return membership.Node{
 		Schema: 1, Name: i.cfg.Name, NodeID: i.cfg.Dir.NodeID(), KeyHash: i.key.Load()[:],
@@ -164,7 +172,7 @@ func (i *Identity) record() membership.Node {
 	}
 }
 
-// joinMethod is the call by which this node asks for its record.
+// joinMethod returns the RPC method with which this node asks to join or to update its record.
 func (i *Identity) joinMethod() string {
 	if i.cfg.Replica {
 		return methodFollow

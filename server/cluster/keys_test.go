@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// recertify gives n a new certificate, with a new key, and returns the old one.
+// recertify gives n a new certificate with a new key, and returns the old certificate.
 func (n *testNode) recertify() *transport.Pair {
 	n.c.t.Helper()
 	old := n.cert
@@ -32,7 +32,7 @@ func keyHash(t *testing.T, cert *transport.Pair) []byte {
 	return hash[:]
 }
 
-// refused waits until the leader refuses n, and returns why.
+// refused waits until the leader rejects n, and returns the reason.
 func (c *testCluster) refused(n *testNode) (err error) {
 	c.t.Helper()
 	c.until("the leader refuses "+n.name, func() bool {
@@ -44,7 +44,7 @@ func (c *testCluster) refused(n *testNode) (err error) {
 	return err
 }
 
-// The machine of a removed node gets nowhere by its certificate when the name is allowed for another machine.
+// A removed node's certificate stays rejected, even after its name is allowed again for another machine.
 func TestKeyOfARemovedNodeIsRefused(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
@@ -71,27 +71,28 @@ func TestKeyOfARemovedNodeIsRefused(t *testing.T) {
 		f.cert = cert
 		f.start()
 		err := c.refused(f)
-		if want := "'lockstep operator allow " + f.name + " --key " + membership.Fingerprint(f.r.id.cfg.KeyHash[:]) + "'"; !strings.Contains(err.Error(), want) {
+		if want := "'lockstep operator allow " + f.name + " --key " + membership.Fingerprint(f.r.id.cfg.KeyHash[:]) +
+			"'"; !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: the refusal %q does not say %s", name, err, want)
 		}
 		hello := peerOf(f, f.r.nodeID)
 		hello.Name = "node9"
-		wantKind(t, c.leader(f.name).r.id.Check(hello), rpc.KindRefused) // whatever name it shows
+		wantKind(t, c.leader(f.name).r.id.Check(hello), rpc.KindRefused) // The key is rejected under any name.
 		f.stop()
 		f.wipe()
 	}
 
-	// The rightful one joins with a new certificate, and the old ones stay refused.
+	// The rightful node joins with a new certificate, and the old certificates stay rejected.
 	f.recertify()
 	f.start()
 	c.settled()
 	for _, cert := range []*transport.Pair{first, second} {
-		if membership.Barred(c.leader().opened.f.View(), "node9", keyHash(t, cert)) == nil {
+		if membership.CheckKeyNotRemoved(c.leader().opened.f.View(), "node9", keyHash(t, cert)) == nil {
 			t.Error("the key of a removed node is forgotten once its name has another node")
 		}
 	}
 
-	// Until an operator allows a key by its fingerprint; that ends with the next removal.
+	// An operator can allow an old key by its fingerprint. That permission ends with the next removal.
 	if _, err := f.r.Remove(ctx, f.name); err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +107,7 @@ func TestKeyOfARemovedNodeIsRefused(t *testing.T) {
 	wantKind(t, err, rpc.KindNotFound)
 	_, err = leader.r.AllowKey(ctx, f.name, "SHA256:00")
 	wantKind(t, err, rpc.KindInvalid)
-	for range 2 { // done is done
+	for range 2 { // AllowKey is idempotent.
 		if _, err := c.others(f)[0].r.AllowKey(ctx, f.name, membership.Fingerprint(own)); err != nil {
 			t.Fatal(err)
 		}
@@ -115,7 +116,7 @@ func TestKeyOfARemovedNodeIsRefused(t *testing.T) {
 	if _, err := c.leader(f.name).r.Remove(ctx, f.name); err != nil {
 		t.Fatal(err)
 	}
-	if membership.Barred(c.leader(f.name).opened.f.View(), "node9", own) == nil {
+	if membership.CheckKeyNotRemoved(c.leader(f.name).opened.f.View(), "node9", own) == nil {
 		t.Error("a key that was allowed once is allowed for ever")
 	}
 }

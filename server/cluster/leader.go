@@ -17,56 +17,59 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-const everyEntry = 1 << 10
+const maxConcurrentJoins = 1 << 10
 
-// leadership is what a leader knows only while it leads. It is made when Raft elects this node and dropped when another leads:
-// nothing of it outlives the term.
+// leadership holds the state that a node has only while it leads. It is created when Raft elects this node and
+// discarded when another node leads, so none of it outlives the term.
 type leadership struct {
-	ctx    context.Context // ends with the leadership
+	ctx    context.Context // canceled when the leadership ends
 	cancel context.CancelFunc
 	term   uint64
-	since  time.Duration // boot time of the election as noticed here
+	since  time.Duration // boot time at which this node noticed its election
 
-	roster membership.Cache // for the duties, which look several times a second
+	roster membership.Cache // membership cache for the leader's duties, which run several times a second
 
-	working atomic.Bool // scheduled work is under way
-	tending atomic.Bool // the membership is being brought in order
-	raising atomic.Bool // the next level is being taken
-	noting  atomic.Bool // the time is being looked at or noted
+	working      atomic.Bool // scheduled work is running
+	reconciling  atomic.Bool // membership is being reconciled
+	raisingLevel atomic.Bool // a move to the next format level is in progress
+	notingTime   atomic.Bool // watchTime is checking or recording the time
 
-	found    int64        // guarded by noting once g is public: the time, in ms, that a first Clock begins at
-	measured *measurement // guarded by noting; nil while the leader is sealed
+	// clockStart is the time, in ms, at which the first Clock record begins. It is guarded by notingTime once the
+	// leadership is published.
+	clockStart int64
+	measured   *measurement // guarded by noting; nil while the leader is sealed
 
-	// entry lets everyEntry nodes join at a time, or a level be taken: nobody comes in meanwhile who does not know it.
-	entry *semaphore.Weighted
-	// newcomer is held by one new name at a time, so that two do not take the last place.
-	newcomer *semaphore.Weighted
-	// shrinking is held by one removal or demotion at a time.
-	shrinking *semaphore.Weighted
+	// joinSem admits up to maxConcurrentJoins joins at a time, or a single change of format level. This keeps a node
+	// that does not support the new level from joining during the change.
+	joinSem *semaphore.Weighted
+	// newcomerLock admits one new name at a time, so that two nodes cannot both take the last free slot.
+	newcomerLock *semaphore.Weighted
+	// shrinkLock allows one removal or demotion at a time.
+	shrinkLock *semaphore.Weighted
 
-	mu      sync.Mutex
-	told    bool                // guarded by mu: that this node leads
-	members map[string]*contact // guarded by mu; by node id
-	clocks  logtime.Clocks      // guarded by mu
-	digests digests             // guarded by mu
-	checked time.Duration       // guarded by mu: boot time of the last checkpoint proposal
-	worked  time.Duration       // guarded by mu: boot time of the last look for scheduled work
+	mu               sync.Mutex
+	announced        bool                // whether EventElected was emitted; guarded by mu
+	members          map[string]*contact // by node id; guarded by mu
+	clocks           logtime.Clocks      // guarded by mu
+	digests          digests             // guarded by mu
+	lastCheckpoint   time.Duration       // boot time of the last checkpoint proposal; guarded by mu
+	lastScheduledRun time.Duration       // boot time of the last check for scheduled work; guarded by mu
 }
 
-// contact is what a leader heard from a member.
+// contact holds the leader's information about one member, taken from the member's polls.
 type contact struct {
-	since  time.Duration // boot time of the first poll in an unbroken row
+	since  time.Duration // boot time of the first poll in the current unbroken series
 	last   time.Duration // boot time of the last poll
-	until  time.Duration // boot time at which the last lease that a poll may have given is over
+	until  time.Duration // boot time by which every lease granted to the member has expired
 	report pollRequest
 }
 
-// lead follows Raft's leadership: it begins a leadership when elected, makes it public once ready, and
-// does the leader's duties.
-func (n *Node) lead() {
+// leaderLoop tracks Raft's leadership. When this node is elected, it creates a leadership, publishes it once it is
+// ready, and runs the leader's duties.
+func (n *Node) leaderLoop() {
 	n.registerLevels()
 	changes := n.raft.LeaderCh()
-	var g *leadership // this term's, ready or not
+	var g *leadership // the current term's leadership, which may not be ready yet
 	end := func() {
 		if g != nil {
 			n.endLeadership(g)
@@ -75,7 +78,7 @@ func (n *Node) lead() {
 	}
 	defer end()
 	for {
-		var duty <-chan time.Time // a follower has no duties
+		var duty <-chan time.Time // tick stays nil on a follower, which has no duties.
 		if g != nil {
 			duty = tick.Next(n.timing.Duty)
 		}
@@ -88,7 +91,8 @@ func (n *Node) lead() {
 				g = n.newLeadership()
 			}
 		case <-duty:
-			// LeaderCh keeps only the newest change: a loss and a win between two looks show as a new term.
+			// LeaderCh keeps only the latest change, so losing and regaining leadership between two reads shows up only
+			// as a new term.
 			if g.term != n.raft.CurrentTerm() && n.raft.State() == raft.Leader {
 				end()
 				g = n.newLeadership()
@@ -98,49 +102,50 @@ func (n *Node) lead() {
 	}
 }
 
-// endLeadership ends g, ready or not. It is cancelled first: becomeReady makes it public and then looks whether it was
-// cancelled, so one of the two takes it back.
+// endLeadership ends g, whether or not it became ready. It cancels g before unpublishing it, while becomeReady
+// publishes g before checking for cancellation. If the two race, at least one of them unpublishes g.
 func (n *Node) endLeadership(g *leadership) {
 	g.cancel()
 	n.leadership.Store(nil)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.told {
-		n.tell(Event{Name: EventDeposed, Term: g.term})
+	if g.announced {
+		n.emit(Event{Name: EventDeposed, Term: g.term})
 	}
 }
 
-// announce tells that this node leads. If the leadership is over already, neither its beginning nor its end is told.
+// announce emits EventElected. If the leadership has already ended, neither its start nor its end is reported.
 func (n *Node) announce(g *leadership) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.ctx.Err() == nil {
-		g.told = true
-		n.tell(Event{Name: EventElected, Term: g.term})
+		g.announced = true
+		n.emit(Event{Name: EventElected, Term: g.term})
 	}
 }
 
-// newLeadership begins the leadership of the current term. It becomes ready in a goroutine of its own.
+// newLeadership creates the leadership for the current term and starts a goroutine that makes it ready.
 func (n *Node) newLeadership() *leadership {
-	g := &leadership{term: n.raft.CurrentTerm(), since: n.clock.Boot(), members: map[string]*contact{}, digests: digests{},
-		entry: semaphore.NewWeighted(everyEntry), newcomer: semaphore.NewWeighted(1),
-		shrinking: semaphore.NewWeighted(1)}
+	g := &leadership{term: n.raft.CurrentTerm(), since: n.clock.Boot(), members: map[string]*contact{},
+		digests: digests{},
+		joinSem: semaphore.NewWeighted(maxConcurrentJoins), newcomerLock: semaphore.NewWeighted(1),
+		shrinkLock: semaphore.NewWeighted(1)}
 	g.ctx, g.cancel = context.WithCancel(n.ctx)
 	g.clocks = logtime.New(n.fsm.View().LogTime(), g.since)
-	g.checked, g.worked = g.since, g.since
+	g.lastCheckpoint, g.lastScheduledRun = g.since, g.since
 	n.tasks.Go(func() { n.becomeReady(g) })
 	return g
 }
 
-// becomeReady makes g public once an entry of its term is committed and applied, and a majority of the
-// voters told their clocks.
+// becomeReady publishes g once an entry of its term has been committed and applied, and a majority of the voters have
+// reported their clocks.
 func (n *Node) becomeReady(g *leadership) {
 	for g.ctx.Err() == nil {
 		if err := await(g.ctx, n.raft.Barrier(n.timing.Propose)); err == nil {
-			err = n.verify(g)
+			err = n.verifyLeadership(g)
 			if err == nil && n.stillLeads(g) {
 				n.log.Info("this node leads", "term", g.term)
-				g.found = cmp.Or(n.LogNow(), n.median(g)) // a new cluster has no time yet
+				g.clockStart = cmp.Or(n.LogNow(), n.median(g)) // A new cluster has no log time yet.
 				n.leadership.Store(g)
 				if !n.stillLeads(g) || g.ctx.Err() != nil {
 					n.leadership.CompareAndSwap(g, nil)
@@ -159,8 +164,8 @@ func (n *Node) stillLeads(g *leadership) bool {
 	return n.raft.State() == raft.Leader && n.raft.CurrentTerm() == g.term
 }
 
-// duties is the leader's work, done at every tick. What takes long runs in goroutines of its own,
-// one of each kind at a time.
+// duties performs the leader's periodic work at every tick. Slow tasks run in their own goroutines, at most one of each
+// kind at a time.
 func (n *Node) duties(g *leadership) {
 	if why := n.shouldStepDown(); why != "" {
 		n.handOver(why)
@@ -171,17 +176,17 @@ func (n *Node) duties(g *leadership) {
 	n.noteOwnClock(g)
 	n.judge(g)
 	n.reconcile(g)
-	n.raise(g)
+	n.maybeRaiseLevel(g)
 	n.checkpoint(g)
 	n.watchTime(g)
-	n.work(g)
+	n.runJobs(g)
 }
 
-// await waits for a future of Raft or for the end of ctx. Raft forgets some futures when it shuts
-// down, and answers none while its thread hangs in a write.
+// await waits for a Raft future or until ctx ends. The context is needed because Raft never completes some futures when
+// it shuts down, and completes none while its goroutine is stuck in a write.
 func await(ctx context.Context, f raft.Future) error { return rpc.Within(ctx, f.Error) }
 
-// note keeps what a poll told. It is called before the poll is answered.
+// note records a member's poll. It must be called before the response is sent.
 func (g *leadership) note(id string, q pollRequest, now, contactTime time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -194,7 +199,7 @@ func (g *leadership) note(id string, q pollRequest, now, contactTime time.Durati
 		c.since = now
 	}
 	until := now + leaseOf(q) + drift(leaseOf(q))
-	if q.Sent <= c.report.Sent { // overtaken by a newer report, whose lease may be the longer one
+	if q.Sent <= c.report.Sent { // A newer report arrived first, and its lease may last longer.
 		until = max(until, c.until)
 	}
 	q.Sent = max(q.Sent, c.report.Sent)

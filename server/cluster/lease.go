@@ -10,33 +10,36 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// leaseKeeper holds the freshness lease. Lease reads one atomic pointer; everything else is rare.
+// leaseKeeper holds the freshness lease. The hot path, Lease, reads only one atomic pointer. All other accesses are
+// rare.
 type leaseKeeper struct {
-	now   atomic.Pointer[lease] // nil: none
-	fresh atomic.Int64          // boot time at which the newest poll was sent whose index the state machine has applied; 0: none
-	seals atomic.Uint64         // counts the times this node reported itself sealed or was quarantined
+	current atomic.Pointer[lease] // the current lease; nil if there is none
+	// fresh is the boot time at which this node sent the newest poll whose read index the state machine has applied, or
+	// 0 if there is none.
+	fresh atomic.Int64
+	seals atomic.Uint64 // number of times this node reported itself sealed or was quarantined
 
-	wanted chan struct{} // capacity 1: a poll is due at once
+	wanted chan struct{} // requests an immediate poll; capacity 1
 
-	mu       sync.Mutex    // held to change now and seals together
-	reported time.Duration // guarded by mu: the bound of the newest report; no lease is longer
-	lowered  uint64        // guarded by mu: counts the reports with a shorter bound than the one before
+	mu       sync.Mutex    // held to change current and seals together
+	reported time.Duration // bound in the newest report, which caps every lease; guarded by mu
+	lowered  uint64        // number of reports with a shorter bound than their predecessor; guarded by mu
 }
 
-// lease says that everything acknowledged before sent is opened here.
+// lease certifies that this node's catalog contains every change acknowledged before the time sent.
 type lease struct {
-	sent  time.Duration // boot time
-	bound time.Duration // as reported with the poll: the leader waits so long for this node
+	sent  time.Duration // boot time at which the poll was sent
+	bound time.Duration // bound reported with the poll; the leader waits this long for this node
 }
 
-// minPoll and maxPoll bound how often a node renews its lease by itself.
+// minPoll and maxPoll limit the interval at which a node renews its lease.
 const (
 	minPoll = 100 * time.Millisecond
 	maxPoll = time.Second
 )
 
-// Lease returns nil while the freshness lease holds, else KindNoLease or KindQuarantined. A lease
-// lasts the bound that was in force when it was taken, or the bound now, whichever is less.
+// Lease returns nil while the freshness lease is valid, and otherwise a KindNoLease or KindQuarantined error. A lease
+// lasts for the revocation bound at the time it was taken or for the current bound, whichever is shorter.
 func (n *Node) Lease() error {
 	if n.leaseLeft() > 0 {
 		return nil
@@ -44,9 +47,9 @@ func (n *Node) Lease() error {
 	return n.noLease()
 }
 
-// leaseLeft returns how long the lease holds still; 0 when there is none.
+// leaseLeft returns the remaining duration of the lease, or 0 if there is none.
 func (n *Node) leaseLeft() time.Duration {
-	l := n.lease.now.Load()
+	l := n.lease.current.Load()
 	if l == nil {
 		return 0
 	}
@@ -61,7 +64,7 @@ func (n *Node) noLease() error {
 		return rpc.Errorf(rpc.KindNoLease, "this node cannot keep up with the leader: %s", n.diskTrouble())
 	case n.rejectedReason.Load() != nil:
 		return rpc.Errorf(rpc.KindNoLease, "this node has no place in the cluster: %s", *n.rejectedReason.Load())
-	case n.lease.now.Load() == nil:
+	case n.lease.current.Load() == nil:
 		return rpc.Errorf(rpc.KindNoLease, "this node has not yet learned from the leader that it is up to date")
 	case n.raft.LeaderName() == "":
 		return rpc.Errorf(rpc.KindNoLease, "this node has heard of no leader for longer than the revocation bound")
@@ -69,36 +72,37 @@ func (n *Node) noLease() error {
 	return rpc.Errorf(rpc.KindNoLease, "the leader has not confirmed for longer than the revocation bound that this node is up to date")
 }
 
-// renew takes a lease from a poll whose index is opened. It does nothing when the node reported
-// itself sealed, or a shorter bound, since the poll was sent: whoever was told so does not wait for
-// this node, or not that long, whatever was reported after that.
-func (n *Node) renew(p polled) {
+// renew takes a lease from a poll whose read index the catalog has reached. It does nothing if, since the poll was
+// sent, the node has reported that it is sealed or has reported a shorter bound. A leader that got such a report may
+// not wait out the lease, whatever the node reported afterwards.
+func (n *Node) renew(p pollResult) {
 	k := &n.lease
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if p.bound == 0 || p.seals != k.seals.Load() || p.lowered != k.lowered || n.cfg.Opened.Sealed() || n.quarantined() != "" {
+	if p.bound == 0 || p.seals != k.seals.Load() || p.lowered != k.lowered || n.cfg.Opened.Sealed() ||
+		n.quarantined() != "" {
 		return
 	}
-	if old := k.now.Load(); old == nil || p.sent > old.sent {
-		k.now.Store(&lease{sent: p.sent, bound: min(p.bound, k.reported)})
+	if old := k.current.Load(); old == nil || p.sent > old.sent {
+		k.current.Store(&lease{sent: p.sent, bound: min(p.bound, k.reported)})
 	}
 }
 
-// ownBound is the bound that this node reports: 0 while it is sealed. Then it does not know the one in force, serves nothing, and
-// takes no lease from its polls, so that nobody waits for it.
+// ownBound returns the revocation bound that this node reports, which is 0 while it is sealed. A sealed node does not
+// know the current bound, serves nothing and takes no lease from its polls, so the leader need not wait for it.
 func (n *Node) ownBound() time.Duration {
 	if n.cfg.Opened.Sealed() {
 		return 0
 	}
 	bound := n.cfg.Bound()
-	if n.cfg.Opened.Sealed() { // meanwhile
+	if n.cfg.Opened.Sealed() { // The node may have been sealed while the bound was read.
 		return 0
 	}
 	return bound
 }
 
-// report notes the bound that is about to be reported, and shortens the lease to it: from now on the
-// leader waits no longer for this node than the report says. The number returned is for renew.
+// report records the bound that is about to be reported, and shortens the lease to it, because from now on the leader
+// waits only that long for this node. It returns the counter that renew later checks.
 func (k *leaseKeeper) report(bound time.Duration) (lowered uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -106,23 +110,23 @@ func (k *leaseKeeper) report(bound time.Duration) (lowered uint64) {
 		k.lowered++
 	}
 	k.reported = bound
-	if l := k.now.Load(); bound == 0 {
-		k.now.Store(nil)
+	if l := k.current.Load(); bound == 0 {
+		k.current.Store(nil)
 	} else if l != nil && l.bound > bound {
-		k.now.Store(&lease{sent: l.sent, bound: bound})
+		k.current.Store(&lease{sent: l.sent, bound: bound})
 	}
 	return k.lowered
 }
 
-// dropLease ends the lease, and those that polls under way would give.
+// dropLease ends the lease and prevents polls in flight from granting a new lease.
 func (n *Node) dropLease() {
 	n.lease.mu.Lock()
 	defer n.lease.mu.Unlock()
 	n.lease.seals.Add(1)
-	n.lease.now.Store(nil)
+	n.lease.current.Store(nil)
 }
 
-// keepLease polls the leader all the time, more often while there is no lease.
+// keepLease polls the leader continually, and more often while there is no lease.
 func (n *Node) keepLease() {
 	var seen condition
 	for {
@@ -134,7 +138,7 @@ func (n *Node) keepLease() {
 		if err == nil && n.Lease() == nil || n.cfg.Opened.Sealed() {
 			interval = min(max(n.cfg.Bound()/10, minPoll), maxPoll, n.timing.Contact/4)
 		}
-		n.look(&seen)
+		n.emitConditionChanges(&seen)
 		select {
 		case <-tick.Next(interval):
 		case <-n.lease.wanted:
@@ -144,7 +148,7 @@ func (n *Node) keepLease() {
 	}
 }
 
-// Unsealed has the node ask for its lease now, and not at its next poll.
+// Unsealed makes the node request a lease immediately instead of at its next poll.
 func (n *Node) Unsealed() {
 	select {
 	case n.lease.wanted <- struct{}{}:
@@ -152,15 +156,15 @@ func (n *Node) Unsealed() {
 	}
 }
 
-// settlePoll waits until what a poll returned is shown here, then notes it.
-func (n *Node) settlePoll(p polled) error {
+// settlePoll waits until this node has caught up with a poll's read index, and then renews the lease.
+func (n *Node) settlePoll(p pollResult) error {
 	ctx, cancel := context.WithTimeout(n.ctx, n.timing.Confirm)
 	defer cancel()
 	if err := n.fsm.Wait(ctx, p.Index); err != nil {
 		return err
 	}
 	n.lease.fresh.Store(int64(p.sent))
-	if n.id.unjudged.Swap(false) {
+	if n.id.needsRecheck.Swap(false) {
 		n.transport.Recheck()
 	}
 	n.raft.CatchUp(ctx, p.Last, p.sent)
@@ -171,27 +175,27 @@ func (n *Node) settlePoll(p polled) error {
 	return nil
 }
 
-// fresh reports whether this node's state is recent enough to refuse others on its word.
+// fresh reports whether this node's state is recent enough to be used for refusing peers.
 func (n *Node) fresh() bool {
 	sent := n.lease.fresh.Load()
 	return sent != 0 && n.clock.Boot()-time.Duration(sent) < n.timing.Contact
 }
 
-// leaseOf is the lease that a report's poll may give.
+// leaseOf returns the duration of the lease that poll q may grant.
 func leaseOf(q pollRequest) time.Duration { return time.Duration(q.Bound) * time.Millisecond }
 
-// drift is what a member's clock may run slower than this one over a lease.
+// drift returns how far a member's clock may fall behind this node's clock during a lease of the given duration.
 func drift(bound time.Duration) time.Duration { return bound/500 + 10*time.Millisecond }
 
-// longest remembers the longest revocation bound in force, for as long as a lease under it may last.
-type longest struct {
+// longestBound remembers the longest recent revocation bound, for as long as a lease taken under it may last.
+type longestBound struct {
 	mu    sync.Mutex
 	bound time.Duration // guarded by mu
-	seen  time.Duration // guarded by mu: boot time at which bound was last in force
+	seen  time.Duration // boot time at which bound was last in force; guarded by mu
 }
 
-// note records the bound in force now and returns the longest that a lease may still have.
-func (l *longest) note(bound, now time.Duration) time.Duration {
+// note records the current bound and returns the longest bound that a lease may still have.
+func (l *longestBound) note(bound, now time.Duration) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if bound >= l.bound || now-l.seen > l.bound {

@@ -14,10 +14,11 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// Calls about levels. A node of the first release answers that it has no such method, which says enough.
+// RPC methods for format levels. A node of the first release responds that the method is unknown, which is enough to
+// identify its release.
 const (
-	methodLevel  = "replica.level"  // leader to member: which level does your release know
-	methodLevels = "replica.levels" // member to leader: how does the cluster stand; take the next level
+	methodLevel  = "replica.level"  // leader to member: report the highest supported level
+	methodLevels = "replica.levels" // member to leader: report the upgrade status, or move to the next level
 )
 
 type levelAnswer struct {
@@ -29,45 +30,49 @@ type levelsRequest struct {
 	Take bool `cbor:"1,keyasint"`
 }
 
-// Levels is how the cluster stands between two releases.
+// Levels describes the cluster's format level and the progress of an upgrade between releases.
 type Levels struct {
-	Level   uint32   `cbor:"1,keyasint"` // taken
-	Next    uint32   `cbor:"2,keyasint"` // the next one; 0: this release knows none
-	Held    bool     `cbor:"3,keyasint"` // the next one is taken when asked for only
-	Waiting []string `cbor:"4,keyasint"` // members that do not run a release that knows the next one, or are not heard of
-	Due     int64    `cbor:"5,keyasint"` // log time, ms, from which on the next one is taken if nothing is in the way; 0: not known
-	Reason  string   `cbor:"6,keyasint"` // what holds the next one back, for an operator; "" when nothing does
-	Index   uint64   `cbor:"7,keyasint"` // of the state that says so
+	Level   uint32   `cbor:"1,keyasint"` // the current level
+	Next    uint32   `cbor:"2,keyasint"` // the next level; 0 if this release knows no higher level
+	Held    bool     `cbor:"3,keyasint"` // whether the cluster moves to the next level only on request
+	Waiting []string `cbor:"4,keyasint"` // members that do not support the next level or are out of contact
+	// Due is the log time, in ms, from which the cluster moves to the next level if nothing blocks it. It is 0 if
+	// unknown.
+	Due    int64  `cbor:"5,keyasint"`
+	Reason string `cbor:"6,keyasint"` // why the next level is blocked, for an operator; "" if it is not
+	Index  uint64 `cbor:"7,keyasint"` // log index of the state that these fields describe
 }
 
-// holding is the record that says whether the next level is held. It is one of kind node, since the cluster must be able to
-// hold before it has taken anything: to the first release a node record of a schema that it does not know, under an id that no
-// node has, is nothing.
-type holding struct {
-	Schema uint8 `cbor:"0,keyasint"` // holdingSchema
+// levelHold is the record that says whether the next format level is on hold. It has kind KindNode, because a hold must
+// be possible while the cluster is still at the first level. The first release ignores a node record that has an
+// unknown schema and an id that no node has.
+type levelHold struct {
+	Schema uint8 `cbor:"0,keyasint"` // always levelHoldSchema
 	Held   bool  `cbor:"20,keyasint"`
 }
 
 const (
-	holdingID     fsm.ID = "*level"
-	holdingSchema uint8  = 2
+	levelHoldID     fsm.ID = "*level"
+	levelHoldSchema uint8  = 2
 )
 
-// held returns whether the next level is held, and the revision of the record that says so.
-func held(v *fsm.View) (held bool, revision uint64) {
-	rec, ok := v.Get(fsm.KindNode, holdingID)
+// levelHeld reports whether the next format level is on hold, and returns the revision of the hold record.
+func levelHeld(v *fsm.View) (held bool, revision uint64) {
+	rec, ok := v.Get(fsm.KindNode, levelHoldID)
 	if !ok {
 		return false, 0
 	}
-	h, err := rpc.Decode[holding](rec.Body)
-	return err != nil || h.Held, rec.Revision // what cannot be read holds: the way back is kept in doubt
+	h, err := rpc.Decode[levelHold](rec.Body)
+	// An unreadable record counts as a hold, so that a downgrade stays possible.
+	return err != nil || h.Held, rec.Revision
 }
 
-// levelsSeen says how the cluster stands by the records, and by what the leadership heard of the members; nil: by the records alone.
+// levelsSeen computes Levels from the records and from the leader's contact with the members. If g is nil, it uses only
+// the records.
 func (n *Node) levelsSeen(g *leadership) Levels {
 	v := n.fsm.View()
 	s := Levels{Level: v.Level(), Index: v.Index()}
-	s.Held, _ = held(v)
+	s.Held, _ = levelHeld(v)
 	if s.Level >= n.id.cfg.Level {
 		return s
 	}
@@ -104,14 +109,15 @@ func (n *Node) levelsSeen(g *leadership) Levels {
 	return s
 }
 
-// knownSince is the log time, in ms, since which a node has run releases of its present level: its record is written when that changes.
+// knownSince returns the log time, in ms, since which a node has supported its current format level. This is the stamp
+// of the node's record, which is rewritten when that level changes.
 func (n *Node) knownSince(v *fsm.View, record membership.Node) int64 {
 	rec, _ := v.Get(fsm.KindNode, fsm.ID(record.Name))
 	return rec.Stamp
 }
 
-// Levels says how the cluster stands between two releases, as the leader knows it; without one, or with one of an earlier
-// release, by what stands in the records.
+// Levels returns the cluster's upgrade status as the leader knows it. If there is no leader, or the leader runs an
+// earlier release, the status is computed from the local records.
 func (n *Node) Levels(ctx context.Context) Levels {
 	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 	defer cancel()
@@ -124,16 +130,18 @@ func (n *Node) Levels(ctx context.Context) Levels {
 	return n.LevelsSeen()
 }
 
-// LevelsSeen is Levels from memory: of the other members this node knows what they last said of themselves, unless it leads.
+// LevelsSeen is like Levels, but does not contact the leader. Unless this node leads, it relies on what the other
+// members last recorded about themselves.
 func (n *Node) LevelsSeen() Levels { return n.levelsSeen(n.leadership.Load()) }
 
-// HoldLevel keeps the cluster from taking the next level by itself, or lets it. It returns the index of the change.
+// HoldLevel stops the cluster from moving to the next format level automatically, or allows it again. It returns the
+// index of the change.
 func (n *Node) HoldLevel(ctx context.Context, hold bool) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*n.timing.Propose)
 	defer cancel()
 	for {
 		v := n.fsm.View()
-		now, revision := held(v)
+		now, revision := levelHeld(v)
 		if now == hold {
 			return v.Index(), nil
 		}
@@ -141,8 +149,10 @@ func (n *Node) HoldLevel(ctx context.Context, hold bool) (uint64, error) {
 		if hold {
 			event = "level.held"
 		}
-		t := &fsm.Txn{Event: event, Based: n.LogNow(), Guards: []fsm.Guard{{Kind: fsm.KindNode, ID: holdingID, Revision: revision}},
-			Writes: []fsm.Write{{Kind: fsm.KindNode, ID: holdingID, Revision: v.NextRevision(fsm.KindNode, holdingID), Body: rpc.Encode(holding{holdingSchema, hold})}}}
+		t := &fsm.Txn{Event: event, Based: n.LogNow(),
+			Guards: []fsm.Guard{{Kind: fsm.KindNode, ID: levelHoldID, Revision: revision}},
+			Writes: []fsm.Write{{Kind: fsm.KindNode, ID: levelHoldID, Revision: v.NextRevision(fsm.KindNode,
+				levelHoldID), Body: rpc.Encode(levelHold{levelHoldSchema, hold})}}}
 		rand.Read(t.ID[:])
 		outcome, err := n.propose(ctx, t, true)
 		if err != nil {
@@ -151,19 +161,21 @@ func (n *Node) HoldLevel(ctx context.Context, hold bool) (uint64, error) {
 		if outcome.Status == fsm.Applied || outcome.Status == fsm.Repeated {
 			return outcome.Index, nil
 		}
-		if err := n.fsm.Wait(ctx, outcome.Index); err != nil { // another was first
+		if err := n.fsm.Wait(ctx, outcome.Index); err != nil { // A concurrent change won, so catch up and try again.
 			return 0, n.contextError(rpc.KindOutcomeUnknown, "this node has not caught up with the leader")
 		}
 	}
 }
 
-// TakeLevel takes the next level now, held or not, and those after it that every member knows. It is refused while a member runs
-// an earlier release or does not answer. The index is one at which this node has the level.
+// TakeLevel moves the cluster to the next format level now, even if it is on hold, and on to any later levels that
+// every member supports. It fails while a member runs an earlier release or does not respond. It returns an index at
+// which this node has the new level.
 func (n *Node) TakeLevel(ctx context.Context) (index uint64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*n.timing.Propose)
 	defer cancel()
-	if s := n.levelsSeen(nil); len(s.Waiting) > 0 { // the leader may be of them, and not know what is asked
-		return 0, errInTheWay(s.Next, s.Reason)
+	// The leader itself may be one of these members, and would not understand the request.
+	if s := n.levelsSeen(nil); len(s.Waiting) > 0 {
+		return 0, errLevelBlocked(s.Next, s.Reason)
 	}
 	s, err := changeAtLeader(ctx, n, methodLevels, levelsRequest{Take: true}, n.serveLevels)
 	if err != nil {
@@ -175,13 +187,14 @@ func (n *Node) TakeLevel(ctx context.Context) (index uint64, err error) {
 	return s.Index, nil
 }
 
-func errInTheWay(next uint32, why string) *rpc.Error {
+func errLevelBlocked(next uint32, why string) *rpc.Error {
 	return rpc.Errorf(rpc.KindRefused, "level %d needs every member on release %d or later: %s; upgrade, start or remove the node", next, next, why)
 }
 
-// SettleLevel waits, before a cluster gets its keys, until it has taken the newest level that all its members know: a new cluster begins
-// there. The members have the contact time to say what they know, from when there is a leader. Without one it fails, since a cluster that
-// forms a moment later would get its keys at the first level.
+// SettleLevel waits until a new cluster has reached the newest format level that all its members support. It is called
+// before the cluster gets its keys. Once there is a leader, the members have Timing.Contact to report their levels.
+// SettleLevel fails if there is no leader, because a cluster that formed a moment later would get its keys at the first
+// level.
 func (n *Node) SettleLevel(ctx context.Context) error {
 	for end, led := n.clock.Boot()+n.timing.Propose, false; ; {
 		if v := n.fsm.View(); v.Level() >= n.id.cfg.Level || len(level.Behind(v, v.Level()+1)) > 0 {
@@ -192,7 +205,7 @@ func (n *Node) SettleLevel(ctx context.Context) error {
 		}
 		over := n.clock.Boot() > end
 		if over && n.raft.LeaderName() != "" && led {
-			return nil // a member is away
+			return nil // A member is unreachable, so stop waiting.
 		}
 		if over || !transport.Pause(ctx, rpc.RetryGap) {
 			return n.noLeader()
@@ -201,7 +214,7 @@ func (n *Node) SettleLevel(ctx context.Context) error {
 }
 
 func (n *Node) serveLevels(ctx context.Context, q levelsRequest) (Levels, error) {
-	g, err := n.leading()
+	g, err := n.currentLeadership()
 	if err != nil {
 		return Levels{}, err
 	}
@@ -213,26 +226,27 @@ func (n *Node) serveLevels(ctx context.Context, q levelsRequest) (Levels, error)
 			return Levels{}, err
 		}
 	}
-	if _, err := n.HoldLevel(ctx, false); err != nil { // who asks for it holds it no longer
+	if _, err := n.HoldLevel(ctx, false); err != nil { // An explicit request for the level also ends the hold.
 		return Levels{}, err
 	}
 	return n.levelsSeen(g), nil
 }
 
-// raise takes the next level when it is time: no member is in the way, nobody holds it, and all of them have run their release for
-// the soak time. A cluster that has no keys yet has nothing to return to.
-func (n *Node) raise(g *leadership) {
+// maybeRaiseLevel moves the cluster to the next format level if no member blocks it, there is no hold, and all members
+// have run their release for Timing.Soak. A cluster that has no keys yet skips the soak time, because it has nothing to
+// downgrade to.
+func (n *Node) maybeRaiseLevel(g *leadership) {
 	v := n.fsm.View()
-	if v.Level() >= n.id.cfg.Level || n.refusesProposals() != nil {
+	if v.Level() >= n.id.cfg.Level || n.checkCanPropose() != nil {
 		return
 	}
 	s := n.levelsSeen(g)
 	fresh := v.Count(fsm.KindSealConfig) == 0
-	if len(s.Waiting) > 0 || s.Held || !fresh && !n.Due(s.Due) || !g.raising.CompareAndSwap(false, true) {
+	if len(s.Waiting) > 0 || s.Held || !fresh && !n.Due(s.Due) || !g.raisingLevel.CompareAndSwap(false, true) {
 		return
 	}
 	n.tasks.Go(func() {
-		defer g.raising.Store(false)
+		defer g.raisingLevel.Store(false)
 		if err := n.takeLevel(g.ctx, g, false); err != nil && g.ctx.Err() == nil {
 			n.log.Warn("the next level was not taken", "error", err)
 			transport.Pause(g.ctx, n.timing.Contact)
@@ -240,22 +254,23 @@ func (n *Node) raise(g *leadership) {
 	})
 }
 
-// takeLevel takes the next level, once every member has said just now that it knows it; one that is held only when an operator asked.
-// Nobody joins or comes back with an earlier release meanwhile.
+// takeLevel moves the cluster to the next format level after every member has just confirmed that it supports the
+// level. If the level is on hold, takeLevel proceeds only if an operator asked. No node can join or return with an
+// earlier release in the meantime.
 func (n *Node) takeLevel(ctx context.Context, g *leadership, asked bool) error {
-	if err := g.entry.Acquire(ctx, everyEntry); err != nil {
+	if err := g.joinSem.Acquire(ctx, maxConcurrentJoins); err != nil {
 		return n.contextError(rpc.KindNoQuorum, "nodes are joining; try again")
 	}
-	defer g.entry.Release(everyEntry)
+	defer g.joinSem.Release(maxConcurrentJoins)
 	v := n.fsm.View()
-	if held, _ := held(v); held && !asked {
+	if held, _ := levelHeld(v); held && !asked {
 		return nil
 	}
 	next := v.Level() + 1
-	n.id.taking.Store(next)
-	defer n.id.taking.Store(0)
-	if why := n.callRoll(ctx, v, next); why != "" {
-		return errInTheWay(next, why)
+	n.id.pendingLevel.Store(next)
+	defer n.id.pendingLevel.Store(0)
+	if why := n.checkMemberLevels(ctx, v, next); why != "" {
+		return errLevelBlocked(next, why)
 	}
 	outcome, err := n.propose(ctx, n.levelTxn(v, next), true)
 	switch {
@@ -265,15 +280,17 @@ func (n *Node) takeLevel(ctx context.Context, g *leadership, asked bool) error {
 		return rpc.Errorf(rpc.KindNotLeader, "the membership changed meanwhile, or the level was held: %s", outcome.Detail)
 	}
 	n.log.Info("the cluster has taken a level", "level", next)
-	n.tell(Event{Name: EventLevelTaken, Reason: fmt.Sprintf("level %d", next)})
+	n.emit(Event{Name: EventLevelTaken, Reason: fmt.Sprintf("level %d", next)})
 	return nil
 }
 
-// levelTxn returns a transaction that takes a level, provided the members and the level hold are unchanged since v.
+// levelTxn returns a transaction that moves to format level next, provided that the members and the level hold are
+// unchanged since v.
 func (n *Node) levelTxn(v *fsm.View, next uint32) *fsm.Txn {
-	t := &fsm.Txn{Event: "level.taken", Based: n.LogNow(), Guards: []fsm.Guard{{Kind: fsm.KindLevel, ID: fsm.LevelID(next)}},
+	t := &fsm.Txn{Event: "level.taken", Based: n.LogNow(),
+		Guards: []fsm.Guard{{Kind: fsm.KindLevel, ID: fsm.LevelID(next)}},
 		Writes: []fsm.Write{{Kind: fsm.KindLevel, ID: fsm.LevelID(next), Revision: v.NextRevision(fsm.KindLevel, fsm.LevelID(next)), Body: []byte{0}}}}
-	ids := []fsm.ID{holdingID}
+	ids := []fsm.ID{levelHoldID}
 	for _, m := range n.raft.Servers() {
 		ids = append(ids, fsm.ID(m.Address))
 	}
@@ -288,10 +305,11 @@ func (n *Node) levelTxn(v *fsm.View, next uint32) *fsm.Txn {
 	return t
 }
 
-// outdated refuses a node whose release does not know the level that the cluster has taken, or is taking: it would stop at the first record
-// that it cannot read. A level never falls, so a stale view may refuse too.
-func (i *Identity) outdated(name, version string, knows uint32) error {
-	needed := max(i.cfg.FSM.View().Level(), i.taking.Load())
+// checkPeerLevel refuses a node whose release does not support the format level that the cluster has reached or is
+// moving to. Such a node would stop at the first record that it cannot read. Levels never decrease, so this check is
+// safe on a stale view.
+func (i *Identity) checkPeerLevel(name, version string, knows uint32) error {
+	needed := max(i.cfg.FSM.View().Level(), i.pendingLevel.Load())
 	if max(knows, fsm.FirstLevel) >= needed {
 		return nil
 	}
@@ -299,8 +317,9 @@ func (i *Identity) outdated(name, version string, knows uint32) error {
 		name, level.Release(version, knows), needed, i.cfg.Name, level.Release(i.cfg.Version, i.cfg.Level))
 }
 
-// callRoll asks every member which level it knows, and says who does not know this one.
-func (n *Node) callRoll(ctx context.Context, v *fsm.View, next uint32) string {
+// checkMemberLevels asks every member which format level it supports. It returns a description of the members that do
+// not support next or do not respond, or "" if there are none.
+func (n *Node) checkMemberLevels(ctx context.Context, v *fsm.View, next uint32) string {
 	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 	defer cancel()
 	members := n.raft.Servers()
@@ -332,10 +351,10 @@ func (n *Node) callRoll(ctx context.Context, v *fsm.View, next uint32) string {
 	return strings.Join(all, ", ")
 }
 
-// registerLevels connects the handlers.
+// registerLevels installs the RPC handlers for format levels.
 func (n *Node) registerLevels() {
-	rpc.Handle(n.transport, methodLevel, members(n, func(context.Context, empty) (levelAnswer, error) {
+	rpc.Handle(n.transport, methodLevel, membersOnly(n, func(context.Context, empty) (levelAnswer, error) {
 		return levelAnswer{NodeID: n.nodeID, Level: n.id.cfg.Level}, nil
 	}))
-	rpc.Handle(n.transport, methodLevels, members(n, n.serveLevels))
+	rpc.Handle(n.transport, methodLevels, membersOnly(n, n.serveLevels))
 }

@@ -37,31 +37,33 @@ func TestNewClusterBeginsAtTheNewestLevel(t *testing.T) {
 	}
 }
 
-// An init that comes before the cluster has formed is refused: it would overtake the level.
+// An init before the cluster has formed is rejected, because it would run before the format level is set.
 func TestLevelIsNotSettledWithoutALeader(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start("node1")
 	wantKind(t, c.nodes["node1"].r.SettleLevel(t.Context()), rpc.KindNoQuorum)
 }
 
-// between starts a cluster in use, in which one follower runs the first release.
-func between(t *testing.T) (c *testCluster, old *testNode) {
+// startMixedCluster starts an initialized cluster in which one follower runs the first release.
+func startMixedCluster(t *testing.T) (c *testCluster, old *testNode) {
 	t.Helper()
 	c = newCluster(t, names(3)...)
 	old = c.nodes["node3"]
-	old.level, old.timing.HeartbeatTimeout, old.timing.ElectionTimeout = fsm.FirstLevel, 2*time.Second, 2*time.Second // it does not lead
+	// Long timeouts keep this node from leading.
+	old.level, old.timing.HeartbeatTimeout, old.timing.ElectionTimeout = fsm.FirstLevel, 2*time.Second, 2*time.Second
 	c.start()
 	leader := c.settled()
 	txn := leader.txn("", []byte{0})
-	txn.Writes[0].Kind, txn.Writes[0].Term, txn.Writes[0].ID = fsm.KindSealConfig, 0, "seal" // from now on there is something to return to
+	// With a seal configuration, the cluster has state that a downgrade must preserve.
+	txn.Writes[0].Kind, txn.Writes[0].Term, txn.Writes[0].ID = fsm.KindSealConfig, 0, "seal"
 	if out, err := leader.r.Propose(t.Context(), txn); err != nil || out.Status != fsm.Applied {
 		t.Fatal(out, err)
 	}
 	return c, old
 }
 
-// upgraded restarts a node with the newest release, and waits until every node knows.
-func (c *testCluster) upgraded(n *testNode) {
+// upgrade restarts a node with the newest release, and waits until every node knows of the upgrade.
+func (c *testCluster) upgrade(n *testNode) {
 	c.t.Helper()
 	n.stop()
 	n.level = 0
@@ -75,9 +77,9 @@ func (c *testCluster) upgraded(n *testNode) {
 
 func (c *testCluster) taken() bool { return c.leader().opened.f.View().Level() == level.Newest }
 
-// While a member runs an earlier release the level is not taken, whoever asks.
+// While a member runs an earlier release, nobody can raise the format level.
 func TestLevelWaitsForOldNodes(t *testing.T) {
-	c, old := between(t)
+	c, old := startMixedCluster(t)
 	f := c.follower()
 	c.pass(1000 * time.Hour)
 	c.settled()
@@ -93,7 +95,7 @@ func TestLevelWaitsForOldNodes(t *testing.T) {
 	if s.Level != fsm.FirstLevel || s.Next != fsm.FirstLevel+1 || len(s.Waiting) != 1 || s.Waiting[0] != old.name || s.Due != 0 || s.Reason != "node3 runs release 1 (test)" {
 		t.Errorf("%+v", s)
 	}
-	// Not even a leader that believes otherwise takes it: it asks everyone first.
+	// Even a leader with outdated information does not raise the level, because it asks every member first.
 	leader := c.leader()
 	if err := leader.r.takeLevel(t.Context(), leader.r.leadership.Load(), true); rpc.KindOf(err) != rpc.KindRefused || c.taken() {
 		t.Errorf("the roll was not called: %v", err)
@@ -101,8 +103,8 @@ func TestLevelWaitsForOldNodes(t *testing.T) {
 }
 
 func TestLevelIsTakenAfterAWhile(t *testing.T) {
-	c, old := between(t)
-	c.upgraded(old)
+	c, old := startMixedCluster(t)
+	c.upgrade(old)
 	leader := c.leader()
 	s := leader.r.Levels(t.Context())
 	if left := time.Duration(s.Due-leader.r.LogNow()) * time.Millisecond; left < 23*time.Hour || left > 24*time.Hour || !strings.Contains(s.Reason, "24h") {
@@ -118,8 +120,8 @@ func TestLevelIsTakenAfterAWhile(t *testing.T) {
 }
 
 func TestHeldLevel(t *testing.T) {
-	c, old := between(t)
-	c.upgraded(old)
+	c, old := startMixedCluster(t)
+	c.upgrade(old)
 	f := c.follower()
 	v := f.opened.f.View()
 	if _, err := f.r.HoldLevel(t.Context(), true); err != nil {
@@ -133,7 +135,7 @@ func TestHeldLevel(t *testing.T) {
 	if err := leader.r.takeLevel(t.Context(), leader.r.leadership.Load(), false); err != nil || c.taken() {
 		t.Errorf("it was taken by itself: %v", err)
 	}
-	// One who decided before it was held comes too late.
+	// A transaction that was planned before the level was held must fail.
 	if out, err := leader.r.propose(t.Context(), leader.r.levelTxn(v, fsm.FirstLevel+1), true); err != nil || out.Status == fsm.Applied {
 		t.Errorf("it was taken although it is held: %+v, %v", out, err)
 	}
@@ -147,8 +149,8 @@ func TestHeldLevel(t *testing.T) {
 }
 
 func TestHoldEnds(t *testing.T) {
-	c, old := between(t)
-	c.upgraded(old)
+	c, old := startMixedCluster(t)
+	c.upgrade(old)
 	for _, hold := range []bool{true, true, false, false} {
 		if _, err := c.follower().r.HoldLevel(t.Context(), hold); err != nil {
 			t.Fatal(err)
@@ -158,10 +160,10 @@ func TestHoldEnds(t *testing.T) {
 	c.until("the level is taken", c.taken)
 }
 
-// A node of an earlier release has no way in or back once the level is taken, and says why.
+// Once the level is raised, a node with an earlier release can neither join nor rejoin, and it reports why.
 func TestOldReleasesAreRefused(t *testing.T) {
-	c, old := between(t)
-	c.upgraded(old)
+	c, old := startMixedCluster(t)
+	c.upgrade(old)
 	if _, err := c.leader().r.TakeLevel(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -178,7 +180,7 @@ func TestOldReleasesAreRefused(t *testing.T) {
 		})
 	}
 	leader := c.leader()
-	applicant := old.r.id.record() // by a connection from before
+	applicant := old.r.id.record() // as if over a connection that was opened earlier
 	if err := leader.r.join(context.Background(), applicant); rpc.KindOf(err) != rpc.KindRefused || !strings.Contains(err.Error(), why) {
 		t.Errorf("a join: %v", err)
 	}

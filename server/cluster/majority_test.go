@@ -44,7 +44,7 @@ func TestVoterStaysRightAfterAnotherDied(t *testing.T) {
 					c.kill(dead.name)
 					asker := c.leader(dead.name)
 					if target == "follower" {
-						asker = healthy // which has to forward the order
+						asker = healthy // A follower has to forward the request.
 					}
 					_, err := order(asker.r, healthy.name)
 					wantKind(c.t, err, rpc.KindRefused)
@@ -55,7 +55,7 @@ func TestVoterStaysRightAfterAnotherDied(t *testing.T) {
 					if n, _, _ := membership.Find(asker.opened.f.View(), healthy.name); n.Removed || n.Demoted {
 						c.t.Fatalf("the refused order took effect: %+v", n)
 					}
-					for _, name := range []string{dead.name, healthy.name} { // as the refusal advises
+					for _, name := range []string{dead.name, healthy.name} { // Follow the advice in the error.
 						if _, err := order(c.leader(dead.name).r, name); err != nil {
 							c.t.Fatal(err)
 						}
@@ -85,14 +85,14 @@ func TestConcurrentRemovalsKeepAMajority(t *testing.T) {
 	})
 }
 
-// A voter dies when the record is written and Raft's configuration has not followed yet.
+// A voter dies after the member record is written but before Raft's configuration is updated.
 func TestRecordedChangeIsNotReportedAsFailed(t *testing.T) {
 	threeVoters(t, func(c *simCluster, leader, demoted, dead *testNode) {
 		c.kill(dead.name)
 		v := leader.opened.f.View()
 		n, revision, _ := membership.Find(v, demoted.name)
 		n.Demoted = true
-		if _, err := leader.r.write(context.Background(), v, n, revision, "node.demoted"); err != nil {
+		if _, err := leader.r.writeNodeRecord(context.Background(), v, n, revision, "node.demoted"); err != nil {
 			c.t.Fatal(err)
 		}
 		if _, err := leader.r.SetVote(context.Background(), demoted.name, false); err != nil {
@@ -112,10 +112,10 @@ func TestDeadNodeIsNotPromoted(t *testing.T) {
 			}
 		}
 		c.kill(first.name)
-		s, _ := leader.r.server(first.name)
+		s, _ := leader.r.raftServer(first.name)
 		g, base := leader.r.leadership.Load(), leader.r.raft.Configured()
-		wantKind(c.t, leader.r.change(context.Background(), g, base, change{s, promote}), rpc.KindRefused)
-		if s, _ = leader.r.server(first.name); s.Suffrage == raft.Voter {
+		wantKind(c.t, leader.r.applyChange(context.Background(), g, base, configChange{s, promote}), rpc.KindRefused)
+		if s, _ = leader.r.raftServer(first.name); s.Suffrage == raft.Voter {
 			c.t.Fatal("a dead node got a vote")
 		}
 		leader.put("alone")

@@ -28,15 +28,15 @@ type Member struct {
 	Voter        bool   `cbor:"7,keyasint"`
 	Leader       bool   `cbor:"8,keyasint"`
 	Sealed       bool   `cbor:"9,keyasint"`
-	Healthy      bool   `cbor:"10,keyasint"` // heard of lately and without trouble
+	Healthy      bool   `cbor:"10,keyasint"` // recently heard from, and reporting no trouble
 	Applied      uint64 `cbor:"11,keyasint"`
-	Trouble      string `cbor:"12,keyasint,omitempty"` // why it is not healthy
-	Demoted      bool   `cbor:"13,keyasint,omitempty"` // an operator took its vote
-	Replica      bool   `cbor:"14,keyasint,omitempty"` // it is configured to have none
+	Trouble      string `cbor:"12,keyasint,omitempty"` // why the member is not healthy
+	Demoted      bool   `cbor:"13,keyasint,omitempty"` // an operator removed its vote
+	Replica      bool   `cbor:"14,keyasint,omitempty"` // configured to have no vote
 }
 
-// Members lists the members by name, asking the leader; without one, what is known here, with only
-// this node called healthy.
+// Members asks the leader for the members, sorted by name. If no leader responds, it returns this node's own list, in
+// which no other node is marked healthy.
 func (n *Node) Members(ctx context.Context) ([]Member, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 	defer cancel()
@@ -48,7 +48,7 @@ func (n *Node) Members(ctx context.Context) ([]Member, error) {
 }
 
 func (n *Node) serveMembers(context.Context, empty) ([]Member, error) {
-	g, err := n.leading()
+	g, err := n.currentLeadership()
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,8 @@ func (n *Node) membersSeen(g *leadership) []Member {
 	for _, s := range n.raft.Servers() {
 		record := records[string(s.Address)]
 		m := Member{
-			ID: string(s.ID), Name: string(s.Address), APIAddr: record.APIAddr, PeerAddr: record.PeerAddr, Version: record.Version,
+			ID: string(s.ID), Name: string(s.Address), APIAddr: record.APIAddr, PeerAddr: record.PeerAddr,
+			Version:      record.Version,
 			FeatureLevel: record.FeatureLevel, Voter: s.Suffrage == raft.Voter, Leader: string(s.Address) == leader,
 			Demoted: record.Demoted, Replica: record.Replica,
 		}
@@ -89,32 +90,34 @@ func (n *Node) membersSeen(g *leadership) []Member {
 	return all
 }
 
-// join, on the leader, takes the node in that next says it is; for a member it notes what changed. Everything in it can be done again when it stopped halfway: the record comes first, and
-// tend brings Raft's configuration in line with the records.
+// join runs on the leader and admits the applicant to the cluster. For an existing member, it updates the record. A
+// join that stopped halfway can safely be repeated, because the record is written first, and reconcile brings Raft's
+// configuration in line with the records.
 func (n *Node) join(ctx context.Context, applicant membership.Node) error {
-	g, err := n.leading()
+	g, err := n.currentLeadership()
 	if err != nil {
 		return err
 	}
 	if !transport.ValidName(applicant.Name) {
 		return rpc.Errorf(rpc.KindInvalid, "%q is not a valid node name", applicant.Name)
 	}
-	if err := g.entry.Acquire(ctx, 1); err != nil {
+	if err := g.joinSem.Acquire(ctx, 1); err != nil {
 		return n.contextError(rpc.KindNoQuorum, "the cluster is taking a level; try again")
 	}
-	defer g.entry.Release(1)
-	if !n.placed(g)[applicant.Name] {
-		if err := g.newcomer.Acquire(ctx, 1); err != nil {
+	defer g.joinSem.Release(1)
+	if !n.countedNames(g)[applicant.Name] {
+		if err := g.newcomerLock.Acquire(ctx, 1); err != nil {
 			return n.contextError(rpc.KindNoQuorum, "other nodes are joining; try again")
 		}
-		defer g.newcomer.Release(1)
+		defer g.newcomerLock.Release(1)
 	}
-	if err := n.id.outdated(applicant.Name, applicant.Version, applicant.FeatureLevel); err != nil { // its connection may be older than the level
+	// The applicant may have connected before the level was raised.
+	if err := n.id.checkPeerLevel(applicant.Name, applicant.Version, applicant.FeatureLevel); err != nil {
 		return err
 	}
 	v := n.fsm.View()
-	old, revision, known := n.member(v, applicant.Name)
-	next, err := n.admission(g, old, known, applicant, n.LogNow())
+	old, revision, known := n.memberRecord(v, applicant.Name)
+	next, err := n.admit(g, old, known, applicant, n.LogNow())
 	if err != nil {
 		return err
 	}
@@ -123,47 +126,53 @@ func (n *Node) join(ctx context.Context, applicant membership.Node) error {
 		if revision == 0 || old.NodeID != next.NodeID || old.Removed {
 			event = "node.joined"
 		}
-		if _, err := n.write(ctx, v, next, revision, event); err != nil {
+		if _, err := n.writeNodeRecord(ctx, v, next, revision, event); err != nil {
 			return err
 		}
 		n.log.Info("node record written", "node", next.Name, "id", next.NodeID, "event", event)
 		switch {
 		case event != "node.joined":
 		case old.NodeID != "" && old.NodeID != next.NodeID:
-			n.tell(Event{Name: EventReplaced, Member: next.Name})
+			n.emit(Event{Name: EventReplaced, Member: next.Name})
 		default:
-			n.tell(Event{Name: EventJoined, Member: next.Name})
+			n.emit(Event{Name: EventJoined, Member: next.Name})
 		}
 	}
-	return n.enlist(ctx, g, next)
+	return n.addToRaft(ctx, g, next)
 }
 
-// admission decides over an applicant: the record it gets, or why it is refused.
-// now dates the end of the one it replaces: log time that stands still while nothing is written would
-// make a lease of that one look long over.
-func (n *Node) admission(g *leadership, old membership.Node, known bool, next membership.Node, now int64) (membership.Node, error) {
+// admit returns the record for an applicant, or the reason for refusing it. now is stored as the time at which a
+// replaced incarnation (an earlier node id with the same name) was retired. The log's last timestamp is unsuitable: it
+// stands still while nothing is written, so the replaced node's lease would seem to have expired long ago.
+func (n *Node) admit(g *leadership, old membership.Node, known bool, next membership.Node, now int64) (
+	membership.Node, error) {
 	v := n.fsm.View()
-	if err := membership.Barred(v, next.Name, next.KeyHash); err != nil {
+	if err := membership.CheckKeyNotRemoved(v, next.Name, next.KeyHash); err != nil {
 		return membership.Node{}, err
 	}
 	if !known && !n.id.expected(next.Name) {
-		return membership.Node{}, rpc.Errorf(rpc.KindRefused, "node %s is not expected; 'lockstep operator allow %s' lets it join", next.Name, next.Name)
+		return membership.Node{}, rpc.Errorf(rpc.KindRefused,
+			"node %s is not expected; 'lockstep operator allow %s' lets it join", next.Name, next.Name)
 	}
 	if err := membership.Admit(v, old, next.NodeID, next.KeyHash); err != nil {
 		return membership.Node{}, err
 	}
-	if placed := n.placed(g); !placed[next.Name] && len(placed) >= MaxMembers {
+	if placed := n.countedNames(g); !placed[next.Name] && len(placed) >= MaxMembers {
 		return membership.Node{}, n.errFull(next.Name, placed)
 	}
-	if next.Replica && !level.Taken(v, level.Replicas) { // a leader of release 1 would give it a vote
+	if next.Replica && !level.Taken(v, level.Replicas) { // A leader of release 1 would give the replica a vote.
 		if old.NodeID == "" || old.Removed {
-			return membership.Node{}, rpc.Errorf(rpc.KindRefused, "replicas need level %d; 'lockstep operator level' says what holds it back", level.Replicas.Level)
+			return membership.Node{}, rpc.Errorf(rpc.KindRefused,
+				"replicas need level %d; 'lockstep operator level' says what holds it back", level.Replicas.Level)
 		}
-		next.Replica = false // a member stays what it is until then; the level waits for the rest of its record
+		// An existing member keeps its role until the level is taken. It is not refused, because the level waits for
+		// the rest of its record.
+		next.Replica = false
 	}
 	if old.NodeID != "" && old.NodeID != next.NodeID {
 		if !old.Removed && n.inContact(g, old.NodeID) {
-			return membership.Node{}, rpc.Errorf(rpc.KindRefused, "another incarnation of node %s is alive; two nodes must not share a name", next.Name)
+			return membership.Node{}, rpc.Errorf(rpc.KindRefused,
+				"another incarnation of node %s is alive; two nodes must not share a name", next.Name)
 		}
 		old.Retire(now)
 	}
@@ -172,13 +181,16 @@ func (n *Node) admission(g *leadership, old membership.Node, known bool, next me
 }
 
 const (
-	// MaxMembers bounds a cluster. A newcomer whose record was under way for long may be one more.
+	// MaxMembers limits the size of a cluster. A join whose record is delayed for a long time can exceed the limit by
+	// one.
 	MaxMembers = 250
-	// maxServers is never passed: the transaction that takes a level guards no more, and gossip knows 256 nodes.
+	// maxServers is the hard limit on Raft servers. The transaction that takes a level cannot guard more node records,
+	// and gossip supports 256 nodes.
 	maxServers = fsm.MaxGuards - 2
 )
 
-// errFull refuses one member too many. It names a record that holds a place without being listed as a member, as after a recovery.
+// errFull returns the error for a join that would exceed MaxMembers. If a node record counts towards the limit without
+// being in Raft's configuration, as happens after a recovery, the message names that node.
 func (n *Node) errFull(name string, placed map[string]bool) error {
 	for _, s := range n.raft.Servers() {
 		delete(placed, string(s.Address))
@@ -190,8 +202,9 @@ func (n *Node) errFull(name string, placed map[string]bool) error {
 	return rpc.Errorf(rpc.KindRefused, "the cluster has %d members, the most there can be; node %s joins once 'lockstep operator remove' has taken out %s", MaxMembers, name, spare)
 }
 
-// placed returns the names that count towards MaxMembers. A record keeps a member's place while Raft has no incarnation of it.
-func (n *Node) placed(g *leadership) map[string]bool {
+// countedNames returns the node names that count towards MaxMembers. A name with a live record counts even if it is not
+// in Raft's configuration.
+func (n *Node) countedNames(g *leadership) map[string]bool {
 	names := map[string]bool{}
 	for _, s := range n.raft.Servers() {
 		names[string(s.Address)] = true
@@ -204,9 +217,9 @@ func (n *Node) placed(g *leadership) map[string]bool {
 	return names
 }
 
-// member returns the record of a name, or what Raft's configuration says of a voter of the first
-// hour that has none yet.
-func (n *Node) member(v *fsm.View, name string) (record membership.Node, revision uint64, known bool) {
+// memberRecord returns the record for a node name. For a founding voter that has no record yet, it builds a record from
+// Raft's configuration.
+func (n *Node) memberRecord(v *fsm.View, name string) (record membership.Node, revision uint64, known bool) {
 	if record, revision, known = membership.Find(v, name); known {
 		return record, revision, true
 	}
@@ -218,8 +231,8 @@ func (n *Node) member(v *fsm.View, name string) (record membership.Node, revisio
 	return membership.Node{Schema: 1, Name: name}, revision, false
 }
 
-// inContact reports whether a member was heard of lately, or could not have been: a new leader
-// waits the contact time before it calls anyone dead.
+// inContact reports whether the leader has heard from a member within Timing.Contact. A new leader treats every member
+// as in contact until that much time has passed.
 func (n *Node) inContact(g *leadership, id string) bool {
 	if id == n.nodeID {
 		return true
@@ -234,22 +247,24 @@ func (n *Node) inContact(g *leadership, id string) bool {
 	return now-last <= n.timing.Contact
 }
 
-// write replaces a node record.
-func (n *Node) write(ctx context.Context, v *fsm.View, record membership.Node, revision uint64, event string) (uint64, error) {
+// writeNodeRecord replaces a node record, guarded by revision.
+func (n *Node) writeNodeRecord(ctx context.Context, v *fsm.View, record membership.Node, revision uint64,
+	event string) (uint64, error) {
 	outcome, err := n.propose(ctx, membership.Replace(v, record, revision, event, n.LogNow()), true)
 	switch {
 	case err != nil:
 		return 0, err
 	case outcome.Status != fsm.Applied && outcome.Status != fsm.Repeated:
-		return 0, rpc.Errorf(rpc.KindNotLeader, "the record of node %s was changed by another: %s", record.Name, outcome.Detail)
+		return 0, rpc.Errorf(rpc.KindNotLeader, "the record of node %s was changed by another: %s", record.Name,
+			outcome.Detail)
 	}
 	return outcome.Index, nil
 }
 
-// enlist makes Raft's configuration fit one record: whoever else has the name goes, the incarnation
-// in the record comes in as a non-voter.
-func (n *Node) enlist(ctx context.Context, g *leadership, record membership.Node) error {
-	base, err := n.amend(ctx, g, record)
+// addToRaft makes Raft's configuration match the record n. It removes any other server with the same name, and adds n's
+// node id as a non-voter.
+func (n *Node) addToRaft(ctx context.Context, g *leadership, record membership.Node) error {
+	base, err := n.pruneRaftConfig(ctx, g, record)
 	if err != nil {
 		return err
 	}
@@ -258,29 +273,31 @@ func (n *Node) enlist(ctx context.Context, g *leadership, record membership.Node
 			return nil
 		}
 	}
-	if len(n.raft.Servers()) >= maxServers { // from base on Raft sees to it that nobody else comes in
+	// Raft refuses the addition if the configuration has changed since base, so this check cannot race.
+	if len(n.raft.Servers()) >= maxServers {
 		return n.errFull(record.Name, nil)
 	}
-	err = await(ctx, n.raft.AddNonvoter(raft.ServerID(record.NodeID), raft.ServerAddress(record.Name), base, n.timing.Propose))
+	err = await(ctx, n.raft.AddNonvoter(raft.ServerID(record.NodeID), raft.ServerAddress(record.Name), base,
+		n.timing.Propose))
 	return raftError(err)
 }
 
-// amend takes out of Raft's configuration what does not fit one record. The configuration it leaves
-// is the one at base, or a later one.
-func (n *Node) amend(ctx context.Context, g *leadership, record membership.Node) (base uint64, err error) {
+// pruneRaftConfig makes the removals and demotions in Raft's configuration that the record n requires. On return, the
+// configuration is the one at index base or a later one.
+func (n *Node) pruneRaftConfig(ctx context.Context, g *leadership, record membership.Node) (base uint64, err error) {
 	for {
 		base = n.raft.Configured()
-		changes := plan(n.raft.Servers(), map[string]membership.Node{record.Name: record})
+		changes := planChanges(n.raft.Servers(), map[string]membership.Node{record.Name: record})
 		if len(changes) == 0 {
 			return base, nil
 		}
-		if err := n.change(ctx, g, base, changes[0]); err != nil {
+		if err := n.applyChange(ctx, g, base, changes[0]); err != nil {
 			return 0, err
 		}
 	}
 }
 
-// deed is what a change does to a server.
+// action is a change of membership: promote, demote or remove.
 type action int
 
 const (
@@ -289,63 +306,63 @@ const (
 	remove
 )
 
-// change is a step of Raft's configuration.
-type change struct {
+// configChange is one change to Raft's configuration.
+type configChange struct {
 	server raft.Server
 	deed   action
 }
 
-// plan compares Raft's configuration with the records: removed names and incarnations that are not
-// the current one have to go, and replicas and demoted nodes have no vote.
-func plan(servers []raft.Server, records map[string]membership.Node) (changes []change) {
+// planChanges compares Raft's configuration with the node records. It removes servers whose record is marked removed or
+// has another node id, and demotes voters that are replicas or marked demoted.
+func planChanges(servers []raft.Server, records map[string]membership.Node) (changes []configChange) {
 	for _, s := range servers {
 		n, known := records[string(s.Address)]
 		switch {
 		case !known:
 		case n.Removed || n.NodeID != "" && n.NodeID != string(s.ID):
-			changes = append(changes, change{s, remove})
+			changes = append(changes, configChange{s, remove})
 		case n.Voteless() && s.Suffrage == raft.Voter:
-			changes = append(changes, change{s, demote})
+			changes = append(changes, configChange{s, demote})
 		}
 	}
 	return changes
 }
 
-// change takes a step that was decided on the configuration at index base. base is read before that
-// configuration is: when it has changed meanwhile, Raft refuses the step.
-func (n *Node) change(ctx context.Context, g *leadership, base uint64, c change) error {
-	if err := n.keepsMajority(ctx, g, c); err != nil {
+// applyChange makes a change that was planned on the configuration at index base. The caller must read base before it
+// reads the configuration, so that Raft refuses the change if the configuration has changed in between.
+func (n *Node) applyChange(ctx context.Context, g *leadership, base uint64, c configChange) error {
+	if err := n.checkMajority(ctx, g, c); err != nil {
 		return err
 	}
 	if c.deed == promote {
 		n.log.Info("a member becomes a voter", "node", c.server.Address, "id", c.server.ID)
 		err := raftError(await(ctx, n.raft.AddVoter(c.server.ID, c.server.Address, base, n.timing.Propose)))
 		if err == nil {
-			n.tell(Event{Name: EventPromoted, Member: string(c.server.Address)})
+			n.emit(Event{Name: EventPromoted, Member: string(c.server.Address)})
 		}
 		return err
 	}
-	if string(c.server.ID) == n.nodeID { // a leader does not remove itself: its successor does
-		return n.yield(ctx, "this node was removed or demoted")
+	if string(c.server.ID) == n.nodeID { // A leader does not remove itself. It leaves that to its successor.
+		return n.yieldLeadership(ctx, "this node was removed or demoted")
 	}
 	if c.deed == demote {
 		n.log.Info("a member loses its vote", "node", c.server.Address, "id", c.server.ID)
 		err := raftError(await(ctx, n.raft.DemoteVoter(c.server.ID, base, n.timing.Propose)))
 		if err == nil {
-			n.tell(Event{Name: EventDemoted, Member: string(c.server.Address)})
+			n.emit(Event{Name: EventDemoted, Member: string(c.server.Address)})
 		}
 		return err
 	}
 	n.log.Info("a member is removed", "node", c.server.Address, "id", c.server.ID)
 	err := raftError(await(ctx, n.raft.RemoveServer(c.server.ID, base, n.timing.Propose)))
 	if err == nil {
-		n.tell(Event{Name: EventExpelled, Member: string(c.server.Address)})
+		n.emit(Event{Name: EventExpelled, Member: string(c.server.Address)})
 	}
 	return err
 }
 
-// raftError makes Raft's refusal of a configuration change one of ours. Changes are repeated until
-// they hold, so failed and unknown need not be told apart.
+// raftError converts Raft's error for a configuration change to an *rpc.Error. Changes are retried until they succeed,
+// so a failure and an unknown outcome need not be distinguished.
 func raftError(err error) error {
 	if err == nil {
 		return nil
@@ -356,56 +373,58 @@ func raftError(err error) error {
 	return rpc.Errorf(rpc.KindNotLeader, "the configuration was not changed: %v", err)
 }
 
-// tend brings Raft's configuration in line with the records and promotes who is stable, one step at
-// a time.
+// reconcile brings Raft's configuration in line with the node records and promotes stable non-voters, one change at a
+// time.
 func (n *Node) reconcile(g *leadership) {
 	base := n.raft.Configured()
-	changes := n.steps(g)
-	if len(changes) == 0 || n.refusesProposals() != nil || !g.tending.CompareAndSwap(false, true) {
+	changes := n.pendingChanges(g)
+	if len(changes) == 0 || n.checkCanPropose() != nil || !g.reconciling.CompareAndSwap(false, true) {
 		return
 	}
 	n.tasks.Go(func() {
-		defer g.tending.Store(false)
-		if err := n.change(g.ctx, g, base, changes[0]); err != nil && g.ctx.Err() == nil {
+		defer g.reconciling.Store(false)
+		if err := n.applyChange(g.ctx, g, base, changes[0]); err != nil && g.ctx.Err() == nil {
 			n.log.Warn("changing the membership failed", "node", changes[0].server.Address, "error", err)
 		}
 	})
 }
 
-// steps lists what is to be done and can be done now.
-func (n *Node) steps(g *leadership) []change {
-	removals := slices.DeleteFunc(plan(n.raft.Servers(), g.roster.All(n.fsm.View())), func(c change) bool {
-		return !n.looksSparable(g, c.server)
+// pendingChanges lists the configuration changes that are needed and are safe to make now.
+func (n *Node) pendingChanges(g *leadership) []configChange {
+	removals := slices.DeleteFunc(planChanges(n.raft.Servers(), g.roster.All(n.fsm.View())), func(c configChange) bool {
+		return !n.looksRemovable(g, c.server)
 	})
 	return append(removals, n.promotions(g)...)
 }
 
-const promotionLag = 1000 // commands that a non-voter may be behind when it is promoted
+const maxPromotionLag = 1000 // how many commands a non-voter may lag behind and still be promoted
 
-// promotions lists the non-voters that have been in contact for the stable time and have caught up.
-func (n *Node) promotions(g *leadership) (changes []change) {
+// promotions lists the non-voters that have been in contact for Timing.Stable and have caught up.
+func (n *Node) promotions(g *leadership) (changes []configChange) {
 	now, applied, records := n.clock.Boot(), n.fsm.View().Index(), g.roster.All(n.fsm.View())
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, s := range n.raft.Servers() {
 		c := g.members[string(s.ID)]
-		if s.Suffrage != raft.Nonvoter || records[string(s.Address)].Voteless() || c == nil || c.report.Trouble != "" || now-c.last > n.timing.Contact {
+		if s.Suffrage != raft.Nonvoter || records[string(s.Address)].Voteless() || c == nil || c.report.Trouble != "" ||
+			now-c.last > n.timing.Contact {
 			continue
 		}
-		if now-c.since >= n.timing.Stable && c.report.Applied+promotionLag >= applied {
-			changes = append(changes, change{server: s})
+		if now-c.since >= n.timing.Stable && c.report.Applied+maxPromotionLag >= applied {
+			changes = append(changes, configChange{server: s})
 		}
 	}
 	return changes
 }
 
-// Allow lets the node called name join, although it is not expected, was removed or has another
-// certificate key than before. The keys of removed nodes stay refused.
+// Allow lets the named node join even if it is not expected, was removed, or has a different certificate key than
+// before. The keys of removed nodes are still refused.
 func (n *Node) Allow(ctx context.Context, name string) (index uint64, err error) {
 	return n.askAdmin(ctx, adminRequest{Name: name})
 }
 
-// AllowKey is Allow for a node whose certificate has the key of one that was removed. key is its Fingerprint.
+// AllowKey is like Allow, for a node whose certificate uses the key of a removed node. key is the Fingerprint of that
+// key.
 func (n *Node) AllowKey(ctx context.Context, name, key string) (index uint64, err error) {
 	hash, err := membership.ParseFingerprint(key)
 	if err != nil {
@@ -433,22 +452,22 @@ func (n *Node) allowKey(ctx context.Context, hash []byte) error {
 	}
 }
 
-// Remove removes the member called name; it stays out until allowed.
+// Remove removes the named member. The node cannot rejoin until Allow is called for it.
 func (n *Node) Remove(ctx context.Context, name string) (index uint64, err error) {
 	return n.askAdmin(ctx, adminRequest{Name: name, Remove: true})
 }
 
 func (n *Node) askAdmin(ctx context.Context, q adminRequest) (uint64, error) {
-	index, err := changeAtLeader(ctx, n, methodAdmin, q, n.admin)
+	index, err := changeAtLeader(ctx, n, methodAdmin, q, n.serveAdmin)
 	if q.Remove && q.Name == n.name && rpc.WasRemoved(err) {
-		return n.fsm.View().Index(), nil // the answer did not reach this node any more: it is out
+		return n.fsm.View().Index(), nil // This node removed itself, so the leader's response could no longer reach it.
 	}
 	return index, err
 }
 
-// admin does Allow and Remove on the leader.
-func (n *Node) admin(ctx context.Context, q adminRequest) (uint64, error) {
-	g, err := n.leading()
+// serveAdmin carries out Allow and Remove on the leader.
+func (n *Node) serveAdmin(ctx context.Context, q adminRequest) (uint64, error) {
+	g, err := n.currentLeadership()
 	if err != nil {
 		return 0, err
 	}
@@ -459,19 +478,19 @@ func (n *Node) admin(ctx context.Context, q adminRequest) (uint64, error) {
 		return n.removeMember(ctx, g, q.Name)
 	}
 	v := n.fsm.View()
-	record, revision, _ := n.member(v, q.Name)
+	record, revision, _ := n.memberRecord(v, q.Name)
 	if record.Allowed {
 		return v.Index(), nil
 	}
 	record.Allowed = true
-	index, err := n.write(ctx, v, record, revision, "node.allowed")
+	index, err := n.writeNodeRecord(ctx, v, record, revision, "node.allowed")
 	if err == nil {
-		n.tell(Event{Name: EventAllowed, Member: record.Name})
+		n.emit(Event{Name: EventAllowed, Member: record.Name})
 	}
 	return index, err
 }
 
-// removeMember does Remove on the leader.
+// removeMember carries out Remove on the leader.
 func (n *Node) removeMember(ctx context.Context, g *leadership, name string) (uint64, error) {
 	end, err := n.beginShrink(ctx, g)
 	if err != nil {
@@ -479,7 +498,7 @@ func (n *Node) removeMember(ctx context.Context, g *leadership, name string) (ui
 	}
 	defer end()
 	v := n.fsm.View()
-	record, revision, known := n.member(v, name)
+	record, revision, known := n.memberRecord(v, name)
 	if !known {
 		return 0, errNoMember(name)
 	}
@@ -489,7 +508,7 @@ func (n *Node) removeMember(ctx context.Context, g *leadership, name string) (ui
 			return 0, err
 		}
 		record.Removed, record.Allowed, record.Demoted = true, false, false
-		if index, err = n.write(ctx, v, record, revision, "node.removed"); err != nil {
+		if index, err = n.writeNodeRecord(ctx, v, record, revision, "node.removed"); err != nil {
 			return 0, err
 		}
 	}
@@ -497,16 +516,18 @@ func (n *Node) removeMember(ctx context.Context, g *leadership, name string) (ui
 	return index, nil
 }
 
-// watchMembers has the transport ask Check again about its streams whenever a node record changed. Those that Check cannot judge, for want
-// of a fresh view, are left to the next poll. It sees, too, when this node was removed.
+// watchMembers makes the transport run Check on its open streams again whenever a node record changes. Streams that
+// Check cannot judge, because the view is not fresh, are left for the next poll. watchMembers also detects that this
+// node was removed.
 func (n *Node) watchMembers() {
 	var seen uint64
 	for tick.Wait(n.ctx, n.timing.Join) {
 		v, removed := n.fsm.View(), n.Removed()
 		if removed != nil {
-			n.leave(removed.Error())
+			n.stopServing(removed.Error())
 		}
-		var revisions uint64 // their sum: a later change may have a revision that is not the highest
+		// The revisions are summed, because a later change does not necessarily have the highest revision.
+		var revisions uint64
 		v.Ascend(fsm.KindNode, "", func(_ fsm.ID, rec fsm.Record) bool {
 			revisions += rec.Revision
 			return true
@@ -515,7 +536,7 @@ func (n *Node) watchMembers() {
 			seen = revisions
 			n.transport.Recheck()
 		}
-		if removed == nil { // else it is sealed again whenever somebody unseals it
+		if removed == nil { // A removed node keeps looping instead, so that it is sealed again whenever it is unsealed.
 			_ = n.fsm.Wait(n.ctx, v.Index()+1)
 		}
 	}

@@ -53,7 +53,7 @@ func TestWipedNodeIsReplaced(t *testing.T) {
 	wantKind(t, err, rpc.KindRefused)
 }
 
-// The first name of the list forms the cluster, but only once, even when it has forgotten everything.
+// The first node in the peer list forms the cluster, but only once, even if it is wiped.
 func TestWipedFirstNodeFormsNothing(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
@@ -106,12 +106,12 @@ func TestFormation(t *testing.T) {
 		{"another list", "a", map[string]statusAnswer{"b": fresh("2"), "c": other}, false, rpc.KindRefused},
 		{"another list, and one has state", "a", map[string]statusAnswer{"b": other, "c": state}, false, ""},
 	} {
-		servers, err := formation(list, tt.name, fresh("own"), tt.peers)
+		servers, err := initialServers(list, tt.name, fresh("own"), tt.peers)
 		if (len(servers) == 3) != tt.forms || len(servers) != 3 && servers != nil || rpc.KindOf(err) != tt.kind {
 			t.Errorf("%s: %v, %v", tt.test, servers, err)
 		}
 	}
-	if servers, err := formation(nil, "a", fresh("1"), nil); servers != nil || err == nil {
+	if servers, err := initialServers(nil, "a", fresh("1"), nil); servers != nil || err == nil {
 		t.Error("a cluster was formed of no expected peers")
 	}
 }
@@ -144,7 +144,7 @@ func TestRemovedNameStaysOutUntilAllowed(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.until("the removed node knows", func() bool { return f.r.rejectedReason.Load() != nil || f.r.Lease() != nil })
-	// Empty or not, it stays out.
+	// The node stays out, even with an empty directory.
 	f.stop()
 	f.wipe()
 	f.start()
@@ -158,7 +158,8 @@ func TestRemovedNameStaysOutUntilAllowed(t *testing.T) {
 	if n := len(c.leader().r.raft.Servers()); n != 2 {
 		t.Fatalf("%d servers, want 2", n)
 	}
-	if _, err := c.leader().r.AllowKey(context.Background(), f.name, membership.Fingerprint(f.r.id.cfg.KeyHash[:])); err != nil {
+	if _, err := c.leader().r.AllowKey(context.Background(), f.name,
+		membership.Fingerprint(f.r.id.cfg.KeyHash[:])); err != nil {
 		t.Fatal(err)
 	}
 	c.settled()
@@ -167,10 +168,11 @@ func TestRemovedNameStaysOutUntilAllowed(t *testing.T) {
 	wantKind(t, err, rpc.KindNotFound)
 }
 
-// A leader that is removed hands leadership over first: its successor writes the record, upon which it serves nothing more.
+// A leader that is being removed first transfers leadership. Its successor writes the removal record, after which the
+// old leader stops serving.
 func TestLeaderIsRemoved(t *testing.T) {
 	c := newCluster(t, names(3)...)
-	var removed atomic.Uint64 // term of the record
+	var removed atomic.Uint64 // the term of the removal record
 	for _, n := range c.nodes {
 		n.mangle = func(l *raft.Log) {
 			if bytes.Contains(l.Data, []byte("node.removed")) {
@@ -245,7 +247,7 @@ func TestCheck(t *testing.T) {
 	if err := leader.data.SetClusterID("00112233445566778899aabbccddeeff"); err != nil {
 		t.Fatal(err)
 	}
-	if err := leader.r.id.Check(good); err != nil { // does not know its cluster yet
+	if err := leader.r.id.Check(good); err != nil { // The peer does not know its cluster ID yet.
 		t.Fatal(err)
 	}
 	other := good
@@ -253,7 +255,7 @@ func TestCheck(t *testing.T) {
 	wantKind(t, leader.r.id.Check(other), rpc.KindRefused)
 	wantKind(t, leader.r.id.Check(peerOf(f, leader.r.nodeID)), rpc.KindRefused)
 
-	// A stale view refuses nobody: the peer may have been allowed meanwhile.
+	// A node with a stale view rejects no peer, because the peer may have been allowed in the meantime.
 	leader.r.lease.fresh.Store(0)
 	never := func() bool { return false }
 	leader.r.id.fresh.Store(&never)
@@ -279,7 +281,7 @@ func TestPlan(t *testing.T) {
 		{"only allowed", membership.Node{Name: "b", Allowed: true}, 0},
 		{"unknown", membership.Node{Name: "z", NodeID: "8"}, 0},
 	} {
-		changes := plan(servers, map[string]membership.Node{tt.record.Name: tt.record})
+		changes := planChanges(servers, map[string]membership.Node{tt.record.Name: tt.record})
 		if len(changes) != tt.want || tt.want == 1 && (changes[0].server.ID != "2" || changes[0].deed != remove) {
 			t.Errorf("%s: %v", tt.name, changes)
 		}
@@ -294,7 +296,8 @@ func TestRemoveLeavesAMajority(t *testing.T) {
 	c.isolate(far.name, true)
 	g := leader.r.leadership.Load()
 	c.until("one member is out of contact", func() bool { return !leader.r.inContact(g, far.r.nodeID) })
-	for _, asker := range []*testNode{leader, near} { // near asks for itself: refused is not done
+	// When near asks to remove itself, a rejection must not be reported as success.
+	for _, asker := range []*testNode{leader, near} {
 		for _, name := range []string{near.name, leader.name} {
 			_, err := asker.r.Remove(context.Background(), name)
 			wantKind(t, err, rpc.KindRefused)
@@ -304,17 +307,17 @@ func TestRemoveLeavesAMajority(t *testing.T) {
 		}
 	}
 
-	// Nor does the leader act on a record from better days.
+	// Nor does the leader act on a removal record that was written while the removal was still safe.
 	v := leader.opened.f.View()
 	n, revision, _ := membership.Find(v, near.name)
 	n.Removed = true
-	if _, err := leader.r.write(context.Background(), v, n, revision, "node.removed"); err != nil {
+	if _, err := leader.r.writeNodeRecord(context.Background(), v, n, revision, "node.removed"); err != nil {
 		t.Fatal(err)
 	}
-	if steps := leader.r.steps(g); len(steps) != 0 {
+	if steps := leader.r.pendingChanges(g); len(steps) != 0 {
 		t.Fatalf("the leader means to do %v", steps)
 	}
-	_, err := leader.r.amend(context.Background(), g, n)
+	_, err := leader.r.pruneRaftConfig(context.Background(), g, n)
 	wantKind(t, err, rpc.KindRefused)
 	if len(leader.r.raft.Voters()) != 3 {
 		t.Fatal("the leader took out a voter that it needs")
@@ -333,7 +336,7 @@ func TestDeadMemberIsRemoved(t *testing.T) {
 	c.isolate(far.name, true)
 	g := leader.r.leadership.Load()
 	c.until("one member is out of contact", func() bool { return !leader.r.inContact(g, far.r.nodeID) })
-	ill.r.quarantine("a test") // its log still counts
+	ill.r.quarantine("a test") // A quarantined node's log still counts towards the quorum.
 	c.until("the leader knows", func() bool {
 		g.mu.Lock()
 		defer g.mu.Unlock()
@@ -356,7 +359,7 @@ func TestOnlyVoterIsNotRemoved(t *testing.T) {
 	}
 }
 
-// A step that was decided before the configuration changed is not taken.
+// A membership change that was planned before the configuration changed is not carried out.
 func TestStaleStepIsRefused(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	for _, n := range c.nodes {
@@ -374,7 +377,7 @@ func TestStaleStepIsRefused(t *testing.T) {
 	for _, n := range c.nodes {
 		n.stop()
 	}
-	c.start() // knows its configuration from a snapshot alone
+	c.start() // The nodes now know their configuration only from a snapshot.
 	leader = c.settled()
 	f := c.follower()
 	base := leader.r.raft.Configured()
@@ -386,12 +389,13 @@ func TestStaleStepIsRefused(t *testing.T) {
 	if now := leader.r.raft.Configured(); base == 0 || now <= base {
 		t.Fatalf("the configuration is at %d, was at %d", now, base)
 	}
-	if err := leader.r.change(context.Background(), g, base, change{server: gone}); err == nil || leader.r.raft.Has(f.r.nodeID) {
+	if err := leader.r.applyChange(context.Background(), g, base, configChange{server: gone}); err == nil ||
+		leader.r.raft.Has(f.r.nodeID) {
 		t.Fatalf("a removed member was promoted: %v", err)
 	}
 }
 
-// A certificate of the cluster's CA is no place in the cluster.
+// A certificate from the cluster's CA does not make its holder a member.
 func TestMembersOnly(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
@@ -412,7 +416,7 @@ func TestMembersOnly(t *testing.T) {
 		methodTerm: empty{}, methodOpened: uint64(1), methodPoll: pollRequest{Bound: 1000}, methodJoin: empty{},
 	} {
 		want := rpc.KindNoMember
-		if method == methodPoll || method == methodJoin { // between nodes only
+		if method == methodPoll || method == methodJoin { // Only nodes may call these methods.
 			want = rpc.KindRefused
 		}
 		_, err := stranger.r.transport.Call(ctx, leader.name, method, rpc.Encode(request))
@@ -428,7 +432,7 @@ func TestMembersOnly(t *testing.T) {
 		t.Error("a stranger has a record")
 	}
 
-	// A member's id under another name is no member either.
+	// A member's ID under a different name is not a member either.
 	peer := peerOf(c.follower(), c.follower().r.nodeID)
 	peer.Name = stranger.name
 	_, err = leader.r.servePoll(ctx, peer, pollRequest{Bound: 1000})

@@ -18,7 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// Replica is one node's part in the cluster. Safe for concurrent use.
+// Node is one node's part in the cluster. It is safe for concurrent use.
 type Node struct {
 	cfg       Config
 	id        *Identity
@@ -33,35 +33,39 @@ type Node struct {
 	raft     *consensus.Node
 	proposer *propose.Proposer
 
-	ctx    context.Context // ends with Close
+	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
 	closed sync.Once
 
-	leadership atomic.Pointer[leadership] // set while this node leads and has applied what was acknowledged before
-	rounds     *rpc.Shared[uint64]        // the leader's read index rounds
-	polls      *rpc.Shared[polled]        // this node's polls of the leader
-	waiters    atomic.Int64               // of Confirm
-	overflow   atomic.Uint64              // counts those that Confirm refused for want of a place
+	// set while this node is the leader and has applied all previously acknowledged entries
+	leadership      atomic.Pointer[leadership]
+	rounds          *rpc.Shared[uint64]     // the leader's read-index rounds
+	polls           *rpc.Shared[pollResult] // this node's polls of the leader
+	waiters         atomic.Int64            // number of Confirm calls in progress
+	refusedConfirms atomic.Uint64           // number of Confirm calls refused because of maxWaiters
 
 	lease            leaseKeeper
-	quarantineReason atomic.Pointer[string]         // why this node is quarantined; latched
-	split            atomic.Bool                    // the digests have no majority
-	rejectedReason   atomic.Pointer[string]         // why the leader does not count this node as a member; nil when it does
-	awaitedVoters    atomic.Pointer[string]         // whom an election waits for, when voters have lost their data; nil or "" when none has
-	joinStatus       atomic.Pointer[string]         // why this node has no place yet; nil when it has one
-	timeline         atomic.Pointer[logtime.Sample] // the voters' median clock; nil before the first poll
-	longBound        longest                        // longest revocation bound that a lease may still have
-	handed           atomic.Int64                   // boot time of the last attempt to hand leadership over
-	resigned         atomic.Bool                    // this node is stopping and leads no more
-	offered          atomic.Pointer[offer]          // the last key that OfferKey had accepted; nil: none since the start
+	quarantineReason atomic.Pointer[string] // why this node is quarantined; never cleared once set
+	split            atomic.Bool            // no majority of the nodes agrees on a state digest
+	// why the leader does not count this node as a member; nil if it does
+	rejectedReason atomic.Pointer[string]
+	// names the nodes that must return before an election can succeed; nil or "" if no voter has lost its data
+	awaitedVoters atomic.Pointer[string]
+	joinStatus    atomic.Pointer[string]         // why this node has not joined yet; nil once it has joined
+	medianClock   atomic.Pointer[logtime.Sample] // the voters' median clock; nil before the first poll
+	longBound     longestBound                   // longest revocation bound that a lease may still have
+	lastHandover  atomic.Int64                   // boot time of the last attempt to transfer leadership
+	resigned      atomic.Bool                    // this node is stopping and will not lead again
+	// the last key that OfferKey got accepted; nil if none since the start
+	offered atomic.Pointer[keyOffer]
 
 	mu   sync.Mutex
 	jobs []job // guarded by mu
 }
 
-// Open starts the node's part in the cluster. It returns as soon as Raft runs; forming or joining
-// goes on in the background.
+// Open starts the node's part in the cluster. It returns as soon as Raft is running. The node forms or joins the
+// cluster in the background.
 func Open(cfg Config) (*Node, error) {
 	if cfg.Identity == nil || cfg.Transport == nil || cfg.Opened == nil {
 		return nil, rpc.Errorf(rpc.KindInvalid, "Identity, Transport and Opened are required")
@@ -91,7 +95,7 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.lease.wanted = make(chan struct{}, 1)
-	n.rounds = rpc.NewShared(n.ctx, 0, n.round)
+	n.rounds = rpc.NewShared(n.ctx, 0, n.readIndexRound)
 	n.polls = rpc.NewShared(n.ctx, n.timing.PollGap, n.poll)
 	n.proposer = propose.New(n.ctx, n.proposerConfig())
 	err := n.takeOver()
@@ -103,19 +107,19 @@ func Open(cfg Config) (*Node, error) {
 		n.cancel()
 		return nil, err
 	}
-	if err := n.settleEpoch(); err != nil {
+	if err := n.initEpoch(); err != nil {
 		n.cancel()
 		return nil, errors.Join(err, n.raft.Close())
 	}
 	fresh := n.fresh
 	n.register()
 	n.id.fresh.Store(&fresh)
-	n.tasks.Go(n.lead)
+	n.tasks.Go(n.leaderLoop)
 	n.tasks.Go(n.proposer.Run)
 	n.tasks.Go(n.keepLease)
 	n.tasks.Go(n.joinLoop)
 	n.tasks.Go(n.watchMembers)
-	go n.raft.Introduce() // apart from tasks: the disk that it writes to may hang
+	go n.raft.Introduce() // This is not one of r.tasks, because it writes to a disk that may hang.
 	return n, nil
 }
 
@@ -131,13 +135,13 @@ func (n *Node) raftConfig() consensus.Config {
 		SnapshotBytes: t.SnapshotBytes, TrailingBytes: t.TrailingBytes,
 		Log: n.cfg.Log, Logger: n.log, RaftLogger: n.cfg.RaftLogger,
 		Quarantined: n.quarantined, Quarantine: n.quarantine, ApplyHook: n.cfg.ApplyHook,
-		Forgot: func(member, why string) { n.tell(Event{Name: EventForgot, Member: member, Reason: why}) },
+		Forgot: func(member, why string) { n.emit(Event{Name: EventForgot, Member: member, Reason: why}) },
 		Trouble: func(err error) {
 			if err == nil {
-				n.tell(Event{Name: EventDiskWell})
+				n.emit(Event{Name: EventDiskWell})
 				return
 			}
-			n.tell(Event{Name: EventDiskTrouble, Reason: err.Error()})
+			n.emit(Event{Name: EventDiskTrouble, Reason: err.Error()})
 		},
 	}
 	for _, p := range own.Peers {
@@ -146,8 +150,8 @@ func (n *Node) raftConfig() consensus.Config {
 	return c
 }
 
-// Close resigns and stops. The transport and the data directory must
-// outlive it.
+// Close gives up leadership and stops the node. The transport and the data directory must stay open until Close
+// returns.
 func (n *Node) Close() error {
 	var err error
 	n.closed.Do(func() {
@@ -160,8 +164,8 @@ func (n *Node) Close() error {
 	return err
 }
 
-// waitView waits until this node shows what was committed up to index: in the catalog, or when the
-// node is sealed in the state machine.
+// waitView waits until everything committed up to index is visible on this node: in the catalog, or in the state
+// machine if the node is sealed.
 func (n *Node) waitView(ctx context.Context, index uint64) error {
 	for {
 		if n.cfg.Opened.Sealed() {
@@ -174,8 +178,8 @@ func (n *Node) waitView(ctx context.Context, index uint64) error {
 	}
 }
 
-// leading returns the leadership while this node leads, otherwise KindNotLeader.
-func (n *Node) leading() (*leadership, error) {
+// currentLeadership returns the leader's state if this node is the leader, and a KindNotLeader error otherwise.
+func (n *Node) currentLeadership() (*leadership, error) {
 	if g := n.leadership.Load(); g != nil {
 		return g, nil
 	}
@@ -191,7 +195,8 @@ func (n *Node) noLeader() *rpc.Error {
 	}
 }
 
-// contextError tells apart that the node is closing from that the caller's time is up.
+// contextError returns the error for a context that has ended: KindClosed if the node is closing, and otherwise the
+// given error, because the caller's time is up.
 func (n *Node) contextError(kind rpc.Kind, format string, args ...any) *rpc.Error {
 	if n.ctx.Err() != nil {
 		return rpc.Errorf(rpc.KindClosed, "the node is stopping")
@@ -199,6 +204,6 @@ func (n *Node) contextError(kind rpc.Kind, format string, args ...any) *rpc.Erro
 	return rpc.Errorf(kind, format, args...)
 }
 
-func errIsContext(err error) bool {
+func isContextError(err error) bool {
 	return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }

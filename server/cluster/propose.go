@@ -12,9 +12,9 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// Propose replicates t and returns what became of it once this node has opened the result. It looks
-// for a leader for Timing.Propose, and from the moment on that an attempt may have been logged for as
-// long again for the outcome. The error is an *rpc.Error, or a *kms.Error for what needs a level that is not taken.
+// Propose replicates t and returns its outcome once the result is visible on this node. It looks for a leader for up to
+// Timing.Propose. Once an attempt may have reached the log, it waits up to Timing.Propose again for the outcome. The
+// error is an *rpc.Error, or a *kms.Error if t needs a format level that the cluster has not taken.
 func (n *Node) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
 	return n.propose(ctx, t, false)
 }
@@ -26,21 +26,23 @@ func (n *Node) propose(ctx context.Context, t *fsm.Txn, inner bool) (fsm.Outcome
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.timing.Propose)
 	defer cancel()
-	if outcome.Status == fsm.Stale { // a node that was just started learns the log's time in a moment; callers decide again at once
+	// Callers retry at once, so give a freshly started node a moment to learn the log time.
+	if outcome.Status == fsm.Stale {
 		transport.Pause(ctx, rpc.RetryGap)
 	}
 	if err := n.waitView(ctx, outcome.Index); err != nil {
 		return outcome, rpc.Errorf(rpc.KindOutcomeUnknown, "the change was decided at index %d, which this node has not reached", outcome.Index)
 	}
-	if outcome.Status == fsm.Repeated && outcome.Refs == nil { // the leader does not send what this node knows by now
+	// The leader does not send the refs, because this node has them by now.
+	if outcome.Status == fsm.Repeated && outcome.Refs == nil {
 		first, _ := n.fsm.View().Txn(t.ID, t.Request)
 		outcome.Refs = first.Refs
 	}
 	return outcome, nil
 }
 
-// refusesProposals says why this node takes no proposals now.
-func (n *Node) refusesProposals() error {
+// checkCanPropose returns the reason why this node accepts no proposals now, or nil.
+func (n *Node) checkCanPropose() error {
 	switch {
 	case n.ctx.Err() != nil:
 		return rpc.Errorf(rpc.KindClosed, "the node is stopping")
@@ -54,7 +56,8 @@ func (n *Node) refusesProposals() error {
 
 func (n *Node) proposerConfig() propose.Config {
 	return propose.Config{
-		Name: n.name, FSM: n.fsm, Boot: n.clock.Boot, Timeout: n.timing.Propose, Refuses: n.refusesProposals, Log: n.enqueue,
+		Name: n.name, FSM: n.fsm, Boot: n.clock.Boot, Timeout: n.timing.Propose, Refuses: n.checkCanPropose,
+		Log: n.enqueue,
 		Split: func() error {
 			if n.split.Load() {
 				return rpc.Errorf(rpc.KindSplit, "%s", splitReason)
@@ -74,16 +77,18 @@ func (n *Node) proposerConfig() propose.Config {
 	}
 }
 
-const enqueueLimit = 500 * time.Millisecond // for Raft to take an entry; it does not while it writes
+// limits the wait for Raft to accept an entry, which it does not do while it writes
+const enqueueTimeout = 500 * time.Millisecond
 
-// enqueue gives an entry to Raft.
+// enqueue submits an entry to Raft.
 func (n *Node) enqueue(entry []byte) raft.ApplyFuture {
-	return n.raft.ApplyLog(raft.Log{Data: entry}, enqueueLimit)
+	return n.raft.ApplyLog(raft.Log{Data: entry}, enqueueTimeout)
 }
 
-// apply logs one command that is no transaction. Only the leader's own duties use it.
+// apply appends a command other than a transaction to the log, and waits for its result. Only the leader's background
+// tasks use it.
 func (n *Node) apply(ctx context.Context, command []byte) (any, error) {
-	if err := n.refusesProposals(); err != nil {
+	if err := n.checkCanPropose(); err != nil {
 		return nil, err
 	}
 	future := n.enqueue(command)

@@ -11,13 +11,13 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// round is one read index round of the leader: note what is committed, then have a majority say that
-// it has seen no later term.
+// readIndexRound runs one read-index round on the leader. It notes the committed index, and then has a majority confirm
+// that they have seen no later term.
 //
-// raft.VerifyLeader is not used: it counts the answer to a heartbeat that was sent before the call,
-// and the answers of non-voters.
-func (n *Node) round(ctx context.Context) (uint64, error) {
-	g, err := n.leading()
+// It does not use raft.VerifyLeader, which counts responses to heartbeats that were sent before the call, and responses
+// from non-voters.
+func (n *Node) readIndexRound(ctx context.Context) (uint64, error) {
+	g, err := n.currentLeadership()
 	if err != nil {
 		return 0, err
 	}
@@ -25,12 +25,12 @@ func (n *Node) round(ctx context.Context) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return index, n.verify(g)
+	return index, n.verifyLeadership(g)
 }
 
-// verify returns nil when a majority of the voters said, after the call, that they have seen no term
-// after g's. Any later leader was then elected after the call, and what it commits comes after too.
-func (n *Node) verify(g *leadership) error {
+// verifyLeadership returns nil if a majority of the voters confirm, after the call began, that they have seen no term
+// later than g's. Any later leader was therefore elected after the call began, and commits its entries after that too.
+func (n *Node) verifyLeadership(g *leadership) error {
 	n.noteOwnClock(g)
 	voters := n.raft.Voters()
 	answers := make(chan bool, len(voters))
@@ -41,7 +41,7 @@ func (n *Node) verify(g *leadership) error {
 			votes++
 			continue
 		}
-		go func() { answers <- n.asksTerm(g, s) }()
+		go func() { answers <- n.confirmTerm(g, s) }()
 	}
 	if !isVoter {
 		return rpc.Errorf(rpc.KindNotLeader, "node %s is no voter", n.name)
@@ -66,8 +66,8 @@ func (n *Node) verify(g *leadership) error {
 	return nil
 }
 
-// asksTerm asks one voter, and keeps the clock that it tells.
-func (n *Node) asksTerm(g *leadership, s raft.Server) bool {
+// confirmTerm reports whether voter s has seen no term later than g's. It also records the voter's clock reading.
+func (n *Node) confirmTerm(g *leadership, s raft.Server) bool {
 	ctx, cancel := context.WithTimeout(g.ctx, n.timing.ElectionTimeout)
 	defer cancel()
 	sent := n.clock.Boot()
@@ -79,21 +79,21 @@ func (n *Node) asksTerm(g *leadership, s raft.Server) bool {
 	return answer.Term <= g.term
 }
 
-// polled is the result of one poll of the leader.
-type polled struct {
+// pollResult is the result of one poll of the leader.
+type pollResult struct {
 	pollAnswer
-	sent  time.Duration // boot time
-	bound time.Duration // reported with it
-	seals uint64        // leaseKeeper.seals at that time
+	sent  time.Duration // boot time at which the poll was sent
+	bound time.Duration // revocation bound reported in the poll
+	seals uint64        // leaseKeeper.seals when the poll was sent
 
-	lowered uint64 // leaseKeeper.lowered at that time
+	lowered uint64 // leaseKeeper.lowered when the poll was sent
 }
 
-// poll asks the leader for a read index and tells it how this node is.
-func (n *Node) poll(ctx context.Context) (polled, error) {
+// poll asks the leader for a read index and reports this node's health.
+func (n *Node) poll(ctx context.Context) (pollResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 	defer cancel()
-	p := polled{sent: n.clock.Boot(), seals: n.lease.seals.Load()}
+	p := pollResult{sent: n.clock.Boot(), seals: n.lease.seals.Load()}
 	q := n.report()
 	q.Sent = int64(p.sent)
 	p.bound = leaseOf(q)
@@ -107,26 +107,28 @@ func (n *Node) poll(ctx context.Context) (polled, error) {
 		err = n.noLeader()
 	}
 	if err != nil {
-		return polled{}, n.heedRefusal(err)
+		return pollResult{}, n.noteRejection(err)
 	}
 	n.rejectedReason.Store(nil)
-	n.timeline.Store(&logtime.Sample{Wall: p.Median, Boot: (p.sent + n.clock.Boot()) / 2})
-	n.heed(q, p.Verdict)
+	n.medianClock.Store(&logtime.Sample{Wall: p.Median, Boot: (p.sent + n.clock.Boot()) / 2})
+	n.applyVerdict(q, p.Verdict)
 	return p, nil
 }
 
-// servePoll answers a member. The report is noted first: a lease that the answer gives is then never
-// longer than what the leader waits for.
+// servePoll handles a member's poll on the leader. It records the member's report before responding, so that the lease
+// from the response never lasts longer than the leader waits for it.
 func (n *Node) servePoll(ctx context.Context, p transport.Peer, q pollRequest) (pollAnswer, error) {
-	g, err := n.leading()
+	g, err := n.currentLeadership()
 	if err != nil {
 		return pollAnswer{}, err
 	}
 	if !n.IsMember(p) {
-		return pollAnswer{}, n.noMember(p)
+		return pollAnswer{}, n.errNotMember(p)
 	}
 	now := n.clock.Boot()
-	if !q.Sealed { // which knows the default only, and takes no longer lease than the bound that it then opens
+	// A sealed node knows only the default bound. Once unsealed, it takes no lease longer than the bound that it then
+	// reads.
+	if !q.Sealed {
 		n.longBound.note(leaseOf(q), now)
 	}
 	g.note(p.NodeID, q, now, n.timing.Contact)
@@ -138,17 +140,17 @@ func (n *Node) servePoll(ctx context.Context, p transport.Peer, q pollRequest) (
 	return pollAnswer{Index: index, Median: n.median(g), Verdict: n.verdict(g, p.NodeID, q), Last: last}, nil
 }
 
-const maxWaiters = 4096 // of Confirm
+const maxWaiters = 4096 // limit on concurrent Confirm calls
 
-// Confirm returns nil once this node has opened everything that was acknowledged anywhere before
-// the call; otherwise, within Timing.Confirm, KindCannotConfirm.
+// Confirm returns nil once this node shows every change that was acknowledged anywhere before the call. If that cannot
+// be confirmed within Timing.Confirm, it returns KindCannotConfirm.
 func (n *Node) Confirm(ctx context.Context) error {
 	if err := n.Sound(); err != nil {
 		return err
 	}
 	if n.waiters.Add(1) > maxWaiters {
 		n.waiters.Add(-1)
-		n.overflow.Add(1)
+		n.refusedConfirms.Add(1)
 		return rpc.Errorf(rpc.KindCannotConfirm, "too many requests wait for a confirmation")
 	}
 	defer n.waiters.Add(-1)
@@ -164,11 +166,12 @@ func (n *Node) Confirm(ctx context.Context) error {
 			}
 			return n.contextError(rpc.KindCannotConfirm, "this node has not caught up with the leader")
 		}
-		if !errIsContext(err) {
+		if !isContextError(err) {
 			last = err
 		}
 		if !transport.Pause(ctx, rpc.RetryGap) {
-			return n.contextError(rpc.KindCannotConfirm, "the leader did not confirm that this node is up to date: %v", last)
+			return n.contextError(rpc.KindCannotConfirm, "the leader did not confirm that this node is up to date: %v",
+				last)
 		}
 	}
 }

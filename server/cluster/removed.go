@@ -11,40 +11,41 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// A node that was removed or replaced serves nothing from the moment on that it knows: it gives its lease up and asks to be
-// sealed. It knows from its own log, as long as the members talk to it; from a member that refuses it; or from the leader, which
-// says so while AwaitAll waits for its lease.
+// removalNotice tells a node that it was removed or replaced. Such a node stops serving as soon as it finds out: it
+// drops its lease and asks to be sealed. It finds out in one of three ways: from its own log, while the members still
+// talk to it; from a member that refuses its connection; or from this notice, which the leader sends while AwaitAll
+// waits for the node's lease.
 
 type removalNotice struct {
-	NodeID string `cbor:"1,keyasint"` // who is meant: its name may have another one by now
+	NodeID string `cbor:"1,keyasint"` // the removed node; its name may belong to another node by now
 }
 
-// partings is what Identity knows of nodes that left.
-type partings struct {
-	told atomic.Bool // EventRemoved, since this node was last seen sealed
+// removalState is the part of Identity that tracks removed nodes.
+type removalState struct {
+	eventEmitted atomic.Bool // EventRemoved was emitted since this node was last seen sealed
 
-	mu  sync.Mutex
-	ids map[string]int // guarded by mu: calls that say farewell, by node id
+	mu             sync.Mutex
+	pendingNotices map[string]int // guarded by mu; number of removal notices being sent, by node id
 }
 
-func (p *partings) add(id string, n int) {
+func (p *removalState) add(id string, n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.ids == nil {
-		p.ids = map[string]int{}
+	if p.pendingNotices == nil {
+		p.pendingNotices = map[string]int{}
 	}
-	if p.ids[id] += n; p.ids[id] == 0 {
-		delete(p.ids, id)
+	if p.pendingNotices[id] += n; p.pendingNotices[id] == 0 {
+		delete(p.pendingNotices, id)
 	}
 }
 
-func (p *partings) has(id string) bool {
+func (p *removalState) has(id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.ids[id] > 0
+	return p.pendingNotices[id] > 0
 }
 
-// Removed says that this node was removed or replaced, as far as it knows by its log; nil otherwise.
+// Removed returns an error if this node's log shows that the node was removed or replaced, and nil otherwise.
 func (n *Node) Removed() error {
 	record, _, known := membership.Find(n.fsm.View(), n.name)
 	if known && (record.Removed && record.NodeID == n.nodeID || record.IsRetired(n.nodeID)) {
@@ -53,20 +54,20 @@ func (n *Node) Removed() error {
 	return nil
 }
 
-// leave ends this node's service.
-func (n *Node) leave(why string) {
+// stopServing drops the lease of this removed node and emits EventRemoved, which gets the node sealed.
+func (n *Node) stopServing(why string) {
 	n.dropLease()
 	if n.cfg.Opened.Sealed() {
-		n.id.left.told.Store(false)
-	} else if n.id.left.told.CompareAndSwap(false, true) {
+		n.id.departing.eventEmitted.Store(false)
+	} else if n.id.departing.eventEmitted.CompareAndSwap(false, true) {
 		n.log.Warn("this node was removed from the cluster and is to be sealed", "because", why)
-		n.tell(Event{Name: EventRemoved, Reason: why})
+		n.emit(Event{Name: EventRemoved, Reason: why})
 	}
 }
 
-// heedRemoval leaves when a member refuses this node as removed. Only a member's word counts: a machine that was removed itself
-// could have the others sealed.
-func (n *Node) heedRemoval(err error) {
+// handleRemovalError stops serving if err says that a member refuses this node as removed. Only a current member is
+// believed. Otherwise a removed machine could get the remaining nodes sealed.
+func (n *Node) handleRemovalError(err error) {
 	var refused *transport.RefusedError
 	if !rpc.WasRemoved(err) || !errors.As(err, &refused) {
 		return
@@ -74,54 +75,58 @@ func (n *Node) heedRemoval(err error) {
 	v := n.fsm.View()
 	for _, s := range n.raft.Servers() {
 		record, _, known := membership.Find(v, string(s.Address))
-		if known && record.NodeID == string(s.ID) && record.NodeID != n.nodeID && !record.Removed && record.HasKey(v, refused.KeyHash[:]) {
-			n.leave("node " + record.Name + " refuses it: " + refused.Message)
+		if known && record.NodeID == string(s.ID) && record.NodeID != n.nodeID && !record.Removed &&
+			record.HasKey(v, refused.KeyHash[:]) {
+			n.stopServing("node " + record.Name + " refuses it: " + refused.Message)
 			return
 		}
 	}
 }
 
-// knows reports whether a peer is a member as this node's state has it, by its key, too.
-func (n *Node) knows(p transport.Peer) bool {
+// isKnownMember reports whether this node's state lists the peer as a member, with the peer's node id and key.
+func (n *Node) isKnownMember(p transport.Peer) bool {
 	v := n.fsm.View()
 	record, _, known := membership.Find(v, p.Name)
 	return known && n.IsMember(p) && !record.Removed && record.NodeID == p.NodeID && record.HasKey(v, p.KeyHash[:])
 }
 
-// Trusted returns nil for a peer that may have secrets of the cluster: it has its place now, with this node id and this key.
+// Trusted returns nil if the peer may receive the cluster's secrets, because it is a current member with this node id
+// and this key.
 func (n *Node) Trusted(p transport.Peer) error {
 	switch {
 	case !n.fresh():
 		return rpc.Errorf(rpc.KindCannotConfirm, "this node has not heard lately who is a member")
-	case !n.knows(p):
-		return n.noMember(p)
+	case !n.isKnownMember(p):
+		return n.errNotMember(p)
 	}
 	return nil
 }
 
 func (n *Node) serveRemovalNotice(_ context.Context, p transport.Peer, q removalNotice) (openedAnswer, error) {
-	if !n.knows(p) {
-		return openedAnswer{}, n.noMember(p)
+	if !n.isKnownMember(p) {
+		return openedAnswer{}, n.errNotMember(p)
 	}
 	if q.NodeID == n.nodeID {
-		n.leave("node " + p.Name + " says so")
+		n.stopServing("node " + p.Name + " says so")
 	}
 	return openedAnswer{NodeID: n.nodeID, Sealed: n.cfg.Opened.Sealed()}, nil
 }
 
-// saysFarewell tells a former member that it is none, until it says that it serves nothing any more; false when ctx ended, or
-// when nobody is there to be told: another incarnation has the name, or a release that does not know the call.
-func (n *Node) saysFarewell(ctx context.Context, h holder) bool {
+// sendRemovalNotice tells a former member that it was removed, and retries until the node confirms that it has stopped
+// serving. It returns false if ctx ends first, if another incarnation has the name, or if the node's release does not
+// support the call.
+func (n *Node) sendRemovalNotice(ctx context.Context, h leaseHolder) bool {
 	if !transport.ValidName(h.name) || h.id == n.nodeID {
 		return false
 	}
-	n.id.left.add(h.id, 1) // for Check not to refuse the connection
+	n.id.departing.add(h.id, 1) // This stops Check from refusing the connection.
 	defer func() {
-		n.id.left.add(h.id, -1)
+		n.id.departing.add(h.id, -1)
 		n.transport.Recheck()
 	}()
 	for {
-		answer, err := rpc.Call[openedAnswer](ctx, n.transport, h.name, methodRemovalNotice, removalNotice{NodeID: h.id})
+		answer, err := rpc.Call[openedAnswer](ctx, n.transport, h.name, methodRemovalNotice,
+			removalNotice{NodeID: h.id})
 		if err == nil || rpc.UnknownMethod(err) {
 			return err == nil && answer.NodeID == h.id
 		}

@@ -8,7 +8,8 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// Secrets go to who has a place now, by name, node id and key, and to nobody while it is not known who that is.
+// Secrets are sent only to current members, identified by name, node ID and key. They are sent to nobody while the
+// membership is unknown.
 func TestTrusted(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
@@ -31,7 +32,7 @@ func TestTrusted(t *testing.T) {
 	c.until("nobody is trusted by who hears nothing", func() bool { return rpc.KindOf(leader.r.Trusted(good)) == rpc.KindCannotConfirm })
 }
 
-// Who comes in while a node's view is stale is judged again once it is fresh.
+// A peer that was admitted on a stale view is checked again once the view is fresh.
 func TestStaleAdmissionIsTakenBack(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()

@@ -13,29 +13,31 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// offer is a key that the members know to be this node's next one.
-type offer struct {
+// keyOffer is a certificate key that the members have recorded as this node's next key.
+type keyOffer struct {
 	key   [32]byte
-	since time.Duration // boot time at which that was committed, at the latest
+	since time.Duration // boot time by which the offer was committed
 }
 
-// OfferKey has the members accept the key of another certificate of this node beside the present one. It returns how long it may
-// take still until no member refuses that key; 0: the node may show it, and says so to Renewed.
+// OfferKey makes the members accept the key of a new certificate for this node, in addition to the current key. It
+// returns how much longer a member might still refuse the new key. If wait is 0, the node may present the new
+// certificate, and must then call Renewed.
 //
-// Only a node that has polled the leader within the contact time refuses keys. So once that time is over, every node that could refuse the new key has the record.
+// A node refuses keys only if it has polled the leader within Timing.Contact. Once that time has passed, every node
+// that could refuse the new key has the record.
 func (n *Node) OfferKey(ctx context.Context, key [32]byte) (wait time.Duration, err error) {
 	o := n.offered.Load()
 	if o == nil || o.key != key || !bytes.Equal(membership.Offered(n.fsm.View(), n.name), key[:]) {
 		if err := n.writeOffer(ctx, key[:]); err != nil {
 			return 0, err
 		}
-		o = &offer{key, n.clock.Boot()}
+		o = &keyOffer{key, n.clock.Boot()}
 		n.offered.Store(o)
 	}
 	return max(0, o.since+n.timing.Contact+drift(n.timing.Contact)-n.clock.Boot()), nil
 }
 
-// Renewed notes that this node shows the certificate whose key it has offered.
+// Renewed records that this node now presents the certificate whose key it offered.
 func (n *Node) Renewed(key [32]byte) { n.id.Renewed(key) }
 
 func (n *Node) writeOffer(ctx context.Context, key []byte) error {
@@ -50,16 +52,16 @@ func (n *Node) writeOffer(ctx context.Context, key []byte) error {
 		switch {
 		case bytes.Equal(membership.Offered(v, n.name), key):
 			return nil
-		case !record.Same(n.id.record()): // the leader notes it soon
+		case !record.Same(n.id.record()): // The leader will soon update this node's record.
 			if !transport.Pause(ctx, rpc.RetryGap) {
 				return rpc.Errorf(rpc.KindCannotConfirm, "the leader has not noted yet how this node is now")
 			}
 			continue
 		}
-		if err := membership.Barred(v, n.name, key); err != nil {
+		if err := membership.CheckKeyNotRemoved(v, n.name, key); err != nil {
 			return err
 		}
-		if err := knowOffers(v); err != nil {
+		if err := checkOffersSupported(v); err != nil {
 			return err
 		}
 		outcome, err := n.propose(ctx, membership.Offer(v, n.name, key, n.LogNow()), true)
@@ -69,8 +71,8 @@ func (n *Node) writeOffer(ctx context.Context, key []byte) error {
 	}
 }
 
-// knowOffers refuses while a member runs release 1, which looks at the present key only.
-func knowOffers(v *fsm.View) error {
+// checkOffersSupported returns an error while any member runs release 1, which accepts only a node's current key.
+func checkOffersSupported(v *fsm.View) error {
 	var names []string
 	for _, n := range level.Behind(v, 2) {
 		names = append(names, n.String())

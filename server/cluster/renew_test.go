@@ -14,8 +14,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// offers gives n a new certificate and waits until it may be shown; it returns the key of the old one.
-func (n *testNode) offers() (old [32]byte) {
+// offerNewKey gives n a new certificate and waits until n may use it. It returns the old certificate's key.
+func (n *testNode) offerNewKey() (old [32]byte) {
 	t := n.c.t
 	t.Helper()
 	old = *n.r.id.key.Load()
@@ -28,9 +28,9 @@ func (n *testNode) offers() (old [32]byte) {
 	return old
 }
 
-// renews has n show another certificate, as a server does.
-func (n *testNode) renews() (old [32]byte) {
-	old = n.offers()
+// renewCertificate makes n switch to a new certificate, as a server does.
+func (n *testNode) renewCertificate() (old [32]byte) {
+	old = n.offerNewKey()
 	cert, err := n.cert.TLS()
 	if err != nil {
 		n.c.t.Fatal(err)
@@ -40,7 +40,8 @@ func (n *testNode) renews() (old [32]byte) {
 	return old
 }
 
-// Nodes that renew their keys at once, while another is away, are a cluster all the time, and in the end their old keys are refused.
+// The cluster keeps working while nodes renew their keys at the same time, even if another node is down. Afterwards
+// their old keys are rejected.
 func TestRenewedKeys(t *testing.T) {
 	for what, away := range map[string]int{"all up": 0, "one away": 1} {
 		t.Run(what, func(t *testing.T) {
@@ -54,7 +55,7 @@ func TestRenewedKeys(t *testing.T) {
 			var old sync.Map
 			var wg sync.WaitGroup
 			for _, n := range running {
-				wg.Go(func() { old.Store(n.name, n.renews()) })
+				wg.Go(func() { old.Store(n.name, n.renewCertificate()) })
 			}
 			wg.Wait()
 			leader.put("meanwhile")
@@ -78,31 +79,33 @@ func TestRenewedKeys(t *testing.T) {
 	}
 }
 
-// A node that stops after its key was accepted comes back with the new certificate alone, also when another leads by then.
+// A node that stops after its new key was accepted can return with only the new certificate, even if the leader has
+// changed.
 func TestStoppedBeforeRenewal(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
 	leader := c.settled()
-	leader.offers()
+	leader.offerNewKey()
 	leader.kill()
 	c.leader(leader.name)
 	leader.start()
 	c.settled()
 }
 
-// Release 1 looks at the present key only, so nothing is offered while a member runs it.
+// Release 1 checks only the current key, so no new key is offered while a member runs that release.
 func TestOfferBesideRelease1(t *testing.T) {
 	state := fsm.New(fsm.Options{})
 	write := func(index uint64, featureLevel uint32) error {
 		v := state.View()
 		_, revision, _ := membership.Find(v, "node2")
 		n := membership.Node{Schema: 1, Name: "node2", NodeID: "2", Version: "1.0", FeatureLevel: featureLevel}
-		data, err := fsm.EncodeBatch(int64(index), []fsm.Txn{*membership.Replace(v, n, revision, "node.changed", v.LogTime())})
+		data, err := fsm.EncodeBatch(int64(index),
+			[]fsm.Txn{*membership.Replace(v, n, revision, "node.changed", v.LogTime())})
 		if err != nil {
 			t.Fatal(err)
 		}
 		state.Apply(&raft.Log{Index: index, Type: raft.LogCommand, Data: data})
-		return knowOffers(state.View())
+		return checkOffersSupported(state.View())
 	}
 	if err := write(1, 1); rpc.KindOf(err) != rpc.KindRefused || !strings.Contains(err.Error(), "node2 runs release 1") {
 		t.Error(err)
@@ -112,12 +115,13 @@ func TestOfferBesideRelease1(t *testing.T) {
 	}
 }
 
-// A member may have polled the leader just before the offer, so nothing is shown before that is over.
+// A member may have polled the leader just before the offer, so the new certificate is not used until the contact time
+// has passed.
 func TestOfferTakesTheContactTime(t *testing.T) {
 	c := newCluster(t, names(1)...)
 	c.start()
 	n := c.settled()
-	n.opened.sealed.Store(true) // which keeps no certificate from being renewed
+	n.opened.sealed.Store(true) // Being sealed does not prevent a renewal.
 	key := [32]byte{1}
 	wait, err := n.r.OfferKey(context.Background(), key)
 	if full := n.timing.Contact; err != nil || wait < full/2 || wait > full+drift(full) {

@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// ripe waits until a member has been in contact for so long that it would have been promoted.
-func (c *testCluster) ripe(n *testNode) {
+// waitPromotable waits until a member has been in contact long enough to be promoted.
+func (c *testCluster) waitPromotable(n *testNode) {
 	c.t.Helper()
 	c.until("it serves, and is stable", func() bool {
 		g := c.leader().r.leadership.Load()
@@ -28,13 +28,13 @@ func (c *testCluster) ripe(n *testNode) {
 	})
 }
 
-// The setting alone says whether a node votes, from the forming of the cluster on.
+// Only the replica setting decides whether a node votes, starting when the cluster forms.
 func TestReplicaServesWithoutAVote(t *testing.T) {
 	c := newCluster(t, names(4)...)
-	n := c.nodes["node1"] // which would form the cluster
+	n := c.nodes["node1"] // This node would otherwise form the cluster.
 	n.replica = true
 	c.start()
-	c.ripe(n)
+	c.waitPromotable(n)
 	if m := memberOf(t, c.leader(), n.name); m.Voter || !m.Replica {
 		t.Fatalf("%+v", m)
 	}
@@ -51,9 +51,10 @@ func TestReplicaServesWithoutAVote(t *testing.T) {
 	}
 }
 
-// Before the level no record says replica, and a member that asks to be one does not hold the level back.
+// Below the required format level, no record marks a node as a replica. A member that is configured as a replica does
+// not block the level.
 func TestReplicasWaitForTheirLevel(t *testing.T) {
-	c, old := between(t)
+	c, old := startMixedCluster(t)
 	late := c.add("node4")
 	late.replica, late.peers = true, old.peers
 	if _, err := c.leader().r.Allow(t.Context(), late.name); err != nil {
@@ -71,11 +72,11 @@ func TestReplicasWaitForTheirLevel(t *testing.T) {
 		_, err := c.leader().r.TakeLevel(t.Context())
 		return err == nil
 	})
-	c.ripe(late)
+	c.waitPromotable(late)
 	c.until("neither votes", func() bool { return len(c.leader().r.raft.Voters()) == 2 })
 }
 
-// A full cluster refuses one more, also when several ask for the last place at once, and takes it when there is room.
+// A full cluster rejects another node, even if several compete for the last slot, and accepts it once there is room.
 func TestClusterHasALimit(t *testing.T) {
 	c := newCluster(t, names(1)...)
 	c.start()
@@ -93,7 +94,8 @@ func TestClusterHasALimit(t *testing.T) {
 		}
 	}
 	var last, late membership.Node
-	applicants := []membership.Node{absent(MaxMembers), absent(MaxMembers + 1), absent(MaxMembers + 2), absent(MaxMembers + 3)}
+	applicants := []membership.Node{absent(MaxMembers), absent(MaxMembers + 1), absent(MaxMembers + 2),
+		absent(MaxMembers + 3)}
 	answers := make([]error, len(applicants))
 	var asking sync.WaitGroup
 	for i, n := range applicants {
@@ -111,7 +113,8 @@ func TestClusterHasALimit(t *testing.T) {
 			t.Errorf("the record of one that was refused: %+v", n)
 		}
 	}
-	// As when it is replaced: one incarnation has left Raft's configuration, and the next has not entered.
+	// Simulate a replacement: the old incarnation has left Raft's configuration, and the new incarnation has not
+	// entered yet.
 	if err := r.raft.RemoveServer(raft.ServerID(last.NodeID), 0, 0).Error(); err != nil {
 		t.Fatal(err)
 	}
@@ -128,13 +131,13 @@ func TestClusterHasALimit(t *testing.T) {
 	if err := r.join(t.Context(), late); err != nil {
 		t.Errorf("after a removal: %v", err)
 	}
-	// Records that were written late take it a little beyond the limit, and no further.
+	// Records that were written late can exceed the limit slightly, but no further.
 	for i := MaxMembers; i < maxServers; i++ {
-		if err := r.enlist(t.Context(), r.leadership.Load(), absent(1000+i)); err != nil {
+		if err := r.addToRaft(t.Context(), r.leadership.Load(), absent(1000+i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	wantKind(t, r.enlist(t.Context(), r.leadership.Load(), absent(2000)), rpc.KindRefused)
+	wantKind(t, r.addToRaft(t.Context(), r.leadership.Load(), absent(2000)), rpc.KindRefused)
 	if _, err := fsm.EncodeTxn(r.levelTxn(r.fsm.View(), fsm.FirstLevel+1)); err != nil {
 		t.Errorf("a full cluster cannot take a level: %v", err)
 	}

@@ -7,34 +7,35 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 )
 
-// job is scheduled work.
+// job is a function that the leader runs periodically.
 type job struct {
 	name string
 	run  func(ctx context.Context) error
 }
 
-// Schedule adds a job. On a leader whose clock agrees with the voters' median, run is called every
-// Timing.Schedule, jobs one after the other. What cannot be undone asks Due before it proposes.
+// Schedule adds a job. A leader whose clock agrees with the voters' median runs all jobs, one after the other, every
+// Timing.Schedule. A job must check Due before it proposes an irreversible change.
 func (n *Node) Schedule(name string, run func(ctx context.Context) error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.jobs = append(n.jobs, job{name, run})
 }
 
-// work runs the jobs when it is time and the rules allow it.
-func (n *Node) work(g *leadership) {
+// runJobs starts the scheduled jobs if they are due and mayRunJobs allows it.
+func (n *Node) runJobs(g *leadership) {
 	now := n.clock.Boot()
 	g.mu.Lock()
-	due := now-g.worked >= n.timing.Schedule
+	due := now-g.lastScheduledRun >= n.timing.Schedule
 	if due {
-		g.worked = now
+		g.lastScheduledRun = now
 	}
 	g.mu.Unlock()
-	if !due || !n.mayWork() || !g.working.CompareAndSwap(false, true) {
+	if !due || !n.mayRunJobs() || !g.working.CompareAndSwap(false, true) {
 		return
 	}
 	n.mu.Lock()
-	jobs := append([]job{{"drop tombstones", func(ctx context.Context) error { return n.dropTombstones(ctx, g) }}}, n.jobs...)
+	jobs := append([]job{{"drop tombstones", func(ctx context.Context) error { return n.dropTombstones(ctx, g) }}},
+		n.jobs...)
 	n.mu.Unlock()
 	n.tasks.Go(func() {
 		defer g.working.Store(false)
@@ -46,9 +47,9 @@ func (n *Node) work(g *leadership) {
 	})
 }
 
-// mayWork reports whether this leader may do scheduled work.
-func (n *Node) mayWork() bool {
-	if n.refusesProposals() != nil || n.split.Load() || n.cfg.Opened.Sealed() {
+// mayRunJobs reports whether this leader may run scheduled jobs.
+func (n *Node) mayRunJobs() bool {
+	if n.checkCanPropose() != nil || n.split.Load() || n.cfg.Opened.Sealed() {
 		return false
 	}
 	if offset, known := n.clockOffset(); !known || offset.Abs() > clockTolerance {
@@ -58,7 +59,8 @@ func (n *Node) mayWork() bool {
 	return true
 }
 
-// dropTombstones drops what was deleted more than seven days of log time ago. It waits while log time is wrong.
+// dropTombstones drops the tombstones that are older than seven days of log time. It does nothing while log time is
+// ahead of the clocks.
 func (n *Node) dropTombstones(ctx context.Context, g *leadership) error {
 	for {
 		count, oldest := n.fsm.View().Tombstones()

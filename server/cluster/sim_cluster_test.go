@@ -19,23 +19,24 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/simnet"
 )
 
-// simCluster is a cluster in simulated time, on real data directories in memory where the machine has such a file system. It
-// keeps account of the writes that were acknowledged.
+// simCluster is a cluster that runs in simulated time. It uses real data directories, on an in-memory file system if
+// the machine has one. It keeps track of the acknowledged writes.
 type simCluster struct {
 	*testCluster
 	network *simnet.Network
-	dying   map[string]chan struct{} // closed when the process that was killed is out of the way
-	ends    map[string]uint64        // last index of the log of a node when it was killed
+	dying   map[string]chan struct{} // closed when a killed process has finished shutting down
+	ends    map[string]uint64        // each node's last log index when it was killed
 	acked   []string                 // ids of the acknowledged writes
 }
 
-// settleTime is how long a healed cluster gets to come to rest, in simulated time.
+// settleTime is how long a healed cluster gets to converge, in simulated time.
 const settleTime = 30 * time.Second
 
-// simulate runs f in simulated time on a cluster of so many nodes, none of which is started.
+// simulate runs f in simulated time on a cluster of size nodes, none of which is started.
 func simulate(t *testing.T, seed uint64, size int, f func(c *simCluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // time stops with this function, and what has stopped may have timers left
+		// Simulated time stops when this function returns, so let the stopped nodes' timers expire first.
+		t.Cleanup(func() { time.Sleep(time.Minute) })
 		dir, err := os.MkdirTemp(memoryDir(), "replica-sim-")
 		if err != nil {
 			t.Fatal(err)
@@ -55,7 +56,7 @@ func simulate(t *testing.T, seed uint64, size int, f func(c *simCluster)) {
 	})
 }
 
-// memoryDir is a directory in memory, or "".
+// memoryDir returns a directory on an in-memory file system, or "".
 func memoryDir() string {
 	if info, err := os.Stat("/dev/shm"); err == nil && info.IsDir() {
 		return "/dev/shm"
@@ -63,7 +64,7 @@ func memoryDir() string {
 	return ""
 }
 
-// run starts nodes, all that are down when there are no names.
+// run starts the named nodes, or all stopped nodes if no names are given.
 func (c *simCluster) run(names ...string) {
 	c.t.Helper()
 	if len(names) == 0 {
@@ -74,13 +75,13 @@ func (c *simCluster) run(names ...string) {
 		if n.r != nil {
 			continue
 		}
-		c.buried(name)
+		c.waitDead(name)
 		c.network.Revive(name)
 		n.start()
 	}
 }
 
-// down lists the nodes that do not run.
+// down lists the nodes that are not running.
 func (c *simCluster) down() (all []string) {
 	for _, p := range c.peers {
 		if c.nodes[p.Name].r == nil {
@@ -90,7 +91,7 @@ func (c *simCluster) down() (all []string) {
 	return all
 }
 
-// running lists the nodes that run.
+// running lists the nodes that are running.
 func (c *simCluster) running() (all []*testNode) {
 	for _, p := range c.peers {
 		if n := c.nodes[p.Name]; n.r != nil {
@@ -100,10 +101,11 @@ func (c *simCluster) running() (all []*testNode) {
 	return all
 }
 
-// kill ends processes at one moment, as SIGKILL does: what a node writes while it closes is not in its directory, and nobody hears of it.
+// kill ends the named processes at the same instant, as SIGKILL does. Anything that a node writes or sends while it
+// shuts down is discarded.
 func (c *simCluster) kill(names ...string) {
 	c.t.Helper()
-	synctest.Wait() // nobody is in the middle of a write
+	synctest.Wait() // Wait until no write is in progress.
 	for _, name := range names {
 		n := c.nodes[name]
 		if n.r == nil {
@@ -125,8 +127,8 @@ func (c *simCluster) kill(names ...string) {
 	}
 }
 
-// buried waits until a killed process is out of the way.
-func (c *simCluster) buried(name string) {
+// waitDead waits until a killed process has finished shutting down.
+func (c *simCluster) waitDead(name string) {
 	if gone := c.dying[name]; gone != nil {
 		<-gone
 		delete(c.dying, name)
@@ -140,7 +142,7 @@ func (c *simCluster) killAll() {
 	}
 	c.kill(all...)
 	for _, name := range all {
-		c.buried(name)
+		c.waitDead(name)
 	}
 }
 
@@ -151,45 +153,46 @@ func (c *simCluster) clone(from, to string) {
 	}
 }
 
-// lose kills a node and replaces its data directory by an empty one.
+// lose kills a node and replaces its data directory with an empty one.
 func (c *simCluster) lose(name string) {
 	c.t.Helper()
 	c.kill(name)
-	c.buried(name)
+	c.waitDead(name)
 	c.nodes[name].wipe()
 }
 
-// image is where the data directory of a node is remembered.
+// image returns the path of the saved copy of a node's data directory.
 func (c *simCluster) image(name string) string { return c.nodes[name].dir + ".old" }
 
-const simTelling = time.Second // until the others have noted how far a node is
+const simReportDelay = time.Second // time for the other nodes to record a node's progress
 
-// remember copies the data directory of a node: of one that runs as a snapshot of its machine would.
-func (c *simCluster) remember(name string) {
+// saveImage copies a node's data directory. If the node is running, the copy is like a snapshot of its machine.
+func (c *simCluster) saveImage(name string) {
 	c.t.Helper()
-	c.buried(name)
+	c.waitDead(name)
 	synctest.Wait()
 	c.clone(c.nodes[name].dir, c.image(name))
 }
 
-// restore kills a node and puts a copy of the remembered files in place of its own.
+// restore kills a node and replaces its files with copies from the saved image.
 func (c *simCluster) restore(name string) {
 	c.t.Helper()
 	c.lose(name)
 	c.clone(c.image(name), c.nodes[name].dir)
 }
 
-// rewind kills a node and sets its disk back: the files are the same ones, with what was in them.
+// rewind kills a node and rolls its disk back to the saved image. The files stay the same files, with their old
+// contents.
 func (c *simCluster) rewind(name string) {
 	c.t.Helper()
 	c.kill(name)
-	c.buried(name)
+	c.waitDead(name)
 	if err := putBack(c.image(name), c.nodes[name].dir); err != nil {
 		c.t.Fatal(err)
 	}
 }
 
-// putBack makes the files in to what those in from are. Files that are there stay the same ones.
+// putBack makes the contents of directory to match those of from. Existing files are overwritten in place.
 func putBack(from, to string) error {
 	err := filepath.WalkDir(to, func(path string, d fs.DirEntry, err error) error {
 		rel, _ := filepath.Rel(to, path)
@@ -221,23 +224,24 @@ func putBack(from, to string) error {
 	})
 }
 
-// snapshot has a running node make a snapshot and shorten its log.
+// snapshot makes a running node take a snapshot and compact its log.
 func (c *simCluster) snapshot(name string) {
 	if n := c.nodes[name]; n.r != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second) // a node whose disk fails never answers
+		// A node with a failing disk never responds.
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		_ = await(ctx, n.r.raft.Snapshot())
 	}
 }
 
-// heal ends every fault of the network.
+// heal clears all network faults.
 func (c *simCluster) heal() {
 	for _, p := range c.peers {
 		c.cut(p.Name, true, true, false)
 	}
 }
 
-// cut cuts what a node hears, says, or both, or heals it.
+// cut cuts or heals a node's incoming links, outgoing links, or both.
 func (c *simCluster) cut(name string, hears, says, lost bool) {
 	for _, p := range c.peers {
 		if p.Name == name {
@@ -252,7 +256,7 @@ func (c *simCluster) cut(name string, hears, says, lost bool) {
 	}
 }
 
-// try proposes a write through a process and notes it when it is acknowledged.
+// try proposes a write through a node and records the write if it is acknowledged.
 func (c *simCluster) try(ctx context.Context, n *testNode, id string) error {
 	out, err := n.r.Propose(ctx, n.txn(id, []byte(id)))
 	if err == nil && out.Status != fsm.Applied && out.Status != fsm.Repeated {
@@ -264,7 +268,7 @@ func (c *simCluster) try(ctx context.Context, n *testNode, id string) error {
 	return err
 }
 
-// write has a write acknowledged, by whichever of the running nodes.
+// write retries a write on the running nodes until it is acknowledged.
 func (c *simCluster) write(id string) {
 	c.t.Helper()
 	attempt := 0
@@ -275,7 +279,7 @@ func (c *simCluster) write(id string) {
 	})
 }
 
-// leaders names the running nodes that are elected.
+// leaders returns the names of the running nodes that are in the leader state.
 func (c *simCluster) leaders() (all []string) {
 	for _, n := range c.running() {
 		if n.r.raft.State() == raft.Leader {
@@ -285,7 +289,7 @@ func (c *simCluster) leaders() (all []string) {
 	return all
 }
 
-// mustNotElect lets d pass, in which nobody may be elected.
+// mustNotElect waits for d and fails the test if any node is elected.
 func (c *simCluster) mustNotElect(d time.Duration, why string) {
 	c.t.Helper()
 	for range d / (10 * time.Millisecond) {
@@ -297,9 +301,9 @@ func (c *simCluster) mustNotElect(d time.Duration, why string) {
 	}
 }
 
-// faultless heals and starts everything and says what is wrong when the time to settle is over: every acknowledged write has to be on
-// every node, all states have to be equal and every node has to have a lease.
-func (c *simCluster) faultless() error {
+// healAndCheck heals the network, starts all nodes, and returns an error if the cluster does not converge within
+// settleTime. Every node must have every acknowledged write, the same state and a lease.
+func (c *simCluster) healAndCheck() error {
 	c.t.Helper()
 	c.heal()
 	c.run()
@@ -317,7 +321,7 @@ func (c *simCluster) faultless() error {
 
 func (c *simCluster) settling() (err error) {
 	for end := time.Now().Add(settleTime); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		if err = c.wrong(); err == nil {
+		if err = c.checkConverged(); err == nil {
 			break
 		}
 	}
@@ -326,8 +330,9 @@ func (c *simCluster) settling() (err error) {
 
 var errLost = errors.New("acknowledged writes are lost")
 
-// wrong says what faultless waits for. What a node lacks is lost once it has a lease: before, it may not know what is committed.
-func (c *simCluster) wrong() error {
+// checkConverged returns an error if the cluster has not converged. A missing write counts as lost only once the node
+// has a lease, because until then the node may not know what is committed.
+func (c *simCluster) checkConverged() error {
 	var unwell error
 	var lost []string
 	views := map[uint64]*fsm.View{}
@@ -354,7 +359,7 @@ func (c *simCluster) wrong() error {
 	return unwell
 }
 
-// missing lists the writes that a node does not show.
+// missing lists the acknowledged writes that are not in the node's state.
 func (n *testNode) missing(acked []string) (all []string) {
 	v := n.opened.f.View()
 	for _, id := range acked {
@@ -365,8 +370,8 @@ func (n *testNode) missing(acked []string) (all []string) {
 	return all
 }
 
-// isVoter reports whether a leader knows this incarnation of a node as a voter, by a configuration that is committed, and everyone else
-// knows it, too: to others it could not be a candidate.
+// isVoter reports whether this incarnation of a node is a voter in a leader's committed configuration and all other
+// nodes know that too. Otherwise they would not accept it as a candidate.
 func (c *simCluster) isVoter(n *testNode) bool {
 	knows := func(m *testNode) bool {
 		return m.r != nil && slices.ContainsFunc(m.r.raft.Voters(), func(s raft.Server) bool { return string(s.ID) == n.r.nodeID })

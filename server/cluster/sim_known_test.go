@@ -7,29 +7,30 @@ import (
 	"time"
 )
 
-// Writes that a bare majority acknowledged outlive that all of it stops and all but one of it forget: what is empty or set back does not
-// outvote the one that remembers.
+// Writes that a bare majority acknowledged survive even if all of those nodes stop and all but one lose their data.
+// Empty or rolled-back nodes do not outvote the node that still has the writes.
 
 func TestEmptyNodesDoNotOutvoteTheOneThatRemembers(t *testing.T) {
-	forgetting(t, func(*simCluster, string) {}, (*simCluster).lose)
+	testDataLoss(t, func(*simCluster, string) {}, (*simCluster).lose)
 }
 
 func TestNodesSetBackWhileTheyRanDoNotOutvoteTheOneThatRemembers(t *testing.T) {
-	forgetting(t, (*simCluster).remember, (*simCluster).rewind)
+	testDataLoss(t, (*simCluster).saveImage, (*simCluster).rewind)
 }
 
 func TestNodesSetBackWhileTheyWereStoppedDoNotOutvoteTheOneThatRemembers(t *testing.T) {
-	forgetting(t, func(c *simCluster, name string) {
+	testDataLoss(t, func(c *simCluster, name string) {
 		c.kill(name)
 		c.write("without " + name)
-		c.remember(name)
+		c.saveImage(name)
 		c.run(name)
 		c.settled()
 	}, (*simCluster).rewind)
 }
 
-// forgetting runs the case for three and five nodes, with the node that remembers coming back first, in the middle and last.
-func forgetting(t *testing.T, before, forget func(c *simCluster, name string)) {
+// testDataLoss runs the scenario with three and five nodes, and with the intact node returning first, in the middle and
+// last.
+func testDataLoss(t *testing.T, before, forget func(c *simCluster, name string)) {
 	t.Parallel()
 	for _, size := range []int{3, 5} {
 		for _, place := range []int{0, size / 2, size - 1} {
@@ -41,7 +42,8 @@ func forgetting(t *testing.T, before, forget func(c *simCluster, name string)) {
 	}
 }
 
-// minorityForgets calls before for the nodes that will forget while all are up, and forget when all have stopped.
+// minorityForgets runs one scenario. For each node that will lose data, it calls before while all nodes are up, and
+// forget after all have stopped.
 func minorityForgets(c *simCluster, place int, before, forget func(c *simCluster, name string)) {
 	all := names(len(c.peers))
 	majority, away := all[:len(all)/2+1], all[len(all)/2+1:]
@@ -66,10 +68,11 @@ func minorityForgets(c *simCluster, place int, before, forget func(c *simCluster
 			time.Sleep(5 * time.Second)
 			continue
 		}
-		// Those that were away did not forget, and are a majority only with the one that remembers.
+		// The nodes that were down lost nothing, but they form a majority only together with the node that has the
+		// writes.
 		c.mustNotElect(5*time.Second, fmt.Sprintf("only %v ran", order[:i+1]))
 	}
-	if err := c.faultless(); err != nil {
+	if err := c.healAndCheck(); err != nil {
 		c.t.Fatal(err)
 	}
 }

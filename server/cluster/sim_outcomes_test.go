@@ -18,8 +18,8 @@ import (
 // electionTime is long enough for many elections, in simulated time.
 const electionTime = 5 * time.Second
 
-// bothSizes runs f on clusters of three and of five nodes. Each node has an image, and all others know that it is outdated. few are as
-// many nodes as may fail, and most are the rest.
+// bothSizes runs f on clusters of three and five nodes. Each node has a saved image that all other nodes know to be
+// outdated. The list few has as many nodes as may fail, and most has the rest.
 func bothSizes(t *testing.T, f func(c *simCluster, few, most []string)) {
 	t.Parallel()
 	for _, size := range []int{3, 5} {
@@ -30,11 +30,11 @@ func bothSizes(t *testing.T, f func(c *simCluster, few, most []string)) {
 				c.run()
 				c.settled()
 				for _, name := range all {
-					c.remember(name)
+					c.saveImage(name)
 				}
 				c.writeEverywhere("after the images")
 				for _, n := range c.running() {
-					c.remembered(n)
+					c.waitRemembered(n)
 				}
 				f(c, all[:size/2], all[size/2:])
 			})
@@ -42,7 +42,7 @@ func bothSizes(t *testing.T, f func(c *simCluster, few, most []string)) {
 	}
 }
 
-// eachLoss is bothSizes for each way in which a disk forgets. forget leaves the nodes stopped.
+// eachLoss runs bothSizes for each way in which a disk can lose data. The forget function leaves the nodes stopped.
 func eachLoss(t *testing.T, f func(c *simCluster, few, most []string, forget func(names []string))) {
 	t.Parallel()
 	for what, how := range map[string]func(*simCluster, string){"empty": (*simCluster).lose, "old copy": (*simCluster).restore, "old image": (*simCluster).rewind} {
@@ -59,7 +59,7 @@ func eachLoss(t *testing.T, f func(c *simCluster, few, most []string, forget fun
 	}
 }
 
-// writeEverywhere has a write acknowledged and waits until all running nodes have it.
+// writeEverywhere makes a write and waits until all running nodes have it.
 func (c *simCluster) writeEverywhere(id string) {
 	c.t.Helper()
 	c.write(id)
@@ -68,27 +68,28 @@ func (c *simCluster) writeEverywhere(id string) {
 	}
 }
 
-// whole starts all nodes and waits until each is a voter with every acknowledged write, without an operator's help.
-func (c *simCluster) whole() {
+// waitAllVoters starts all nodes and waits until each is a voter with every acknowledged write, without an operator's
+// help.
+func (c *simCluster) waitAllVoters() {
 	c.t.Helper()
 	c.run()
-	time.Sleep(simTelling) // a node learns from the others that it forgot
+	time.Sleep(simReportDelay) // A node learns from the others that it has lost data.
 	c.until("everyone votes", func() bool {
 		return !slices.ContainsFunc(c.running(), func(n *testNode) bool { return n.r.raft.Doubt() != consensus.Sure || !c.isVoter(n) })
 	})
 	c.writeEverywhere(fmt.Sprint("whole ", len(c.acked)))
 }
 
-// says waits until a node's status gives a reason that contains text.
-func (c *simCluster) says(name, text string) {
+// waitForReason waits until the reason in a node's status contains text.
+func (c *simCluster) waitForReason(name, text string) {
 	c.t.Helper()
 	c.until(name+" says "+text, func() bool { return strings.Contains(c.nodes[name].r.Status().Reason, text) })
 }
 
-// move puts the files of stopped nodes on other disks.
+// move moves the files of stopped nodes to other disks.
 func (c *simCluster) move(names []string) {
 	for _, name := range names {
-		c.remember(name)
+		c.saveImage(name)
 		c.restore(name)
 	}
 }
@@ -97,7 +98,7 @@ func TestOutcomeMinorityForgot(t *testing.T) {
 	eachLoss(t, func(c *simCluster, few, most []string, forget func([]string)) {
 		forget(few)
 		c.write("without them")
-		c.whole()
+		c.waitAllVoters()
 		c.kill(most[1:]...)
 		c.writeEverywhere("with their votes")
 	})
@@ -112,8 +113,8 @@ func TestOutcomeMinorityForgotAndOneIsAway(t *testing.T) {
 		forget(few)
 		c.run(slices.Concat(behind, few)...)
 		c.mustNotElect(electionTime, away+" was away")
-		c.says(behind[0], "back with their own data: "+away)
-		c.whole()
+		c.waitForReason(behind[0], "back with their own data: "+away)
+		c.waitAllVoters()
 	})
 }
 
@@ -123,12 +124,12 @@ func TestOutcomeMajorityForgot(t *testing.T) {
 		forget(most)
 		c.run()
 		c.mustNotElect(electionTime, "a majority had forgotten")
-		c.says(few[0], "operator recover")
+		c.waitForReason(few[0], "operator recover")
 		c.recoverFrom(few[0])
 	})
 }
 
-// recoverFrom goes on from the directory of one node, as an operator does who has lost the majority.
+// recoverFrom recovers the cluster from one node's directory, as an operator does after losing the majority.
 func (c *simCluster) recoverFrom(name string) {
 	c.t.Helper()
 	c.killAll()
@@ -136,10 +137,11 @@ func (c *simCluster) recoverFrom(name string) {
 	for _, n := range c.others(c.nodes[name]) {
 		c.lose(n.name)
 	}
-	c.whole()
+	c.waitAllVoters()
 }
 
-// Images of a majority cannot know what was written since. They elect, and the nodes that do know keep what they have.
+// If a majority is rolled back to images, those nodes cannot know what was written since. They elect a leader, and the
+// nodes that have the later writes keep them.
 func TestOutcomeMajorityForgotUnnoticed(t *testing.T) {
 	bothSizes(t, func(c *simCluster, few, most []string) {
 		c.killAll()
@@ -162,12 +164,12 @@ func TestOutcomeCopied(t *testing.T) {
 		c.move(few)
 		c.run(slices.Concat(few, most[1:])...)
 		c.mustNotElect(electionTime, most[0]+" was away")
-		c.says(most[1], "Start "+most[0])
-		c.whole()
+		c.waitForReason(most[1], "Start "+most[0])
+		c.waitAllVoters()
 
 		c.killAll()
 		c.move(slices.Concat(few, most))
-		c.whole()
+		c.waitAllVoters()
 	})
 }
 
@@ -183,15 +185,15 @@ func TestOutcomeBehind(t *testing.T) {
 	})
 }
 
-// The disks of replaced nodes come back. They make no majority with nodes that know of the replacement.
+// The disks of replaced nodes come back. They cannot form a majority with nodes that know of the replacement.
 func TestOutcomeReplacedDiskReturns(t *testing.T) {
 	bothSizes(t, func(c *simCluster, few, most []string) {
 		c.kill(few...)
 		for _, name := range few {
-			c.buried(name)
+			c.waitDead(name)
 			c.nodes[name].dir += ".new"
 		}
-		c.whole()
+		c.waitAllVoters()
 		c.kill(most[1:]...)
 		c.write("the new disks have this")
 		c.killAll()
@@ -203,24 +205,24 @@ func TestOutcomeReplacedDiskReturns(t *testing.T) {
 		c.run(most[0])
 		c.write("without the old disks")
 		for _, name := range few {
-			c.says(name, "away and keep it")
+			c.waitForReason(name, "away and keep it")
 			if c.nodes[name].r.Confirm(context.Background()) == nil {
 				c.t.Errorf("the old disk of %s serves", name)
 			}
 			c.lose(name)
 		}
-		c.whole()
+		c.waitAllVoters()
 	})
 }
 
-// A node gets its vote while others are away, and then everyone who knows of that loses the data.
+// A node is promoted while other nodes are down, and then every node that knows of the promotion loses its data.
 func TestOutcomePromotedUnseen(t *testing.T) {
 	bothSizes(t, func(c *simCluster, few, _ []string) {
 		c.killAll()
 		for _, n := range c.nodes {
-			n.timing.Stable = time.Hour // the test promotes
+			n.timing.Stable = time.Hour // The test promotes the node itself.
 		}
-		c.whole()
+		c.waitAllVoters()
 		leader := c.leader()
 		others := slices.DeleteFunc(names(len(c.peers)), func(name string) bool { return name == leader.name })
 		promoted, away, witnesses := c.nodes[others[0]], others[1:1+len(few)], others[1+len(few):]
@@ -241,7 +243,7 @@ func TestOutcomePromotedUnseen(t *testing.T) {
 		}
 		c.run()
 		c.mustNotElect(electionTime, "nobody else knew of the promotion")
-		c.says(away[0], "operator recover")
+		c.waitForReason(away[0], "operator recover")
 		c.recoverFrom(promoted.name)
 	})
 }

@@ -36,10 +36,11 @@ func TestFailedHandOversLeaveTheLeaderWorking(t *testing.T) {
 				if err := leader.r.raft.Barrier(time.Second).Error(); err != nil {
 					c.t.Fatalf("the leader takes no entry: %v", err)
 				}
-				c.kill(away.name) // with the requests that are on their way
+				c.kill(away.name) // This also drops the requests in flight.
 				c.heal()
-				c.whole()
-				if leader = c.settled(); leader == away { // a request that was still dialing may have caused an election
+				c.waitAllVoters()
+				// A request that was still dialing may have caused an election.
+				if leader = c.settled(); leader == away {
 					other := c.others(away)[0]
 					to = raft.Server{ID: raft.ServerID(other.r.nodeID), Address: raft.ServerAddress(other.name)}
 				}
@@ -51,7 +52,8 @@ func TestFailedHandOversLeaveTheLeaderWorking(t *testing.T) {
 	}
 }
 
-// A successor with a slow disk hears heartbeats while it stands for election, and falls behind. Then its vote is needed.
+// A successor with a slow disk receives heartbeats while it stands for election, and falls behind. Its vote is then
+// needed to elect another node.
 func TestFailedSuccessorVotesForAnother(t *testing.T) {
 	t.Parallel()
 	simulate(t, 1, 3, func(c *simCluster) {
@@ -78,7 +80,7 @@ func TestFailedSuccessorVotesForAnother(t *testing.T) {
 		if next := c.leader(); next != other {
 			c.t.Errorf("%s leads without the last write", next.name)
 		}
-		if now := other.r.raft.CurrentTerm(); now > term+2 { // one for the transfer, one for the election
+		if now := other.r.raft.CurrentTerm(); now > term+2 { // one term for the transfer and one for the election
 			c.t.Errorf("it took from term %d to %d", term, now)
 		}
 	})

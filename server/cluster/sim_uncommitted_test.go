@@ -14,8 +14,8 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// A leader that is cut off logs entries that are never committed, and is later brought up to date by a snapshot. When it leads again,
-// a new node does not get those entries.
+// A partitioned leader appends entries that are never committed, and later catches up from a snapshot. When it leads
+// again, a new node must not get those entries.
 func TestUncommittedEntriesEndWithASnapshot(t *testing.T) {
 	t.Parallel()
 	simulate(t, 1, 3, func(c *simCluster) {
@@ -50,8 +50,8 @@ func TestUncommittedEntriesEndWithASnapshot(t *testing.T) {
 		for _, n := range others {
 			c.snapshot(n.name)
 		}
-		c.killAll() // or a request that is still under way replaces the entries
-		c.whole()
+		c.killAll() // Otherwise a request still in flight would overwrite the entries.
+		c.waitAllVoters()
 
 		c.kill(others[0].name)
 		c.until(old.name+" leads again", func() bool {
@@ -59,14 +59,14 @@ func TestUncommittedEntriesEndWithASnapshot(t *testing.T) {
 			return old.r.Status().Leader
 		})
 		c.lose(others[0].name)
-		c.whole()
+		c.waitAllVoters()
 		if n := applied.Load(); n > 0 {
 			c.t.Errorf("%d entries were applied that were never committed", n)
 		}
 	})
 }
 
-// A follower whose uncommitted entries reach to the end of the leader's snapshot, or past it, goes on from that snapshot.
+// A follower whose uncommitted entries extend to or past the end of the leader's snapshot continues from that snapshot.
 func TestUncommittedEntriesPastASnapshot(t *testing.T) {
 	t.Parallel()
 	for _, past := range []uint64{0, 50} {
@@ -94,12 +94,13 @@ func TestUncommittedEntriesPastASnapshot(t *testing.T) {
 				c.snapshot(n.name)
 			}
 			c.killAll()
-			c.whole()
+			c.waitAllVoters()
 		})
 	}
 }
 
-// A follower that has taken entries whose answers were lost, and has cut them from its log, goes on with the same leader.
+// A follower accepts entries, but its responses are lost, and it then compacts those entries. It must still continue
+// with the same leader.
 func TestAnswersLostBeforeASnapshot(t *testing.T) {
 	t.Parallel()
 	simulate(t, 1, 3, func(c *simCluster) {
@@ -111,7 +112,8 @@ func TestAnswersLostBeforeASnapshot(t *testing.T) {
 		ahead, term := c.others(leader)[0], leader.r.raft.CurrentTerm()
 		c.snapshot(leader.name)
 
-		// Its answers take so long that full requests are under way, each with the news that it is committed.
+		// Delay the follower's responses so much that full requests are in flight, each announcing its entries as
+		// committed.
 		c.network.Set(ahead.name, leader.name, simnet.Link{Delay: 100 * time.Millisecond})
 		begin := leader.r.raft.LastIndex()
 		for range 1000 {
@@ -119,7 +121,8 @@ func TestAnswersLostBeforeASnapshot(t *testing.T) {
 		}
 		c.until("it is catching up", func() bool { return ahead.r.raft.AppliedIndex() > begin+300 })
 		c.network.Set(ahead.name, leader.name, simnet.Link{Delay: time.Hour})
-		transport.Pause(context.Background(), 150*time.Millisecond) // of simulated time, for the answers that had left
+		// Wait in simulated time for the responses that were already sent.
+		transport.Pause(context.Background(), 150*time.Millisecond)
 		c.cut(ahead.name, true, true, true)
 		c.network.Reset(ahead.name)
 		c.snapshot(ahead.name)

@@ -10,30 +10,31 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// Stats is what this node counts and what waits on it, for metrics.
+// Stats holds this node's counters and queue depths, for metrics.
 type Stats struct {
-	State         string // Raft's: Follower, Candidate, Leader or Shutdown
+	State         string // Raft state: Follower, Candidate, Leader or Shutdown
 	Term          uint64
-	LeaderChanges uint64        // of the leader known here, since the start
-	LastContact   time.Duration // since a follower heard of the leader; 0 on a leader, negative before the first time
-	LastLog       uint64        // indexes
-	Commit        uint64
-	Applied       uint64
-	LastSnapshot  uint64
-	FSMPending    int // batches that wait for the state machine
+	LeaderChanges uint64 // leader changes that this node has seen since it started
+	// time since a follower last heard from the leader; 0 on a leader, negative before the first contact
+	LastContact  time.Duration
+	LastLog      uint64 // This field and the next three are log indexes.
+	Commit       uint64
+	Applied      uint64
+	LastSnapshot uint64
+	FSMPending   int // batches waiting for the state machine
 
 	Members, Voters                int
-	Healthy, HealthyVoters, Sealed int // members that are, as the leader knows; -1 on others
+	Healthy, HealthyVoters, Sealed int // number of members in each state, as the leader sees them; -1 on other nodes
 
 	Queues []propose.Queue
 	Log    storage.LogStats
 }
 
-// Stats says what this node counts. It answers at once, from memory.
+// Stats returns this node's counters. It reads only from memory and does not block.
 func (n *Node) Stats() Stats {
 	raw := n.raft.Stats()
 	number := func(name string) uint64 {
-		n, _ := strconv.ParseUint(raw[name], 10, 64) // Raft writes what it says as text
+		n, _ := strconv.ParseUint(raw[name], 10, 64) // Raft reports its statistics as strings.
 		return n
 	}
 	s := Stats{
@@ -42,7 +43,8 @@ func (n *Node) Stats() Stats {
 		LastSnapshot: number("last_snapshot_index"), FSMPending: int(number("fsm_pending")),
 		Healthy: -1, HealthyVoters: -1, Sealed: -1, Log: n.raft.LogStats(),
 		Queues: append(n.proposer.Queues(), propose.Queue{
-			Name: "confirmations", Depth: int(min(n.waiters.Load(), maxWaiters)), Limit: maxWaiters, Refused: n.overflow.Load(),
+			Name: "confirmations", Depth: int(min(n.waiters.Load(), maxWaiters)), Limit: maxWaiters,
+			Refused: n.refusedConfirms.Load(),
 		}),
 	}
 	if at := n.raft.LastContact(); s.State == raft.Leader.String() {
@@ -54,8 +56,8 @@ func (n *Node) Stats() Stats {
 	return s
 }
 
-// Reach says how far back this node's log and snapshots go, in log time.
-func (n *Node) Reach() (log, snapshots int64, err error) { return n.raft.Reach() }
+// OldestTimes returns how far back this node's log and snapshots go, in log time.
+func (n *Node) OldestTimes() (log, snapshots int64, err error) { return n.raft.Reach() }
 
 func (n *Node) countMembers(s *Stats) {
 	g := n.leadership.Load()

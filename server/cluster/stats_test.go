@@ -9,8 +9,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// Every node tells its own numbers, the leader those of the members too; a lost leader is a change that every node sees, and what a
-// full queue refuses is counted.
+// Every node reports its own statistics, and the leader also reports those of the members. Every node counts a lost
+// leader as a leader change, and refusals by a full queue are counted.
 func TestStats(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
@@ -39,7 +39,7 @@ func TestStats(t *testing.T) {
 	}
 }
 
-// queued says what waits on n in the place called name.
+// queued returns the statistics of n's queue with the given name.
 func (n *testNode) queued(name string) propose.Queue {
 	for _, q := range n.r.Stats().Queues {
 		if q.Name == name {
@@ -64,7 +64,7 @@ func TestQueuesAreCounted(t *testing.T) {
 	n.r.waiters.Add(-maxWaiters)
 }
 
-// A node that has heard of no leader since its start does not know how old its view is.
+// A node that has not heard from a leader since it started does not know how old its view is.
 func TestLagIsUnknownAtFirst(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start("node1")

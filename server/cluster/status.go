@@ -6,34 +6,35 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
 )
 
-// Status is what this node says of itself.
+// Status describes the state of this node.
 type Status struct {
-	Member     bool   // has a place in the cluster
-	Leader     bool   // leads and has everything applied that was acknowledged before
-	LeaderName string // "" when none is known
+	Member     bool   // the node is a member of the cluster
+	Leader     bool   // the node is the leader and has applied all previously acknowledged entries
+	LeaderName string // "" if no leader is known
 	Term       uint64
 	Applied    uint64        // index of the last command applied
-	Opened     uint64        // index opened
-	Lease      time.Duration // how long the freshness lease holds if nothing more is heard; 0: there is none
-	Lag        time.Duration // age of this node's view, as last confirmed; -1 s before the first time
-	CanWrite   bool          // a proposal made now has a leader to go to
-	Reason     string        // why this node cannot write or is unwell, for an operator; "" when all is well
-	Advice     string        // what an operator has to do about it, or know; "" when it passes by itself
+	Opened     uint64        // index of the last command that the catalog has loaded
+	Lease      time.Duration // time left on the freshness lease unless it is renewed; 0 if there is no lease
+	Lag        time.Duration // time since this node's view was last confirmed; -1 s before the first confirmation
+	CanWrite   bool          // the node can send a proposal to a leader now
+	Reason     string        // why this node cannot write or is unhealthy, for operators; "" if all is well
+	Advice     string        // advice for the operator; "" if the problem will resolve itself
 
-	Quarantined string // why, or ""
-	DiskTrouble string // why, or ""
-	Split       bool   // the nodes' states differ and none has a majority
+	Quarantined string // why the node is quarantined, or ""
+	DiskTrouble string // why the log cannot be written, or ""
+	Split       bool   // the nodes' states differ, and no state has a majority
 
-	ClockOK     bool          // known to be within 10 s of the voters' median
-	ClockOffset time.Duration // against that median; 0 when not known
+	ClockOK     bool          // the clock is known to be within 10 s of the voters' median
+	ClockOffset time.Duration // offset from the voters' median; 0 if unknown
 }
 
-// CatchingUp reports whether there is a leader, perhaps this node, whose log this node has not caught up with since its start.
+// CatchingUp reports whether there is a leader (possibly this node), and this node has not yet caught up with the
+// leader's log since starting.
 func (n *Node) CatchingUp() bool {
 	return n.lease.fresh.Load() == 0 && n.raft.LeaderName() != "" && n.Sound() == nil
 }
 
-// Status says how this node is.
+// Status returns the current state of this node.
 func (n *Node) Status() Status {
 	s := Status{
 		Leader: n.leadership.Load() != nil, LeaderName: n.raft.LeaderName(), Term: n.raft.CurrentTerm(),
@@ -46,19 +47,21 @@ func (n *Node) Status() Status {
 	if sent := n.lease.fresh.Load(); sent != 0 {
 		s.Lag = n.clock.Boot() - time.Duration(sent)
 	}
-	if s.DiskTrouble != "" { // it reaches nobody, whatever Raft's hung thread believes
+	// The node cannot reach anybody, even if Raft's blocked goroutine still considers it the leader.
+	if s.DiskTrouble != "" {
 		s.Leader = false
 	}
 	if s.LeaderName == n.name && !s.Leader {
 		s.LeaderName = ""
 	}
 	s.Advice = n.advice(s)
-	s.Reason = n.unwell(s)
+	s.Reason = n.statusReason(s)
 	s.CanWrite = s.Member && s.LeaderName != "" && s.Quarantined == "" && s.DiskTrouble == "" && !s.Split
 	return s
 }
 
-// advice is what does not pass by itself: a place that was lost, data that others lack or that is lacking here.
+// advice describes a problem that will not resolve itself: lost membership, or data that is missing on this node or on
+// others. It returns "" if there is no such problem.
 func (n *Node) advice(s Status) string {
 	lacking, outcast := n.awaitedVoters.Load(), n.rejectedReason.Load()
 	switch {
@@ -66,7 +69,8 @@ func (n *Node) advice(s Status) string {
 		return s.Quarantined
 	case s.Split:
 		return splitReason
-	case outcast != nil && n.raft.Doubt() != consensus.Sure: // those that refuse it are not away, and its list of voters may be old
+	case outcast != nil && n.raft.Doubt() != consensus.Sure:
+		// The nodes that refuse this node are up, and its list of voters may be outdated.
 		return *outcast
 	case s.LeaderName == "" && lacking != nil && *lacking != "":
 		return *lacking
@@ -78,8 +82,8 @@ func (n *Node) advice(s Status) string {
 	return ""
 }
 
-// unwell picks the gravest thing to say.
-func (n *Node) unwell(s Status) string {
+// statusReason returns the most serious problem to report, or "".
+func (n *Node) statusReason(s Status) string {
 	switch {
 	case s.DiskTrouble != "" && s.Quarantined == "" && !s.Split:
 		return s.DiskTrouble
@@ -87,9 +91,9 @@ func (n *Node) unwell(s Status) string {
 		return s.Advice
 	case !s.Member:
 		if why := n.joinStatus.Load(); why != nil {
-			return "this node has no place in a cluster yet: " + *why
+			return "this node has not joined a cluster yet: " + *why
 		}
-		return "this node has no place in a cluster yet"
+		return "this node has not joined a cluster yet"
 	case s.LeaderName == "":
 		return "no leader is known"
 	case s.ClockOffset.Abs() > clockTolerance:
@@ -98,7 +102,7 @@ func (n *Node) unwell(s Status) string {
 	return ""
 }
 
-// diskTrouble says why the log cannot be written, or "".
+// diskTrouble returns the reason why the log cannot be written, or "".
 func (n *Node) diskTrouble() string {
 	if err := n.raft.Trouble(); err != nil {
 		return err.Error()

@@ -9,10 +9,10 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// Calls with which operators move votes and leadership. Leaders of the first release do not know them.
+// These RPC methods let operators change votes and leadership. Leaders of the first release do not support them.
 const (
-	methodVote = "replica.vote" // member to leader: give or take a vote
-	methodLead = "replica.lead" // member to leader: have another lead
+	methodVote = "replica.vote" // member to leader: promote or demote a node
+	methodLead = "replica.lead" // member to leader: transfer leadership
 )
 
 type voteRequest struct {
@@ -21,17 +21,18 @@ type voteRequest struct {
 }
 
 type leadRequest struct {
-	Name string `cbor:"1,keyasint"` // the node that is to lead; "" for the fittest one
-	From string `cbor:"2,keyasint"` // who led when it was asked for
+	Name string `cbor:"1,keyasint"` // the node that should lead; "" for the most suitable node
+	From string `cbor:"2,keyasint"` // the leader at the time of the request
 }
 
-// SetVote gives the member called name a vote, which it has as soon as it has caught up, or takes it until it is given again.
+// SetVote promotes or demotes the named member. A promoted member gets its vote as soon as it has caught up. A demoted
+// member has no vote until it is promoted again.
 func (n *Node) SetVote(ctx context.Context, name string, vote bool) (index uint64, err error) {
 	return changeAtLeader(ctx, n, methodVote, voteRequest{name, vote}, n.serveVote)
 }
 
 func (n *Node) serveVote(ctx context.Context, q voteRequest) (uint64, error) {
-	g, err := n.leading()
+	g, err := n.currentLeadership()
 	if err != nil {
 		return 0, err
 	}
@@ -41,8 +42,8 @@ func (n *Node) serveVote(ctx context.Context, q voteRequest) (uint64, error) {
 	}
 	defer end()
 	v := n.fsm.View()
-	record, revision, _ := n.member(v, q.Name)
-	_, ok := n.server(q.Name)
+	record, revision, _ := n.memberRecord(v, q.Name)
+	_, ok := n.raftServer(q.Name)
 	if !ok || record.Removed {
 		return 0, errNoMember(q.Name)
 	}
@@ -59,7 +60,7 @@ func (n *Node) serveVote(ctx context.Context, q voteRequest) (uint64, error) {
 	index := v.Index()
 	if record.Demoted == q.Vote {
 		record.Demoted = !q.Vote
-		if index, err = n.write(ctx, v, record, revision, event); err != nil {
+		if index, err = n.writeNodeRecord(ctx, v, record, revision, event); err != nil {
 			return 0, err
 		}
 	}
@@ -67,22 +68,25 @@ func (n *Node) serveVote(ctx context.Context, q voteRequest) (uint64, error) {
 	return index, nil
 }
 
-// Lead has the member called name lead, or with "" the fittest other one, and returns who leads then.
+// TransferLeadership makes the named member the leader, or the most suitable other member if name is "". It returns the
+// name of the new leader.
 func (n *Node) TransferLeadership(ctx context.Context, name string) (leader string, err error) {
 	return changeAtLeader(ctx, n, methodLead, leadRequest{name, n.raft.LeaderName()}, n.serveLead)
 }
 
 func (n *Node) serveLead(ctx context.Context, q leadRequest) (string, error) {
-	g, err := n.leading()
+	g, err := n.currentLeadership()
 	if err != nil {
 		return "", err
 	}
-	if q.Name == n.name || q.Name == "" && q.From != "" && q.From != n.name { // as asked for, by an attempt whose answer was lost
+	// The transfer already happened, in an attempt whose response was lost.
+	if q.Name == n.name || q.Name == "" && q.From != "" && q.From != n.name {
 		return n.name, nil
 	}
-	to, err := n.fitSuccessor(g, q.Name)
-	for err != nil && n.clock.Boot()-g.since <= n.timing.Contact && g.ctx.Err() == nil && transport.Pause(ctx, rpc.RetryGap) {
-		to, err = n.fitSuccessor(g, q.Name) // not everybody had the time to be heard of in this leadership
+	to, err := n.chooseSuccessor(g, q.Name)
+	for err != nil && n.clock.Boot()-g.since <= n.timing.Contact && g.ctx.Err() == nil &&
+		transport.Pause(ctx, rpc.RetryGap) {
+		to, err = n.chooseSuccessor(g, q.Name) // Some members may not have had time to contact this new leader.
 	}
 	if err != nil {
 		return "", err
@@ -94,27 +98,28 @@ func (n *Node) serveLead(ctx context.Context, q leadRequest) (string, error) {
 	return string(to.Address), nil
 }
 
-// fitSuccessor returns who can lead next: the member called name, or with "" the fittest other one.
-func (n *Node) fitSuccessor(g *leadership, name string) (raft.Server, error) {
+// chooseSuccessor returns the next leader: the named member, or the most suitable other member if name is "". It
+// returns an error if that member cannot lead.
+func (n *Node) chooseSuccessor(g *leadership, name string) (raft.Server, error) {
 	if name == "" {
 		s, ok := n.successor(g, n.clock.Boot())
-		if !ok || n.unfitToLead(g, s) != "" {
+		if !ok || n.cannotLeadReason(g, s) != "" {
 			return s, rpc.Errorf(rpc.KindRefused, "no other node is fit to lead now")
 		}
 		return s, nil
 	}
-	s, ok := n.server(name)
+	s, ok := n.raftServer(name)
 	if !ok {
 		return s, errNoMember(name)
 	}
-	if why := n.unfitToLead(g, s); why != "" {
+	if why := n.cannotLeadReason(g, s); why != "" {
 		return s, rpc.Errorf(rpc.KindRefused, "node %s cannot lead: %s", name, why)
 	}
 	return s, nil
 }
 
-// unfitToLead says why a member should not lead, or "".
-func (n *Node) unfitToLead(g *leadership, s raft.Server) string {
+// cannotLeadReason returns the reason why a member should not lead, or "".
+func (n *Node) cannotLeadReason(g *leadership, s raft.Server) string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	c := g.members[string(s.ID)]
@@ -131,8 +136,9 @@ func (n *Node) unfitToLead(g *leadership, s raft.Server) string {
 	return ""
 }
 
-// yield hands leadership over, for the next leader to do what this one was asked for and cannot do to itself.
-func (n *Node) yield(ctx context.Context, why string) error {
+// yieldLeadership transfers leadership and returns KindNotLeader, so that the next leader handles a request that this
+// leader cannot apply to itself.
+func (n *Node) yieldLeadership(ctx context.Context, why string) error {
 	select {
 	case <-n.handOver(why):
 	case <-ctx.Done():
@@ -140,8 +146,8 @@ func (n *Node) yield(ctx context.Context, why string) error {
 	return rpc.Errorf(rpc.KindNotLeader, "node %s hands leadership over first", n.name)
 }
 
-// server returns the place that the node called name has in Raft's configuration.
-func (n *Node) server(name string) (raft.Server, bool) {
+// raftServer returns the named node's entry in Raft's configuration.
+func (n *Node) raftServer(name string) (raft.Server, bool) {
 	for _, s := range n.raft.Servers() {
 		if string(s.Address) == name {
 			return s, true

@@ -7,13 +7,14 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// A demoted member follows without a vote until it is promoted, whoever leads, and also when it comes back without its data.
+// A demoted member stays without a vote until it is promoted, even if the leader changes or the member returns without
+// its data.
 func TestVotesAreTakenAndGiven(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
 	old := c.settled()
 	ctx := context.Background()
-	if _, err := c.follower().r.SetVote(ctx, old.name, false); err != nil { // the leader itself
+	if _, err := c.follower().r.SetVote(ctx, old.name, false); err != nil { // Demote the leader itself.
 		t.Fatal(err)
 	}
 	next := c.leader(old.name)
@@ -48,7 +49,7 @@ func TestVotesAreTakenAndGiven(t *testing.T) {
 	next.put("y")
 }
 
-// A vote that the majority needs is not taken, nor the last one.
+// A voter cannot be demoted if the majority needs its vote, or if it is the last voter.
 func TestNeededVotesStay(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()
@@ -69,7 +70,8 @@ func TestNeededVotesStay(t *testing.T) {
 	leader.put("x")
 }
 
-// An order that gets no answer from the leader is not this node's fault, and may have been carried out.
+// If the leader does not respond to an operator's request, the error does not blame this node, and says that the
+// request may have been carried out.
 func TestOrdersWithoutAnAnswer(t *testing.T) {
 	for name, order := range map[string]func(context.Context, *Node) error{
 		"vote":  func(ctx context.Context, r *Node) error { _, err := r.SetVote(ctx, r.name, true); return err },
@@ -88,7 +90,8 @@ func TestOrdersWithoutAnAnswer(t *testing.T) {
 	}
 }
 
-// Leadership goes to who is named, or to another node, and not to one that could not lead.
+// Leadership moves to the named node, or to some other node if none is named. It never moves to a node that could not
+// lead.
 func TestLeadershipIsTransferred(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	c.start()

@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// AwaitAll returns once every member has opened index, is sealed, or is past its last possible lease.
-// When ctx ends first it returns the names of the members still awaited, and no error.
+// AwaitAll blocks until every member has loaded index into its catalog, is sealed, or is past its last possible lease.
+// If ctx ends first, it returns the names of the members still awaited, and no error.
 func (n *Node) AwaitAll(ctx context.Context, index uint64) (awaiting []string, err error) {
 	awaiting, err = atLeader(ctx, n, methodAwait, index, n.awaitAll)
 	switch {
@@ -23,27 +23,27 @@ func (n *Node) AwaitAll(ctx context.Context, index uint64) (awaiting []string, e
 	case n.ctx.Err() != nil:
 		return nil, rpc.Errorf(rpc.KindClosed, "the node is stopping")
 	case ctx.Err() != nil, rpc.KindOf(err) == rpc.KindNoMember:
-		return n.everyone(index), nil // no leader said who: nobody but this node is known to be done
+		return n.allAwaited(index), nil // No leader responded, so only this node can be known to be done.
 	}
 	return nil, err
 }
 
-// everyone lists who would be awaited if nothing were known of the others.
-func (n *Node) everyone(index uint64) (names []string) {
+// allAwaited returns the names to report as awaited when nothing is known about the other members.
+func (n *Node) allAwaited(index uint64) (names []string) {
 	for _, s := range n.raft.Servers() {
 		if string(s.ID) != n.nodeID || !n.cfg.Opened.Sealed() && n.cfg.Opened.OpenedIndex() < index {
 			names = append(names, string(s.Address))
 		}
 	}
-	return sorted(names)
+	return sortedUnique(names)
 }
 
-func sorted(names []string) []string {
+func sortedUnique(names []string) []string {
 	slices.Sort(names)
 	return slices.Compact(names)
 }
 
-// serveAwait answers a follower a little before its deadline, so that the names still reach it.
+// serveAwait responds to a follower shortly before the follower's deadline, so that the names arrive in time.
 func (n *Node) serveAwait(ctx context.Context, index uint64) ([]string, error) {
 	if deadline, ok := ctx.Deadline(); ok {
 		left := time.Until(deadline)
@@ -54,22 +54,24 @@ func (n *Node) serveAwait(ctx context.Context, index uint64) ([]string, error) {
 	return n.awaitAll(ctx, index)
 }
 
-// holder is an incarnation that may still serve what it opened before.
-type holder struct {
+// leaseHolder is a current or former member that may still hold a lease and serve from an old view.
+type leaseHolder struct {
 	id, name string
 	until    time.Duration // boot time at which its last possible lease is over
-	gone     bool          // removed or replaced: it is told, and opens nothing more
+	// The node was removed or replaced. It gets a removal notice, and will load no further changes.
+	gone bool
 }
 
-// awaitAll is AwaitAll on the leader. Whatever leads later: a poll that is received after this call
-// began is answered with an index that is not below, so only leases given before it count.
+// awaitAll carries out AwaitAll on the leader. Only leases granted before this call matter. Any poll received after the
+// call began gets a read index of at least index, whichever node is the leader by then.
 func (n *Node) awaitAll(ctx context.Context, index uint64) ([]string, error) {
-	g, err := n.leading()
+	g, err := n.currentLeadership()
 	if err != nil {
 		return nil, err
 	}
-	if err := n.waitView(ctx, index); err != nil { // the bounds, too, come from what this node has opened
-		return n.everyone(index), nil
+	// The lease bounds also come from this node's catalog, so it must be current.
+	if err := n.waitView(ctx, index); err != nil {
+		return n.allAwaited(index), nil
 	}
 	if !n.stillLeads(g) {
 		return nil, rpc.Errorf(rpc.KindNotLeader, "node %s no longer leads", n.name)
@@ -79,9 +81,9 @@ func (n *Node) awaitAll(ctx context.Context, index uint64) ([]string, error) {
 		mu       sync.Mutex
 		awaiting []string // guarded by mu
 	)
-	for _, h := range n.holders(g) {
+	for _, h := range n.leaseHolders(g) {
 		wg.Go(func() {
-			if !n.outwait(ctx, h, index) {
+			if !n.awaitHolder(ctx, h, index) {
 				mu.Lock()
 				awaiting = append(awaiting, h.name)
 				mu.Unlock()
@@ -92,12 +94,12 @@ func (n *Node) awaitAll(ctx context.Context, index uint64) ([]string, error) {
 	if n.ctx.Err() != nil {
 		return nil, rpc.Errorf(rpc.KindClosed, "the node is stopping")
 	}
-	return sorted(awaiting), nil
+	return sortedUnique(awaiting), nil
 }
 
-// holders lists the members, and the incarnations that were members within the longest lease.
-// Of a member that this leader has not heard of, it assumes a full lease from its own start.
-func (n *Node) holders(g *leadership) (all []holder) {
+// leaseHolders lists the members, and the former members that left within the longest lease. If this leader has not
+// heard from a node, it assumes a full lease from the start of its own leadership.
+func (n *Node) leaseHolders(g *leadership) (all []leaseHolder) {
 	bound := max(n.cfg.Longest(), n.longBound.note(n.ownBound(), n.clock.Boot()))
 	full := bound + drift(bound)
 	seen := map[string]bool{}
@@ -108,8 +110,9 @@ func (n *Node) holders(g *leadership) (all []holder) {
 			return
 		}
 		seen[id] = true
-		h := holder{id: id, name: name, until: g.since + full, gone: gone}
-		if c := g.members[id]; c != nil { // which ended every longer lease of an earlier leadership with its report
+		h := leaseHolder{id: id, name: name, until: g.since + full, gone: gone}
+		// By sending its report, the member gave up any longer lease from an earlier leader.
+		if c := g.members[id]; c != nil {
 			h.until = c.until
 		}
 		all = append(all, h)
@@ -129,7 +132,7 @@ func (n *Node) holders(g *leadership) (all []holder) {
 			}
 		}
 	}
-	for id, c := range g.members { // removed in this leadership, whatever the records say
+	for id, c := range g.members { // Include nodes removed during this leadership, whatever the records say.
 		if c.until > n.clock.Boot() {
 			add(id, "an earlier member", true)
 		}
@@ -137,13 +140,14 @@ func (n *Node) holders(g *leadership) (all []holder) {
 	return all
 }
 
-// outwait returns true when h has opened index, is sealed, or is past its lease; false when ctx ended.
-func (n *Node) outwait(ctx context.Context, h holder, index uint64) bool {
+// awaitHolder returns true once h has loaded index, is sealed, or is past its lease. It returns false if ctx ends
+// first.
+func (n *Node) awaitHolder(ctx context.Context, h leaseHolder, index uint64) bool {
 	asked := make(chan struct{})
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		if h.gone && n.saysFarewell(ctx, h) || !h.gone && n.asksOpened(ctx, h, index) {
+		if h.gone && n.sendRemovalNotice(ctx, h) || !h.gone && n.awaitOpened(ctx, h, index) {
 			close(asked)
 		}
 	}()
@@ -152,7 +156,8 @@ func (n *Node) outwait(ctx context.Context, h holder, index uint64) bool {
 		if left <= 0 {
 			return true
 		}
-		timer := time.NewTimer(min(left, time.Second)) // in steps: the boot clock runs through suspend, a timer does not
+		// Wait in short steps, because the boot clock keeps running during suspend and a timer does not.
+		timer := time.NewTimer(min(left, time.Second))
 		select {
 		case <-asked:
 			timer.Stop()
@@ -165,13 +170,14 @@ func (n *Node) outwait(ctx context.Context, h holder, index uint64) bool {
 	}
 }
 
-// asksOpened asks a member until it says that it has opened index or is sealed; false when ctx ended.
-func (n *Node) asksOpened(ctx context.Context, h holder, index uint64) bool {
+// awaitOpened asks a member until the member confirms that it has loaded index or is sealed. It returns false if ctx
+// ends first.
+func (n *Node) awaitOpened(ctx context.Context, h leaseHolder, index uint64) bool {
 	for {
 		var answer openedAnswer
 		var err error
 		if h.id == n.nodeID {
-			answer, err = n.ownOpened(ctx, index)
+			answer, err = n.awaitOpenedLocally(ctx, index)
 		} else {
 			answer, err = rpc.Call[openedAnswer](ctx, n.transport, h.name, methodOpened, index)
 		}
@@ -184,9 +190,9 @@ func (n *Node) asksOpened(ctx context.Context, h holder, index uint64) bool {
 	}
 }
 
-// ownOpened answers when this node has opened index, or at once when it is sealed; from then on it
-// serves nothing under a lease that it took before.
-func (n *Node) ownOpened(ctx context.Context, index uint64) (openedAnswer, error) {
+// awaitOpenedLocally returns once this node has loaded index. If the node is sealed, it drops the lease and returns at
+// once, so that the node serves nothing more under an earlier lease.
+func (n *Node) awaitOpenedLocally(ctx context.Context, index uint64) (openedAnswer, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(n.ctx, cancel)()
@@ -200,7 +206,8 @@ func (n *Node) ownOpened(ctx context.Context, index uint64) (openedAnswer, error
 			return openedAnswer{NodeID: n.nodeID}, nil
 		}
 		if ctx.Err() != nil {
-			return openedAnswer{}, errors.Join(rpc.Errorf(rpc.KindCannotConfirm, "node %s has not opened index %d", n.name, index), err)
+			return openedAnswer{}, errors.Join(rpc.Errorf(rpc.KindCannotConfirm, "node %s has not opened index %d",
+				n.name, index), err)
 		}
 		if !n.cfg.Opened.Sealed() && !transport.Pause(ctx, rpc.RetryGap) {
 			return openedAnswer{}, ctx.Err()

@@ -15,40 +15,41 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// callTimeout is how long another member may take to answer.
+// callTimeout is how long another member may take to respond.
 const callTimeout = 2 * time.Second
 
-// request is a call of the node that holds a collection, in CBOR. Exactly one thing is asked.
+// request is a CBOR-encoded call to the node that holds a collection. It asks for exactly one action.
 type request struct {
 	List   bool            `cbor:"1,keyasint,omitempty"`
 	Submit *Submission     `cbor:"2,keyasint,omitempty"`
-	Cancel string          `cbor:"3,keyasint,omitempty"` // an id
-	Ticket string          `cbor:"4,keyasint,omitempty"` // redeemed with Terms, and spent without
+	Cancel string          `cbor:"3,keyasint,omitempty"` // id of the collection to cancel
+	Ticket string          `cbor:"4,keyasint,omitempty"` // The ticket is redeemed if Terms is set, and spent otherwise.
 	Terms  *ceremony.Terms `cbor:"5,keyasint,omitempty"`
 }
 
-// reply is the answer to a request.
+// reply is the response to a request.
 type reply struct {
-	Code    kms.Code                `cbor:"1,keyasint,omitempty"` // of a refusal
+	Code    kms.Code                `cbor:"1,keyasint,omitempty"` // error code, if the request failed
 	Message string                  `cbor:"2,keyasint,omitempty"`
-	Listed  []listed                `cbor:"3,keyasint,omitempty"`
+	Listed  []listedCollection      `cbor:"3,keyasint,omitempty"`
 	Answer  *ceremony.CollectAnswer `cbor:"4,keyasint,omitempty"`
 	Shares  []kms.SensitiveString   `cbor:"5,keyasint,omitempty"`
 }
 
-type listed struct {
+type listedCollection struct {
 	Collection ceremony.Collection `cbor:"1,keyasint"`
 	Subject    string              `cbor:"2,keyasint"`
 }
 
-// Submit adds shares to the collection of their terms, wherever it is.
+// Submit adds shares to the collection for their terms, on whichever node holds it.
 func (c *Collector) Submit(ctx context.Context, s *Submission) (*ceremony.CollectAnswer, error) {
-	all, open := c.survey(ctx)
+	all, open := c.listAll(ctx)
 	node := c.cfg.Node
-	if leader := c.cfg.Leader(); slices.Contains(open, leader) { // where two first shares meet
+	// Start new collections on the leader, so that concurrent first shares end up in the same collection.
+	if leader := c.cfg.Leader(); slices.Contains(open, leader) {
 		node = leader
 	}
-	if i := slices.IndexFunc(all, func(l listed) bool {
+	if i := slices.IndexFunc(all, func(l listedCollection) bool {
 		return l.Collection.Ceremony == s.Terms.Kind && l.Subject == s.Subject
 	}); i >= 0 {
 		node = all[i].Collection.Node
@@ -60,9 +61,9 @@ func (c *Collector) Submit(ctx context.Context, s *Submission) (*ceremony.Collec
 	return r.Answer, err
 }
 
-// Collections lists the collections of some kinds on all nodes that answer.
+// Collections lists the collections of the given kinds on all nodes that respond.
 func (c *Collector) Collections(ctx context.Context, kinds ...ceremony.Kind) (found []ceremony.Collection) {
-	all, _ := c.survey(ctx)
+	all, _ := c.listAll(ctx)
 	for _, l := range all {
 		if slices.Contains(kinds, l.Collection.Ceremony) {
 			found = append(found, l.Collection)
@@ -71,34 +72,35 @@ func (c *Collector) Collections(ctx context.Context, kinds ...ceremony.Kind) (fo
 	return found
 }
 
-// Cancel wipes the shares of a collection, and returns what it was.
+// Cancel wipes the shares of a collection and returns the collection's description.
 func (c *Collector) Cancel(ctx context.Context, id string) (*ceremony.Collection, error) {
-	r, err := c.askHolder(ctx, id, &request{Cancel: id}, errNoCollection())
+	r, err := c.askOwner(ctx, id, &request{Cancel: id}, errNoCollection())
 	if err != nil {
 		return nil, err
 	}
 	return &r.Answer.Collection, nil
 }
 
-// Redeem returns the shares that a ticket stands for, and the label of their collection, if they were submitted for
-// these terms. The ticket stays valid until it is spent.
+// Redeem returns the shares of a ticket and the label of their collection. The shares must have been submitted for the
+// terms t. The ticket stays valid until it is spent.
 func (c *Collector) Redeem(ctx context.Context, ticket string, t ceremony.Terms) (
 	[]kms.SensitiveString, string, error) {
-	r, err := c.askHolder(ctx, ticket, &request{Ticket: ticket, Terms: &t}, errNoTicket())
+	r, err := c.askOwner(ctx, ticket, &request{Ticket: ticket, Terms: &t}, errNoTicket())
 	if err != nil {
 		return nil, "", err
 	}
 	return r.Shares, r.Answer.Label, nil
 }
 
-// Spend wipes the shares of a ceremony that has succeeded. If their node cannot be reached, they expire.
+// Spend wipes the shares of a ceremony that has succeeded. If the node that holds them is unreachable, they expire
+// there instead.
 func (c *Collector) Spend(ctx context.Context, ticket string) {
-	_, _ = c.askHolder(context.WithoutCancel(ctx), ticket, &request{Ticket: ticket}, errNoTicket())
+	_, _ = c.askOwner(context.WithoutCancel(ctx), ticket, &request{Ticket: ticket}, errNoTicket())
 }
 
-// survey returns the collections of all nodes, those with most shares first, and the nodes that may hold shares. There
-// are two for one subject only if the node of the first could not be reached for a while.
-func (c *Collector) survey(ctx context.Context) (all []listed, open []string) {
+// listAll returns the collections of all nodes, ordered by descending number of shares, and the nodes that may hold
+// shares. A subject has two collections only if the node holding the first was unreachable for a while.
+func (c *Collector) listAll(ctx context.Context) (all []listedCollection, open []string) {
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for _, node := range append(c.cfg.Others(ctx), c.cfg.Node) {
@@ -111,14 +113,15 @@ func (c *Collector) survey(ctx context.Context) (all []listed, open []string) {
 		})
 	}
 	asking.Wait()
-	slices.SortFunc(all, func(a, b listed) int {
+	slices.SortFunc(all, func(a, b listedCollection) int {
 		return cmp.Or(b.Collection.Progress-a.Collection.Progress, strings.Compare(a.Collection.ID, b.Collection.ID))
 	})
 	return all, open
 }
 
-// askHolder asks the node that an id or a ticket ends with. The name comes from outside, so only members are called.
-func (c *Collector) askHolder(ctx context.Context, name string, q *request, unknown error) (reply, error) {
+// askOwner sends q to the node named at the end of an id or ticket. The name comes from a client, so only members are
+// called.
+func (c *Collector) askOwner(ctx context.Context, name string, q *request, unknown error) (reply, error) {
 	_, node, _ := strings.Cut(name, "@")
 	if node != c.cfg.Node && !slices.Contains(c.cfg.Others(ctx), node) {
 		return reply{}, unknown
@@ -156,7 +159,7 @@ func (c *Collector) ask(ctx context.Context, node string, q *request) (r reply, 
 	return r, nil
 }
 
-// Serve answers the call of another member, and wipes its payload.
+// Serve handles a call from another member and wipes its payload.
 func (c *Collector) Serve(payload []byte) ([]byte, error) {
 	defer secret.Wipe(payload)
 	var q request
@@ -173,27 +176,27 @@ func (c *Collector) Serve(payload []byte) ([]byte, error) {
 func (c *Collector) serve(q *request) (r reply, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.cfg.Open() { // Under mu, so that no share comes in after the Wipe that follows sealing.
+	if !c.cfg.Open() { // Check while holding mu, so that no share is added after the Wipe that follows sealing.
 		return r, kms.Errorf(kms.CodeSealed, "%s is sealed, and holds no collected shares.", c.cfg.Node)
 	}
 	switch {
 	case q.List:
-		for _, one := range c.all {
-			r.Listed = append(r.Listed, listed{c.describe(one), one.subject})
+		for _, one := range c.collections {
+			r.Listed = append(r.Listed, listedCollection{c.describe(one), one.subject})
 		}
 		return r, nil
 	case q.Submit != nil:
 		r.Answer, err = c.add(q.Submit)
 		return r, err
 	case q.Ticket == "":
-		one := c.named(q.Cancel, func(one *collection) string { return one.id })
+		one := c.findBy(q.Cancel, func(one *collection) string { return one.id })
 		if one == nil {
 			return r, errNoCollection()
 		}
 		c.end(one, "cancelled")
 		return reply{Answer: &ceremony.CollectAnswer{Collection: c.describe(one)}}, nil
 	}
-	one := c.named(q.Ticket, func(one *collection) string { return one.ticket })
+	one := c.findBy(q.Ticket, func(one *collection) string { return one.ticket })
 	switch {
 	case one == nil:
 		return r, errNoTicket()

@@ -1,9 +1,10 @@
-// Package collect gathers the key shares of a ceremony from holders who submit them one by one, at any node.
+// Package collect gathers the key shares for a ceremony from holders who submit them one at a time, at any node.
 //
-// A collection lives in the locked memory of one node: the one that led when its first share came. The other nodes find
-// it by asking all members, so it survives an election. The node that a holder talks to checks the share and works out
-// the terms; this package trusts it with both. Shares leave a collection only in exchange for its ticket and its exact
-// terms. They are wiped when the ceremony succeeds, is cancelled or expires, and when their node is sealed or stops.
+// A collection lives in the locked memory of the node that was the leader when the first share arrived. Other nodes
+// find it by asking all members, so it survives an election. The node that a holder contacts validates the share and
+// determines the terms, and this package trusts that node for both. A collection releases its shares only in exchange
+// for its ticket and its exact terms. The shares are wiped when the ceremony succeeds, is cancelled or expires, and
+// when their node is sealed or stops.
 package collect
 
 import (
@@ -26,75 +27,78 @@ import (
 const Expiry = time.Hour
 
 const (
-	// maxOwn bounds the collections of the cluster's own shares, which only holders can begin.
+	// maxOwn limits the collections of the cluster's own shares. Only share holders can start such a collection.
 	maxOwn = 32
-	// maxForeign and maxForeignOfSource bound those of a set that the caller describes, as that of an old backup.
-	// Anybody can invent such a set, so these never take the room of the others.
-	maxForeign         = 8
-	maxForeignOfSource = 2
+	// maxForeign and maxForeignPerSource limit the collections of a share set that the caller describes, such as the
+	// set of an old backup. Anybody can invent such a set, so these collections do not count against maxOwn.
+	maxForeign          = 8
+	maxForeignPerSource = 2
 
-	shareRoom   = 128 // bytes for one share
-	labelLength = 6
+	shareSlotSize = 128 // bytes reserved for one share
+	labelLength   = 6
 )
 
-// Submission is shares that were checked, and what they are for.
+// Submission holds validated shares and the terms that they are submitted for.
 type Submission struct {
 	Terms ceremony.Terms
-	// Subject names the set of shares and what the ceremony acts on. One collection of a kind and a subject runs at a
-	// time, so that holders who differ in a parameter are told so instead of waiting for each other.
+	// Subject identifies the share set and the target of the ceremony. Only one collection per kind and subject exists
+	// at a time, so holders who disagree on a parameter get an error instead of waiting for each other.
 	Subject   string
 	Threshold int
-	Shares    map[int]kms.SensitiveString // by their numbers
-	Preview   bool                        // the shares are not to count
-	Source    string                      // the caller's address if the set is not the cluster's own; else ""
+	Shares    map[int]kms.SensitiveString // by share number
+	Preview   bool                        // only describe the collection; do not count the shares
+	Source    string                      // the caller's address for a foreign share set, otherwise ""
 }
 
-// Config is what New needs.
+// Config configures a Collector.
 type Config struct {
 	Node          string
 	AllowUnlocked bool
 	Open          func() bool                    // reports whether this node may hold shares now
-	Others        func(context.Context) []string // names the other members
-	Leader        func() string                  // "" when none is known
-	// Call has another member's Collector serve a payload. It must refuse peers that may not see shares.
+	Others        func(context.Context) []string // returns the names of the other members
+	Leader        func() string                  // returns the leader's name, or "" if it is unknown
+	// Call sends a payload to the Serve method of another member's Collector. It must refuse peers that may not see
+	// shares.
 	Call func(ctx context.Context, node string, payload []byte) ([]byte, error)
-	// Ended is told of a collection on this node whose shares were wiped, and why. It must not wait.
+	// Ended is called with the reason when the shares of a collection on this node have been wiped. It must not block.
 	Ended func(c ceremony.Collection, why string)
 }
 
-// Collector is one node's part. It is safe for concurrent use. Errors are *kms.Error.
+// Collector holds one node's collections and forwards calls to the other nodes. It is safe for concurrent use. Its
+// errors are of type *kms.Error.
 type Collector struct {
 	cfg Config
 
-	mu  sync.Mutex
-	all map[string]*collection // by id; guarded by mu
+	mu          sync.Mutex
+	collections map[string]*collection // by id; guarded by mu
 }
 
-// collection is guarded by the Collector's mu.
+// collection holds the shares submitted for one ceremony. It is guarded by the Collector's mu.
 type collection struct {
 	id, ticket      string
 	terms           ceremony.Terms
 	subject, source string
 	threshold       int
 	numbers         []int
-	mem             *secret.Locked // shareRoom bytes for each of numbers, padded with zeros
+	mem             *secret.Locked // one zero-padded slot of shareSlotSize bytes per entry of numbers
 	expiresAt       time.Time
 	timer           *time.Timer
 }
 
 // New returns a Collector.
-func New(c Config) *Collector { return &Collector{cfg: c, all: map[string]*collection{}} }
+func New(c Config) *Collector { return &Collector{cfg: c, collections: map[string]*collection{}} }
 
 // Wipe ends every collection on this node. The Collector can be used again.
 func (c *Collector) Wipe(why string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, one := range c.all {
+	for _, one := range c.collections {
 		c.end(one, why)
 	}
 }
 
-// add counts the shares that the collection lacks, and begins one if there is none. It needs mu.
+// add adds the submitted shares that the collection does not have yet, starting a collection if necessary. The caller
+// must hold mu.
 func (c *Collector) add(s *Submission) (*ceremony.CollectAnswer, error) {
 	if !s.valid() {
 		return nil, errUnreadable()
@@ -117,7 +121,7 @@ func (c *Collector) add(s *Submission) (*ceremony.CollectAnswer, error) {
 		}
 	}
 	if !one.full() {
-		if !one.take(s.Shares) {
+		if !one.addShares(s.Shares) {
 			return nil, kms.Errorf(kms.CodeShareDuplicate, "This key share was submitted before, and counts once. "+
 				"%d of %d shares are there; the others have to come from other holders.",
 				len(one.numbers), one.threshold)
@@ -128,7 +132,8 @@ func (c *Collector) add(s *Submission) (*ceremony.CollectAnswer, error) {
 		}
 	}
 	answer := &ceremony.CollectAnswer{Collection: c.describe(one)}
-	if one.full() { // Any holder gets the ticket again, so a ceremony that failed needs no second round.
+	// Any holder can get the ticket again, so a failed ceremony does not need a second round of submissions.
+	if one.full() {
 		answer.Ticket = kms.SensitiveString(one.ticket)
 	}
 	return answer, nil
@@ -136,16 +141,16 @@ func (c *Collector) add(s *Submission) (*ceremony.CollectAnswer, error) {
 
 func (s *Submission) valid() bool {
 	for _, share := range s.Shares {
-		if len(share) > shareRoom {
+		if len(share) > shareSlotSize {
 			return false
 		}
 	}
 	return len(s.Shares) > 0 && s.Threshold > 0 && s.Threshold <= seal.MaxShares
 }
 
-// find needs mu.
+// find returns the collection for a submission's kind and subject, or nil. The caller must hold mu.
 func (c *Collector) find(s *Submission) *collection {
-	for _, one := range c.all {
+	for _, one := range c.collections {
 		if one.terms.Kind == s.Terms.Kind && one.subject == s.Subject {
 			return one
 		}
@@ -153,10 +158,10 @@ func (c *Collector) find(s *Submission) *collection {
 	return nil
 }
 
-// begin needs mu.
+// begin starts a collection for a submission. The caller must hold mu.
 func (c *Collector) begin(s *Submission) (*collection, error) {
 	alike, ofSource := 0, 0
-	for _, one := range c.all {
+	for _, one := range c.collections {
 		if (one.source == "") == (s.Source == "") {
 			alike++
 		}
@@ -164,11 +169,11 @@ func (c *Collector) begin(s *Submission) (*collection, error) {
 			ofSource++
 		}
 	}
-	if alike >= maxOwn || s.Source != "" && (alike >= maxForeign || ofSource >= maxForeignOfSource) {
+	if alike >= maxOwn || s.Source != "" && (alike >= maxForeign || ofSource >= maxForeignPerSource) {
 		return nil, kms.Errorf(kms.CodeLimitExceeded, "Shares are being collected for too many ceremonies. Complete "+
 			"or cancel one, wait until one expires, or give a threshold of shares at once, without --collect.")
 	}
-	mem, err := secret.NewLocked(s.Threshold*shareRoom, c.cfg.AllowUnlocked)
+	mem, err := secret.NewLocked(s.Threshold*shareSlotSize, c.cfg.AllowUnlocked)
 	if err != nil {
 		return nil, kms.Errorf(kms.CodeUnavailable, "The node cannot lock memory for the shares.").WithCause(err)
 	}
@@ -177,34 +182,34 @@ func (c *Collector) begin(s *Submission) (*collection, error) {
 	one.timer = time.AfterFunc(Expiry, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if c.all[one.id] == one && !time.Now().Before(one.expiresAt) {
+		if c.collections[one.id] == one && !time.Now().Before(one.expiresAt) {
 			c.end(one, "expired")
 		}
 	})
-	c.all[one.id] = one
+	c.collections[one.id] = one
 	return one, nil
 }
 
-// newName returns an id or a ticket. It ends with the node, so that others know where to send it.
+// newName returns a random id or ticket. It ends with this node's name, so that other nodes know where to send it.
 func (c *Collector) newName() string {
 	return fmt.Sprintf("%s@%s", strings.ToLower(rand.Text()), c.cfg.Node)
 }
 
-// named returns the collection that has this id or ticket, as of says. It needs mu.
-func (c *Collector) named(name string, of func(*collection) string) *collection {
-	for _, one := range c.all {
-		if secret.Equal([]byte(of(one)), []byte(name)) {
+// findBy returns the collection whose id or ticket, as selected by field, equals name. The caller must hold mu.
+func (c *Collector) findBy(name string, field func(*collection) string) *collection {
+	for _, one := range c.collections {
+		if secret.Equal([]byte(field(one)), []byte(name)) {
 			return one
 		}
 	}
 	return nil
 }
 
-// end needs mu.
+// end wipes and removes a collection. The caller must hold mu.
 func (c *Collector) end(one *collection, why string) {
 	one.timer.Stop()
-	_ = one.mem.Close() // It wipes first; only giving the page back can fail.
-	delete(c.all, one.id)
+	_ = one.mem.Close() // Close wipes the memory first; only releasing the page can fail.
+	delete(c.collections, one.id)
 	c.cfg.Ended(c.describe(one), why)
 }
 
@@ -217,10 +222,12 @@ func (c *Collector) describe(one *collection) ceremony.Collection {
 
 func (one *collection) full() bool { return len(one.numbers) == one.threshold }
 
-func (one *collection) slot(i int) []byte { return one.mem.Bytes()[i*shareRoom : (i+1)*shareRoom] }
+func (one *collection) slot(i int) []byte {
+	return one.mem.Bytes()[i*shareSlotSize : (i+1)*shareSlotSize]
+}
 
-// take copies the shares that are missing, and reports whether there were any.
-func (one *collection) take(shares map[int]kms.SensitiveString) (took bool) {
+// addShares copies in the shares that the collection does not have yet, and reports whether there were any.
+func (one *collection) addShares(shares map[int]kms.SensitiveString) (took bool) {
 	for _, number := range slices.Sorted(maps.Keys(shares)) {
 		if !one.full() && !slices.Contains(one.numbers, number) {
 			copy(one.slot(len(one.numbers)), shares[number])

@@ -15,7 +15,7 @@ import (
 
 var testTerms = ceremony.RootAccessKeyTerms("000000000000")
 
-// alone returns a collector without other members, and the reasons for which its collections have ended.
+// alone returns a collector without other members, and a list that records why its collections ended.
 func alone(tb testing.TB) (*Collector, *[]string) {
 	var ended []string
 	c := New(Config{Node: "a", AllowUnlocked: true, Open: func() bool { return true },

@@ -1,10 +1,11 @@
-// Package disk says how much room there is where a node writes, and when it will be full at the present pace.
+// Package disk reports the free space on the file systems that a node writes to, and estimates when they will be full.
 //
-// The pace is that of the last six hours, or of the time since the start once that is half an hour. Audit files count with their compressed
-// size, and for no more than their retention keeps. Otherwise every disk would seem to fill until the next rotation, and one on which the
-// oldest files are about to be removed would seem to be full soon.
+// The growth rate is measured over the last six hours, and an estimate needs at least half an hour of samples. Audit
+// files count with their compressed size, and only up to their retention limits. Otherwise every disk would appear to
+// be filling up until the next rotation, and a disk whose oldest files are about to be removed would appear to be
+// nearly full.
 //
-// Of a file system that hangs nothing is known, and nobody who asks has to wait for it.
+// A hung file system is left out of the report, and callers do not wait for it.
 package disk
 
 import (
@@ -23,31 +24,32 @@ import (
 )
 
 const (
-	every  = 5 * time.Minute
-	most   = 73 // samples: six hours
-	fewest = 7  // half an hour
+	sampleInterval = 5 * time.Minute
+	maxSamples     = 73 // six hours of samples
+	minSamples     = 7  // half an hour of samples
 
-	forever = 100 * 365 * 86400 // seconds; so little is written by chance
+	maxEstimateSeconds = 100 * 365 * 86400 // Estimates above this many seconds are noise and count as infinite.
 )
 
-// Directory is one to which the node writes.
+// Directory is a directory to which the node writes.
 type Directory struct{ Name, Path string }
 
-// Trail is a file of audit records, with those that it was rotated to.
+// Trail is a file of audit records together with its rotated files.
 type Trail struct {
 	Path       string
 	Compress   bool
-	Retain     time.Duration // 0: for ever
-	RetainSize int64         // 0: any number
+	Retain     time.Duration // 0 means no age limit
+	RetainSize int64         // 0 means no size limit
 }
 
-// Disks are the file systems of some directories.
+// Disks monitors the file systems of a set of directories.
 type Disks struct {
 	trails []Trail
-	looks  []*Look[space]
+	probes []*Probe[space]
 
-	mu   sync.Mutex
-	left map[uint64]float64 // guarded by mu: seconds, by device; what is not in it is not known
+	mu sync.Mutex
+	// secondsLeft maps a device to the seconds until it is full. A missing device has no estimate. Guarded by mu.
+	secondsLeft map[uint64]float64
 }
 
 type space struct {
@@ -55,11 +57,11 @@ type space struct {
 	device uint64
 }
 
-// New returns the file systems of the directories, and of the trails, which are in some of these.
+// New returns a monitor for the file systems of the directories. Each trail must be on one of those file systems.
 func New(directories []Directory, trails []Trail) *Disks {
 	d := &Disks{trails: trails}
 	for _, one := range directories {
-		d.looks = append(d.looks, &Look[space]{Read: func() (space, error) {
+		d.probes = append(d.probes, &Probe[space]{Read: func() (space, error) {
 			free, size, err := storage.Space(one.Path)
 			device, more := deviceOf(one.Path)
 			return space{metrics.Disk{Directory: one.Name, Free: free, Size: size, Left: math.NaN()}, device}, errors.Join(err, more)
@@ -69,17 +71,17 @@ func New(directories []Directory, trails []Trail) *Disks {
 }
 
 func deviceOf(path string) (uint64, error) {
-	f, err := platform.Look(path)
+	f, err := platform.StatFile(path)
 	return f.Device, err
 }
 
 // Now returns the current state of every directory that can be measured.
 func (d *Disks) Now() (all []metrics.Disk) {
-	for _, l := range d.looks {
+	for _, l := range d.probes {
 		if s := l.Now(); s != nil {
 			now := s.Disk
 			d.mu.Lock()
-			if left, known := d.left[s.device]; known {
+			if left, known := d.secondsLeft[s.device]; known {
 				now.Left = left
 			}
 			d.mu.Unlock()
@@ -89,20 +91,20 @@ func (d *Disks) Now() (all []metrics.Disk) {
 	return all
 }
 
-// Run finds out the pace until ctx ends, or longer when a file system hangs.
+// Run samples the file systems and updates the estimates until ctx ends. It may return later if a file system hangs.
 func (d *Disks) Run(ctx context.Context) {
 	filling := map[uint64][]sample{}
-	tick := time.NewTicker(every)
+	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
 	for {
 		left := map[uint64]float64{}
 		for device, s := range d.sample(time.Now()) {
 			samples := append(filling[device], s)
-			filling[device] = samples[max(0, len(samples)-most):]
-			left[device] = remaining(filling[device])
+			filling[device] = samples[max(0, len(samples)-maxSamples):]
+			left[device] = secondsUntilFull(filling[device])
 		}
 		d.mu.Lock()
-		d.left = left
+		d.secondsLeft = left
 		d.mu.Unlock()
 		select {
 		case <-ctx.Done():
@@ -112,22 +114,22 @@ func (d *Disks) Run(ctx context.Context) {
 	}
 }
 
-// sample is how full a file system is at a moment, in bytes.
+// sample is the usage of a file system at one moment, in bytes.
 type sample struct {
 	at     time.Time
-	free   float64 // with what compression will free
-	others float64 // what all but the trails take, up to a constant
-	trails float64 // what the trails take, once compressed
+	free   float64 // free space, including the space that compression will free
+	others float64 // space used by everything but the trails, plus a constant offset
+	trails float64 // space used by the trails once they are compressed
 
-	sizes []float64       // by how much more each trail may grow, as far as its size is bounded
-	ages  []time.Duration // in how much time the first file of each is removed, as far as its age is bounded
-	open  int             // trails that grow for ever
+	headroom     []float64       // bytes left under the size limit, for each trail that has one
+	untilRemoval []time.Duration // time until the oldest file is removed, for each trail with an age limit
+	unbounded    int             // number of trails without a limit
 }
 
-// sample looks at all file systems, by device. Those of which something cannot be read are left out.
+// sample measures all file systems, keyed by device. It leaves out a file system that cannot be read completely.
 func (d *Disks) sample(now time.Time) map[uint64]sample {
 	all := map[uint64]sample{}
-	for _, l := range d.looks {
+	for _, l := range d.probes {
 		if s := l.Now(); s != nil {
 			all[s.device] = sample{at: now, free: float64(s.Free), others: -float64(s.Free)}
 		}
@@ -155,50 +157,51 @@ func (s *sample) add(t Trail, use audit.Use, now time.Time) {
 	s.others -= float64(use.Files + use.Index)
 	s.trails += settled
 	switch {
-	case t.RetainSize > 0 && use.Settled > 0: // the index grows and shrinks with the files
-		s.sizes = append(s.sizes, max(0, float64(t.RetainSize-use.Settled))*settled/float64(use.Settled))
+	case t.RetainSize > 0 && use.Settled > 0: // The index grows and shrinks in proportion to the files.
+		s.headroom = append(s.headroom, max(0, float64(t.RetainSize-use.Settled))*settled/float64(use.Settled))
 	case t.Retain > 0 && !use.Oldest.IsZero():
-		s.ages = append(s.ages, max(0, t.Retain-now.Sub(use.Oldest)))
+		s.untilRemoval = append(s.untilRemoval, max(0, t.Retain-now.Sub(use.Oldest)))
 	default:
-		s.open++
+		s.unbounded++
 	}
 }
 
-// remaining returns for how many seconds there is room: +Inf when it does not end, NaN when that cannot be told yet.
-func remaining(all []sample) float64 {
-	if len(all) < fewest {
+// secondsUntilFull estimates the time until the file system is full. It returns +Inf if that never happens, and NaN if
+// there are too few samples.
+func secondsUntilFull(all []sample) float64 {
+	if len(all) < minSamples {
 		return math.NaN()
 	}
 	last := all[len(all)-1]
 	others := slope(all, func(s sample) float64 { return s.others })
 	trails := slope(all, func(s sample) float64 { return s.trails })
 	bound := math.Inf(1)
-	if last.open == 0 {
+	if last.unbounded == 0 {
 		bound = 0
-		for _, more := range last.sizes {
+		for _, more := range last.headroom {
 			bound += more
 		}
-		for _, more := range last.ages {
-			bound += max(0, trails) * more.Seconds() / float64(len(last.ages)+len(last.sizes))
+		for _, more := range last.untilRemoval {
+			bound += max(0, trails) * more.Seconds() / float64(len(last.untilRemoval)+len(last.headroom))
 		}
 	}
 	if others+trails <= 0 {
 		return math.Inf(1)
 	}
 	seconds := last.free / (others + trails)
-	if trails*seconds > bound { // the trails stop growing before
+	if trails*seconds > bound { // The trails reach their limits before the disk is full.
 		if others <= 0 {
 			return math.Inf(1)
 		}
 		seconds = (last.free - bound) / others
 	}
-	if seconds > forever {
+	if seconds > maxEstimateSeconds {
 		return math.Inf(1)
 	}
 	return seconds
 }
 
-// slope is that of the straight line which is nearest to the samples, a second.
+// slope returns the least-squares slope of the samples, per second.
 func slope(all []sample, of func(sample) float64) float64 {
 	var meanX, meanY, xy, xx float64
 	x := func(s sample) float64 { return s.at.Sub(all[0].at).Seconds() }

@@ -21,14 +21,14 @@ const (
 
 var never = math.Inf(1)
 
-// When a disk is full, by what is written to it a day.
+// The time until a disk is full follows from the amount written per day.
 func TestRemaining(t *testing.T) {
 	for _, c := range []struct {
 		name           string
-		others, trails float64 // GB a day
+		others, trails float64 // GB per day
 		free           float64 // GB
 		trail          Trail
-		has            float64 // GB in its files
+		has            float64 // GB in the trail's files
 		oldest         time.Duration
 		want           float64 // days
 	}{
@@ -45,25 +45,25 @@ func TestRemaining(t *testing.T) {
 		{"records that are old too late", 0, 10, 100, Trail{Retain: 30 * day}, 50, 5 * day, 10},
 	} {
 		var all []sample
-		for i := range most {
-			back := time.Duration(most-1-i) * every
+		for i := range maxSamples {
+			back := time.Duration(maxSamples-1-i) * sampleInterval
 			days := back.Hours() / 24
 			at := time.Unix(1_800_000_000, 0).Add(-back)
 			free := (c.free + days*(c.others+c.trails)) * gb
 			s := sample{at: at, free: free, others: -free}
 			files := int64((c.has - days*c.trails) * gb)
 			s.add(c.trail, audit.Use{Files: files, Settled: files, Oldest: at.Add(-c.oldest)}, at)
-			if all = append(all, s); len(all) < fewest && !math.IsNaN(remaining(all)) {
+			if all = append(all, s); len(all) < minSamples && !math.IsNaN(secondsUntilFull(all)) {
 				t.Errorf("%s: it is told after %d samples", c.name, len(all))
 			}
 		}
-		if got := remaining(all) / day.Seconds(); got != c.want && !(math.Abs(got-c.want) < c.want/100) {
+		if got := secondsUntilFull(all) / day.Seconds(); got != c.want && !(math.Abs(got-c.want) < c.want/100) {
 			t.Errorf("%s: %.1f days, want %.1f", c.name, got, c.want)
 		}
 	}
 }
 
-// Files that wait for their compression count with what they will take, so a rotation changes nothing.
+// Files that await compression count with their expected compressed size, so a rotation does not change the total.
 func TestUseOfFiles(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
 	for name, size := range map[string]int{"audit.jsonl": 1000, "audit-20260101T000000.000Z.jsonl": 5000, "audit-20250101T000000.000Z.jsonl.gz": 700, "audit.jsonl.1": 300, "other": 9000} {
@@ -85,7 +85,7 @@ func TestUseOfFiles(t *testing.T) {
 	}
 }
 
-// Nothing is told of a directory that is gone, and no pace before there is one.
+// A missing directory is not reported, and no growth rate is reported until one has been measured.
 func TestDisks(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -98,11 +98,11 @@ func TestDisks(t *testing.T) {
 	})
 }
 
-// What hangs is not known and holds nobody up, one read at a time, until it comes back.
+// A hung read yields no value and blocks no caller. No second read starts until it returns.
 func TestLookThatHangs(t *testing.T) {
 	var reads atomic.Int64
 	disk := make(chan int)
-	l := &Look[int]{Read: func() (int, error) { reads.Add(1); return <-disk, nil }}
+	l := &Probe[int]{Read: func() (int, error) { reads.Add(1); return <-disk, nil }}
 	for range 2 {
 		if v := l.Now(); v != nil {
 			t.Errorf("what is not known is %d", *v)

@@ -5,18 +5,20 @@ import (
 	"time"
 )
 
-// lookWait is how long a file system may take, which may hang.
-const lookWait = 250 * time.Millisecond
+// probeTimeout limits the wait for a file system, which may hang.
+const probeTimeout = 250 * time.Millisecond
 
-// Look reads something from a file system. A read that hangs holds up no scrape, and no second one is begun beside it.
-type Look[T any] struct {
+// Probe reads a value from a file system that may hang. A hung read does not block a metrics scrape, and no second read
+// starts while it is running.
+type Probe[T any] struct {
 	Read func() (T, error)
 	busy atomic.Bool
 	last atomic.Pointer[T]
 }
 
-// Now returns what is read now, nil when it cannot be told in time.
-func (l *Look[T]) Now() *T {
+// Now reads and returns the value. It returns nil if the read fails or times out. If a read is already running, Now
+// returns the previous result.
+func (l *Probe[T]) Now() *T {
 	if !l.busy.CompareAndSwap(false, true) {
 		return l.last.Load()
 	}
@@ -31,7 +33,7 @@ func (l *Look[T]) Now() *T {
 		}
 		l.last.Store(&v)
 	}()
-	timer := time.NewTimer(lookWait)
+	timer := time.NewTimer(probeTimeout)
 	defer timer.Stop()
 	select {
 	case <-done:

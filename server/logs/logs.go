@@ -1,4 +1,5 @@
-// Package logs makes the loggers of a node's components. Each has a level of its own, and none waits for the reader of standard error.
+// Package logs creates the loggers of a node's components. Each component has its own log level, and logging never
+// blocks on standard error.
 package logs
 
 import (
@@ -12,47 +13,48 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/trace"
 )
 
-// Config shapes the node's log on standard error.
+// Config configures the node's log on standard error.
 type Config struct {
 	Level  string   `yaml:"level" help:"debug, info, warn or error"`
 	Levels []string `yaml:"levels" help:"levels of single components, as component=level"`
 	Format string   `yaml:"format" help:"text or json"`
 }
 
-// Components are the parts of a node whose log levels can be set apart.
+// Components lists the parts of a node whose log levels can be set individually.
 var Components = []string{"api", "audit", "catalog", "fsm", "gossip", "node", "oidc", "raft", "replica", "seal", "service", "storage", "transport"}
 
-// Logs makes the loggers of a node's components, all over one handler. Immutable.
+// Logs creates the loggers of a node's components, which share one handler. It is immutable.
 type Logs struct {
-	to     slog.Handler
-	level  slog.Level // of components that have none of their own
-	levels map[string]slog.Level
-	out    *nonblock.Writer // to standard error; nil: they write elsewhere
+	handler slog.Handler
+	level   slog.Level // default for components without their own level
+	levels  map[string]slog.Level
+	out     *nonblock.Writer // writer for standard error; nil if the logs go elsewhere
 }
 
-// New writes to w as a validated configuration says; a logger that is given stands in for w, and its level for the
-// configured one.
+// New returns Logs that write to w. The configuration must be valid. If given is not nil, its handler replaces w and
+// its level replaces the configured default level.
 func New(c Config, node string, given *slog.Logger, w io.Writer) *Logs {
 	l := &Logs{level: levelOf(c.Level), levels: map[string]slog.Level{}}
 	for _, one := range c.Levels {
 		component, level, _ := strings.Cut(one, "=")
 		l.levels[component] = levelOf(level)
 	}
-	all := &slog.HandlerOptions{Level: slog.Level(math.MinInt)} // what is written is decided before it
+	// logHandler does the filtering, so this handler accepts every level.
+	all := &slog.HandlerOptions{Level: slog.Level(math.MinInt)}
 	switch {
 	case given != nil:
-		l.to, l.level = given.Handler(), slog.Level(math.MinInt)
+		l.handler, l.level = given.Handler(), slog.Level(math.MinInt)
 	case c.Format == "json":
-		l.to = slog.NewJSONHandler(w, all)
+		l.handler = slog.NewJSONHandler(w, all)
 	default:
-		l.to = slog.NewTextHandler(w, all)
+		l.handler = slog.NewTextHandler(w, all)
 	}
-	l.to = l.to.WithAttrs([]slog.Attr{slog.String("node", node)})
+	l.handler = l.handler.WithAttrs([]slog.Attr{slog.String("node", node)})
 	return l
 }
 
 func levelOf(name string) (level slog.Level) {
-	_ = level.UnmarshalText([]byte(name)) // validated
+	_ = level.UnmarshalText([]byte(name)) // already validated
 	return level
 }
 
@@ -62,10 +64,10 @@ func (l *Logs) Of(component string) *slog.Logger {
 	if !own {
 		level = l.level
 	}
-	return slog.New(logHandler{l.to, level}).With("component", component)
+	return slog.New(logHandler{l.handler, level}).With("component", component)
 }
 
-// logHandler writes lines from a level on, each with the request that it was written for and the trace that this is part of.
+// logHandler filters lines by a minimum level and adds the request id and trace id from the context.
 type logHandler struct {
 	slog.Handler
 	level slog.Level

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/trace"
 )
 
-// Every component has the level that is configured for it, else the one for all.
+// Each component logs at its own configured level, or else at the default level.
 func TestLogLevels(t *testing.T) {
 	var out bytes.Buffer
 	l := New(Config{Level: "info", Format: "text", Levels: []string{"raft=warn", "service=debug"}}, "n1", nil, &out)
@@ -31,7 +31,8 @@ func TestLogLevels(t *testing.T) {
 	}
 }
 
-// A line that is written for a request names it, in either format, beside the attributes and groups that it has.
+// A log line written for a request includes the request's ID, in both formats, along with the line's own attributes and
+// groups.
 func TestLogsNameTheRequest(t *testing.T) {
 	id, _ := trace.Parse("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01")
 	for _, row := range []struct {
@@ -67,7 +68,7 @@ func TestLogsNameTheRequest(t *testing.T) {
 	}
 }
 
-// A logger that a test gives decides what it takes; a level of a component narrows it.
+// A logger that a test supplies decides which lines it accepts. A component's level can only restrict that further.
 func TestGivenLogger(t *testing.T) {
 	var out bytes.Buffer
 	given := slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}))

@@ -8,14 +8,15 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/nonblock"
 )
 
-// Open makes the loggers of a node, which write to standard error; a logger that is given stands in for that. Nothing that logs
-// waits for who reads it: Raft's own goroutine does, and one that waits stops every change in the cluster.
+// Open returns the Logs of a node. They write to standard error, or to given if it is not nil. Logging never waits for
+// the reader of standard error, because Raft's main goroutine logs too, and blocking it would stop all changes in the
+// cluster.
 func Open(c Config, node string, given *slog.Logger) *Logs {
 	if given != nil {
 		return New(c, node, given, nil)
 	}
-	var line bytes.Buffer // owned by the goroutine that writes for out
-	notices := slog.New(New(c, node, nil, &line).to).With("component", "node")
+	var line bytes.Buffer // owned by the writer goroutine of out
+	notices := slog.New(New(c, node, nil, &line).handler).With("component", "node")
 	out := nonblock.New(os.Stderr, func(lost uint64) []byte {
 		line.Reset()
 		notices.Warn("lines of this log were lost: standard error was not read", "lines", lost)
@@ -34,7 +35,7 @@ func (l *Logs) Lost() uint64 {
 	return l.out.Lost()
 }
 
-// Close has the last lines written, if somebody reads them.
+// Close flushes the remaining lines, provided that standard error is being read.
 func (l *Logs) Close() error {
 	if l.out == nil {
 		return nil

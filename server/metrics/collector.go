@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// stateCollector turns a State into metrics, by the table below.
+// stateCollector converts a State to metrics, using stateMetrics.
 type stateCollector struct {
 	read func() State
 	now  func() time.Time
@@ -16,8 +16,8 @@ type stateCollector struct {
 
 // Describe implements prometheus.Collector.
 func (c *stateCollector) Describe(to chan<- *prometheus.Desc) {
-	for i := range table {
-		to <- table[i].desc
+	for i := range stateMetrics {
+		to <- stateMetrics[i].desc
 	}
 }
 
@@ -25,44 +25,45 @@ func (c *stateCollector) Describe(to chan<- *prometheus.Desc) {
 func (c *stateCollector) Collect(to chan<- prometheus.Metric) {
 	s := c.read()
 	now := c.now()
-	for i := range table {
-		row := &table[i]
+	for i := range stateMetrics {
+		row := &stateMetrics[i]
 		row.read(&s, now, func(value float64, labels ...string) {
 			to <- prometheus.MustNewConstMetric(row.desc, row.kind, value, labels...)
 		})
 	}
 }
 
-// emit is given each value of a metric, with the values of its labels.
+// emit receives each value of a metric, with its label values.
 type emit func(value float64, labels ...string)
 
-// row is one metric.
-type row struct {
+// metricDef defines one metric and how to read it from a State.
+type metricDef struct {
 	desc *prometheus.Desc
 	kind prometheus.ValueType
 	read func(*State, time.Time, emit)
 }
 
-// table is every metric that is asked for at a scrape. It is immutable.
-var table = concat(nodeRows, clusterRows, storageRows, backupRows, workRows, auditRows)
+// stateMetrics lists every metric that is read at a scrape. It is immutable.
+var stateMetrics = concat(nodeMetrics, clusterMetrics, storageMetrics, backupMetrics, workMetrics, auditMetrics)
 
-func concat(parts ...[]row) (all []row) {
+func concat(parts ...[]metricDef) (all []metricDef) {
 	for _, p := range parts {
 		all = append(all, p...)
 	}
 	return all
 }
 
-// gauge is a number that rises and falls, counter one that only rises; the functions after them read one value of a state.
-func gauge(name, help string, read func(*State, time.Time, emit), labels ...string) row {
-	return row{prometheus.NewDesc("lockstep_"+name, help, labels, nil), prometheus.GaugeValue, read}
+// gauge defines a metric that can rise and fall, and counter a metric that only rises. The helpers after them build the
+// read function.
+func gauge(name, help string, read func(*State, time.Time, emit), labels ...string) metricDef {
+	return metricDef{prometheus.NewDesc("lockstep_"+name, help, labels, nil), prometheus.GaugeValue, read}
 }
 
-func counter(name, help string, read func(*State, time.Time, emit), labels ...string) row {
-	return row{prometheus.NewDesc("lockstep_"+name, help, labels, nil), prometheus.CounterValue, read}
+func counter(name, help string, read func(*State, time.Time, emit), labels ...string) metricDef {
+	return metricDef{prometheus.NewDesc("lockstep_"+name, help, labels, nil), prometheus.CounterValue, read}
 }
 
-// number emits a number unless it is negative, which says that it is not known.
+// number emits a number. A negative number means unknown and is skipped.
 func number[N int | int64 | uint64](read func(*State) N) func(*State, time.Time, emit) {
 	return func(s *State, _ time.Time, to emit) {
 		if n := read(s); n >= 0 {
@@ -71,7 +72,7 @@ func number[N int | int64 | uint64](read func(*State) N) func(*State, time.Time,
 	}
 }
 
-// seconds emits a duration unless it is negative, which says that it is not known.
+// seconds emits a duration in seconds. A negative duration means unknown and is skipped.
 func seconds(read func(*State) time.Duration) func(*State, time.Time, emit) {
 	return func(s *State, _ time.Time, to emit) {
 		if d := read(s); d >= 0 {
@@ -80,8 +81,8 @@ func seconds(read func(*State) time.Duration) func(*State, time.Time, emit) {
 	}
 }
 
-// since emits the seconds that have passed since a time, unless that is zero.
-func since(read func(*State) time.Time) func(*State, time.Time, emit) {
+// secondsSince emits the seconds that have passed since a time. A zero time is skipped.
+func secondsSince(read func(*State) time.Time) func(*State, time.Time, emit) {
 	return func(s *State, now time.Time, to emit) {
 		if at := read(s); !at.IsZero() {
 			to(max(0, now.Sub(at).Seconds()))
@@ -89,8 +90,8 @@ func since(read func(*State) time.Time) func(*State, time.Time, emit) {
 	}
 }
 
-// truth emits 1 or 0.
-func truth(read func(*State) bool) func(*State, time.Time, emit) {
+// boolean emits 1 for true and 0 for false.
+func boolean(read func(*State) bool) func(*State, time.Time, emit) {
 	return func(s *State, _ time.Time, to emit) { to(oneIf(read(s))) }
 }
 
@@ -110,23 +111,27 @@ func each[E any](list func(*State) []E, value func(E) float64, labels func(E) []
 	}
 }
 
-var nodeRows = []row{
-	gauge("initialized", "1 when the cluster has been initialized.", truth(func(s *State) bool { return s.Initialized })),
-	gauge("sealed", "1 while this node is sealed.", truth(func(s *State) bool { return s.Sealed })),
+var nodeMetrics = []metricDef{
+	gauge("initialized", "1 when the cluster has been initialized.",
+		boolean(func(s *State) bool { return s.Initialized })),
+	gauge("sealed", "1 while this node is sealed.", boolean(func(s *State) bool { return s.Sealed })),
 	gauge("unseal_progress_shares", "Key shares given in the current unseal attempt.", number(func(s *State) int { return s.UnsealProgress })),
 	gauge("unseal_threshold_shares", "Key shares needed to unseal; 0 before init.", number(func(s *State) int { return s.UnsealThreshold })),
 	gauge("can_serve_crypto",
 		"1 while this node can serve cryptography: it is unsealed, has a lease and can write audit records.",
-		truth(func(s *State) bool { return s.CanServeCrypto })),
+		boolean(func(s *State) bool { return s.CanServeCrypto })),
 	gauge("can_write", "1 while this node can accept changes: it knows a leader and has no fault that blocks writes.",
-		truth(func(s *State) bool { return s.CanWrite })),
+		boolean(func(s *State) bool { return s.CanWrite })),
 	gauge("audit_blocked", "1 while too few audit sinks accept records, so that all requests are refused.",
-		truth(func(s *State) bool { return s.AuditBlocked })),
-	gauge("quarantined", "1 when this node's state differs from the majority's.", truth(func(s *State) bool { return s.Quarantined })),
+		boolean(func(s *State) bool { return s.AuditBlocked })),
+	gauge("quarantined", "1 when this node's state differs from the majority's.",
+		boolean(func(s *State) bool { return s.Quarantined })),
 	gauge("digest_split", "1 while the nodes' states differ and no state has a majority, which blocks all writes.",
-		truth(func(s *State) bool { return s.DigestSplit })),
-	gauge("log_trouble", "1 while the Raft log cannot be written: an error, a hang, or too little free space.", truth(func(s *State) bool { return s.LogTrouble })),
-	gauge("clock_synchronized", "1 while this node's clock is known to be within 10 seconds of the voters' median.", truth(func(s *State) bool { return s.ClockOK })),
+		boolean(func(s *State) bool { return s.DigestSplit })),
+	gauge("log_trouble", "1 while the Raft log cannot be written: an error, a hang, or too little free space.",
+		boolean(func(s *State) bool { return s.LogTrouble })),
+	gauge("clock_synchronized", "1 while this node's clock is known to be within 10 seconds of the voters' median.",
+		boolean(func(s *State) bool { return s.ClockOK })),
 	gauge("clock_offset_seconds",
 		"Offset of this node's clock from the voters' median; positive when ahead, 0 when unknown.",
 		func(s *State, _ time.Time, to emit) { to(s.ClockOffset.Seconds()) }),
@@ -154,10 +159,11 @@ var nodeRows = []row{
 
 var raftStates = []string{"Follower", "Candidate", "Leader", "Shutdown"}
 
-var clusterRows = []row{
+var clusterMetrics = []metricDef{
 	gauge("leader", "1 while this node is the leader and has applied all previously acknowledged changes.",
-		truth(func(s *State) bool { return s.Cluster.Leader })),
-	gauge("leader_known", "1 while this node knows of a leader.", truth(func(s *State) bool { return s.Cluster.LeaderKnown })),
+		boolean(func(s *State) bool { return s.Cluster.Leader })),
+	gauge("leader_known", "1 while this node knows of a leader.",
+		boolean(func(s *State) bool { return s.Cluster.LeaderKnown })),
 	gauge("members", "Members of the cluster.", number(func(s *State) int { return s.Cluster.Members })),
 	gauge("voters", "Members of the cluster with a vote.", number(func(s *State) int { return s.Cluster.Voters })),
 	gauge("members_healthy", "Members that recently reported to the leader as healthy; exported by the leader only.", number(func(s *State) int { return s.Cluster.Healthy })),
@@ -184,7 +190,7 @@ var clusterRows = []row{
 	gauge("raft_fsm_pending_batches", "Batches of entries that wait for the state machine.", number(func(s *State) int { return s.Raft.FSMPending })),
 }
 
-var storageRows = []row{
+var storageMetrics = []metricDef{
 	gauge("bolt_file_bytes", "Size of the Raft log's file.", number(func(s *State) int64 { return s.Bolt.FileBytes })),
 	gauge("bolt_free_pages", "Free pages in the Raft log's file.", number(func(s *State) int { return s.Bolt.FreePages })),
 	gauge("bolt_pending_pages", "Pages in the Raft log's file that are free once older readers end.", number(func(s *State) int { return s.Bolt.PendingPages })),
@@ -204,8 +210,8 @@ var storageRows = []row{
 		each(disks, func(d Disk) float64 { return d.Left }, diskLabels), "directory"),
 }
 
-// backed emits a number of a node that makes backups by schedule.
-func backed(read func(*ceremony.BackupAnswer) float64) func(*State, time.Time, emit) {
+// backupValue emits a value only on a node that makes scheduled backups.
+func backupValue(read func(*ceremony.BackupAnswer) float64) func(*State, time.Time, emit) {
 	return func(s *State, _ time.Time, to emit) {
 		if s.Backup != nil {
 			to(read(s.Backup))
@@ -213,7 +219,7 @@ func backed(read func(*ceremony.BackupAnswer) float64) func(*State, time.Time, e
 	}
 }
 
-var backupRows = []row{
+var backupMetrics = []metricDef{
 	gauge("auto_unseal_ready",
 		"1 while this node could unseal itself after a restart; exported only by nodes with a provider.",
 		func(s *State, _ time.Time, to emit) {
@@ -222,41 +228,42 @@ var backupRows = []row{
 			}
 		}),
 	gauge("backup_last_timestamp_seconds", "Time of the newest backup that this node has seen at its backup destination; 0 while there is none.",
-		backed(func(b *ceremony.BackupAnswer) float64 {
+		backupValue(func(b *ceremony.BackupAnswer) float64 {
 			if b.Made == nil {
 				return 0
 			}
 			return float64(b.Made.Unix())
 		})),
-	gauge("backup_last_size_bytes", "Size of the newest backup that this node knows of; 0 while there is none.", backed(func(b *ceremony.BackupAnswer) float64 { return float64(b.Bytes) })),
+	gauge("backup_last_size_bytes", "Size of the newest backup that this node knows of; 0 while there is none.",
+		backupValue(func(b *ceremony.BackupAnswer) float64 { return float64(b.Bytes) })),
 	gauge("backup_overdue_seconds", "How long this node's scheduled backup has been overdue; 0 when none is due.",
-		backed(func(b *ceremony.BackupAnswer) float64 { return b.OverdueSeconds })),
+		backupValue(func(b *ceremony.BackupAnswer) float64 { return b.OverdueSeconds })),
 	gauge("backup_failed", "1 after this node's last scheduled backup failed, until a newer backup exists.",
-		backed(func(b *ceremony.BackupAnswer) float64 { return oneIf(b.Failure != "") })),
+		backupValue(func(b *ceremony.BackupAnswer) float64 { return oneIf(b.Failure != "") })),
 }
 
 func disks(s *State) []Disk        { return s.Disks }
 func diskLabels(d Disk) []string   { return []string{d.Directory} }
 func queues(s *State) []Queue      { return s.Queues }
 func queueLabels(q Queue) []string { return []string{q.Name} }
-func dues(s *State) []Due          { return s.Scheduler }
+func dueWork(s *State) []Due       { return s.Scheduler }
 func dueLabels(d Due) []string     { return []string{d.Event} }
 func sinks(s *State) []Sink        { return s.Audit.Sinks }
 func sinkLabels(k Sink) []string   { return []string{k.Name} }
 
-var workRows = []row{
+var workMetrics = []metricDef{
 	gauge("queue_depth", "Requests or entries inside a queue.", each(queues, func(q Queue) float64 { return float64(q.Depth) }, queueLabels), "queue"),
 	gauge("queue_limit", "Capacity of a queue.", each(queues, func(q Queue) float64 { return float64(q.Limit) }, queueLabels), "queue"),
 	counter("queue_refused_total", "Requests refused because a queue was full.", each(queues, func(q Queue) float64 { return float64(q.Refused) }, queueLabels), "queue"),
 	gauge("scheduler_due_keys", "Keys with scheduled work that is due and not done; omitted while this node is sealed.",
-		each(dues, func(d Due) float64 { return float64(d.Keys) }, dueLabels), "event"),
+		each(dueWork, func(d Due) float64 { return float64(d.Keys) }, dueLabels), "event"),
 	gauge("scheduler_overdue_seconds", "How long the oldest scheduled work has been due; 0 when no work is due.",
-		each(dues, func(d Due) float64 { return d.Oldest.Seconds() }, dueLabels), "event"),
+		each(dueWork, func(d Due) float64 { return d.Oldest.Seconds() }, dueLabels), "event"),
 	gauge("keys", "Keys by spec and state; left out while this node is sealed.", each(func(s *State) []KeyCount { return s.Keys },
 		func(k KeyCount) float64 { return float64(k.Keys) }, func(k KeyCount) []string { return []string{k.Spec, k.State} }), "key_spec", "key_state"),
 }
 
-var auditRows = []row{
+var auditMetrics = []metricDef{
 	counter("audit_records_total", "Records that an audit sink has accepted.",
 		each(sinks, func(k Sink) float64 { return float64(k.Records) }, sinkLabels), "sink"),
 	counter("audit_missed_records_total", "Records that an audit sink has missed.",
@@ -267,8 +274,9 @@ var auditRows = []row{
 	gauge("audit_sink_trouble", "1 while an audit sink's last write has failed, or its files cannot be synced, rotated, compressed or removed.", each(sinks, func(k Sink) float64 { return oneIf(k.Trouble) }, sinkLabels), "sink"),
 	gauge("audit_sequence", "Sequence number of this node's last audit record.", number(func(s *State) uint64 { return s.Audit.Sequence })),
 	counter("audit_folded_refusals_total", "Refusals of unauthenticated callers that were combined into a summary record.", number(func(s *State) uint64 { return s.Audit.Folded })),
-	gauge("audit_head_age_seconds", "Time since the head of this node's audit chain was signed, or since the node's start if it has not been.", since(func(s *State) time.Time { return s.Audit.Head })),
+	gauge("audit_head_age_seconds", "Time since the head of this node's audit chain was signed, or since the node's "+
+		"start if it has not been.", secondsSince(func(s *State) time.Time { return s.Audit.Head })),
 	gauge("audit_anchor_age_seconds",
 		"Age of this node's audit chain head in the replicated state, or the node's uptime if it knows none.",
-		since(func(s *State) time.Time { return s.Audit.Anchor })),
+		secondsSince(func(s *State) time.Time { return s.Audit.Anchor })),
 }

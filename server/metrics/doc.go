@@ -1,14 +1,14 @@
-// Package metrics is what a node tells Prometheus: one registry a node, made by New, and the handler that serves it.
+// Package metrics exports a node's metrics to Prometheus. New creates the node's registry, and Metrics.Handler serves
+// it.
 //
-// There are two kinds of numbers. Events are counted when they happen: the service, the log store and the audit trail call the methods of
-// Metrics through interfaces of their own, so none of them knows this package or Prometheus. States are read at each scrape: Options.State
-// fills a State, and a table turns it into metrics.
+// There are two kinds of metrics. Events are counted when they happen. The service, the log store and the audit trail
+// call the methods of Metrics through their own interfaces, so they depend on neither this package nor Prometheus.
+// States are read at each scrape: Options.State fills a State, and a table converts it to metrics. A scrape is not an
+// atomic snapshot, because counting continues while states are read.
 //
-// It promises that counting a request takes no allocation, well under a microsecond, and no lock that another holds for long. The number of
-// time series is bounded, whatever callers do: operations, doors, outcomes and key specs are fixed lists, and only the most used keys have
-// a series of their own.
+// Counting a request does not allocate, takes well under a microsecond, and waits for no long-held lock. The number of
+// time series is bounded whatever callers do. Operations, doors, outcomes and key specs are fixed lists, and only the
+// most used keys have their own series.
 //
-// It does not promise that a scrape shows one moment: counting goes on while states are read.
-//
-// The invariant that matters most: no label and no value comes from a request or from a record, except ids of keys.
+// Apart from key ids, no label or value may come from a request or a record.
 package metrics

@@ -14,13 +14,13 @@ const (
 	scrapeTimeout = 10 * time.Second
 )
 
-// Handler serves the metrics in the form that the scraper asks for: Prometheus's text, OpenMetrics, or its protocol buffers,
-// which alone carry native histograms; compressed with gzip if it is taken. A few scrapes run at a time; another one, and one
-// that takes too long, is answered 503.
+// Handler serves the metrics in the format that the scraper asks for: Prometheus text, OpenMetrics, or protocol
+// buffers, the only format with native histograms. It compresses with gzip if the scraper accepts that. It responds
+// with 503 if too many scrapes run at once or a scrape takes too long.
 func (m *Metrics) Handler(logger *slog.Logger) http.Handler {
 	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{
 		ErrorLog:            slog.NewLogLogger(logger.Handler(), slog.LevelError),
-		ErrorHandling:       promhttp.ContinueOnError, // what can be told of an unwell node is told
+		ErrorHandling:       promhttp.ContinueOnError, // An unhealthy node still reports the metrics that it can.
 		OfferedCompressions: []promhttp.Compression{promhttp.Identity, promhttp.Gzip},
 		MaxRequestsInFlight: scrapesAtOnce,
 		Timeout:             scrapeTimeout,
@@ -28,8 +28,8 @@ func (m *Metrics) Handler(logger *slog.Logger) http.Handler {
 	})
 }
 
-// Gather returns what a scrape would get.
+// Gather returns the metrics that a scrape would get.
 func (m *Metrics) Gather() []*dto.MetricFamily {
-	families, _ := m.registry.Gather() // what can be told of an unwell node is told
+	families, _ := m.registry.Gather() // An unhealthy node still reports the metrics that it can.
 	return families
 }

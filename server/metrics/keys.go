@@ -14,35 +14,39 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// keyUses counts the uses of keys: each of the keys that are shown in a series of its own, all others in one.
+// keyUses counts the uses of keys. A limited number of keys are shown, each in its own series, and all other keys share
+// one series.
 //
-// A counter must never fall, so no count moves from one series to another. A use is counted where its key is at that time; a
-// key that comes to be shown begins at 0, and the series of one that is no longer shown ends. So increases are right, those of
-// all series together too but for what a key that gives way was used for since the last scrape, and absolute values mean little, as
-// with every counter that a restart sets back.
+// A counter must never decrease, so counts never move between series. Each use is counted in the series that its key
+// has at that moment. A newly shown key starts at 0, and the series of a key that is no longer shown ends. Increases
+// are therefore correct, including their sum over all series, except for the uses of a replaced key since the last
+// scrape. Absolute values mean little, as with any counter that a restart resets.
 //
-// Which keys are shown changes seldom, since every change begins a series in Prometheus. While there is room, a key is shown at
-// its first use. After that, one in sampled uses is noted in a space-saving sketch (Metwally et al., 2005), and once a rebalance
-// the keys that were surely used more than twice as often as a shown one take its place, at most a tenth of the places at a time.
+// The set of shown keys changes rarely, because every change starts a new series in Prometheus. While there is room, a
+// key is shown at its first use. After that, one in sampleRate uses is recorded in a space-saving sketch (Metwally et
+// al., 2005). Once per rebalanceInterval, a key that was certainly used more than twice as often as a shown key
+// replaces that key. At most a tenth of the shown keys are replaced at a time.
 //
-// Counting takes a look-up in a map that is never changed and an addition. The sketch has a lock, which only samples take and
-// only when it is free: a sample that is lost changes no count.
+// Counting a use takes one lookup in an immutable map and one atomic addition. Samples take the sketch's lock only if
+// it is free, because a lost sample changes no count.
 type keyUses struct {
-	limit int // of the keys shown; immutable
+	limit int // maximum number of shown keys; immutable
 	now   func() time.Time
 
-	shown  atomic.Pointer[map[string]*atomic.Uint64] // by key id; replaced as a whole, under mu
+	shown  atomic.Pointer[map[string]*atomic.Uint64] // counters by key id; the map is replaced as a whole, under mu
 	others atomic.Uint64
 
 	mu     sync.Mutex
 	sketch sketch    // guarded by mu
-	since  time.Time // guarded by mu: when the keys shown were last chosen
+	since  time.Time // when the shown keys were last chosen; guarded by mu
 }
 
 const (
-	sampled   = 16 // one use in so many is noted
-	rebalance = 10 * time.Minute
-	fewest    = 8 // samples of a key that is to be shown: where all keys are used alike, none is
+	sampleRate        = 16 // one in this many uses is recorded in the sketch
+	rebalanceInterval = 10 * time.Minute
+	// A key needs at least minSamples samples to replace a shown key, so nothing is replaced when all keys are used
+	// equally.
+	minSamples = 8
 )
 
 var (
@@ -70,13 +74,13 @@ func (u *keyUses) add(key string) {
 	default:
 		u.others.Add(1)
 	}
-	if rand.Uint32()%sampled == 0 && u.limit > 0 && u.mu.TryLock() {
+	if rand.Uint32()%sampleRate == 0 && u.limit > 0 && u.mu.TryLock() {
 		u.sketch.note(key)
 		u.mu.Unlock()
 	}
 }
 
-// show gives a key a series of its own while there is room.
+// show gives a key its own series if there is room, and returns the counter to use for the key.
 func (u *keyUses) show(key string) *atomic.Uint64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -93,21 +97,22 @@ func (u *keyUses) show(key string) *atomic.Uint64 {
 	return shown[key]
 }
 
-// choose lets keys that are used much more take the places of keys that are shown, when it is time.
-func (u *keyUses) choose() {
+// rebalance replaces shown keys with keys that are used much more. It does nothing until rebalanceInterval has passed
+// since the last time.
+func (u *keyUses) rebalance() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	now := u.now()
-	if now.Sub(u.since) < rebalance || u.limit == 0 {
+	if now.Sub(u.since) < rebalanceInterval || u.limit == 0 {
 		return
 	}
 	u.since = now
 	shown := maps.Clone(*u.shown.Load())
 	least := slices.SortedFunc(maps.Keys(shown), func(a, b string) int {
-		return cmp.Or(cmp.Compare(u.sketch.most(a), u.sketch.most(b)), cmp.Compare(a, b))
+		return cmp.Or(cmp.Compare(u.sketch.upperBound(a), u.sketch.upperBound(b)), cmp.Compare(a, b))
 	})
 	for i, key := range u.sketch.top(max(1, u.limit/10), shown) {
-		if n := u.sketch.surely(key); i >= len(least) || n < fewest || n <= 2*u.sketch.most(least[i]) {
+		if n := u.sketch.lowerBound(key); i >= len(least) || n < minSamples || n <= 2*u.sketch.upperBound(least[i]) {
 			break
 		}
 		delete(shown, least[i])
@@ -122,64 +127,65 @@ func (u *keyUses) Describe(to chan<- *prometheus.Desc) { to <- descKeyUses }
 
 // Collect implements prometheus.Collector.
 func (u *keyUses) Collect(to chan<- prometheus.Metric) {
-	u.choose()
+	u.rebalance()
 	for key, count := range *u.shown.Load() {
 		to <- prometheus.MustNewConstMetric(descKeyUses, prometheus.CounterValue, float64(count.Load()), key)
 	}
 	to <- prometheus.MustNewConstMetric(descKeyUses, prometheus.CounterValue, float64(u.others.Load()), other)
 }
 
-// sketch estimates how often the most frequent of many keys come, in bounded space: a key that is not in it takes the place of
-// the least frequent, with that one's count as how far its own may be too high. A note takes time logarithmic in the limit.
+// sketch estimates, in bounded space, how often the most frequent keys occur. A new key replaces the least frequent key
+// and inherits its count, which is also recorded as the new key's possible overcount. Recording a use takes time
+// logarithmic in limit.
 type sketch struct {
 	limit int
-	of    map[string]*estimate
-	order byCount // the same estimates
+	byKey map[string]*estimate
+	order byCount // the same estimates, as a heap
 }
 
-// estimate says that a key came at most count times and at least count-excess times.
+// estimate says that a key occurred at most count times and at least count-excess times.
 type estimate struct {
 	key           string
 	count, excess uint64
-	place         int // in the order
+	heapIndex     int // index in the heap
 }
 
-func newSketch(limit int) sketch { return sketch{limit: limit, of: map[string]*estimate{}} }
+func newSketch(limit int) sketch { return sketch{limit: limit, byKey: map[string]*estimate{}} }
 
 func (s *sketch) note(key string) {
-	e := s.of[key]
+	e := s.byKey[key]
 	switch {
 	case e != nil:
 		e.count++
-		heap.Fix(&s.order, e.place)
+		heap.Fix(&s.order, e.heapIndex)
 	case len(s.order) < s.limit:
 		e = &estimate{key: key, count: 1}
-		s.of[key] = e
+		s.byKey[key] = e
 		heap.Push(&s.order, e)
 	default:
 		e = s.order[0]
-		delete(s.of, e.key)
+		delete(s.byKey, e.key)
 		e.key, e.excess = key, e.count
 		e.count++
-		s.of[key] = e
+		s.byKey[key] = e
 		heap.Fix(&s.order, 0)
 	}
 }
 
-// byCount is a heap of estimates, the least count first.
+// byCount is a min-heap of estimates, ordered by count.
 type byCount []*estimate
 
 func (h byCount) Len() int           { return len(h) }
 func (h byCount) Less(i, j int) bool { return h[i].count < h[j].count }
 func (h byCount) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].place, h[j].place = i, j
+	h[i].heapIndex, h[j].heapIndex = i, j
 }
 
 // Push implements heap.Interface.
 func (h *byCount) Push(x any) {
 	e := x.(*estimate)
-	e.place = len(*h)
+	e.heapIndex = len(*h)
 	*h = append(*h, e)
 }
 
@@ -192,26 +198,26 @@ func (h *byCount) Pop() any {
 	return e
 }
 
-// most returns how often a key came at most, as far as the sketch has it.
-func (s *sketch) most(key string) uint64 {
-	if e := s.of[key]; e != nil {
+// upperBound returns an upper bound on how often a key occurred, or 0 if the key is not in the sketch.
+func (s *sketch) upperBound(key string) uint64 {
+	if e := s.byKey[key]; e != nil {
 		return e.count
 	}
 	return 0
 }
 
-// surely returns how often a key came at least.
-func (s *sketch) surely(key string) uint64 {
-	if e := s.of[key]; e != nil {
+// lowerBound returns a lower bound on how often a key occurred.
+func (s *sketch) lowerBound(key string) uint64 {
+	if e := s.byKey[key]; e != nil {
 		return e.count - e.excess
 	}
 	return 0
 }
 
-// top returns up to n keys that came most, surely, without those in except.
+// top returns up to n keys with the highest lower bounds, leaving out the keys in except.
 func (s *sketch) top(n int, except map[string]*atomic.Uint64) []string {
-	keys := slices.SortedFunc(maps.Keys(s.of), func(a, b string) int {
-		return cmp.Or(cmp.Compare(s.surely(b), s.surely(a)), cmp.Compare(a, b))
+	keys := slices.SortedFunc(maps.Keys(s.byKey), func(a, b string) int {
+		return cmp.Or(cmp.Compare(s.lowerBound(b), s.lowerBound(a)), cmp.Compare(a, b))
 	})
 	keys = slices.DeleteFunc(keys, func(k string) bool { return except[k] != nil })
 	return keys[:min(n, len(keys))]
@@ -223,25 +229,26 @@ func (s *sketch) age() {
 		e.count, e.excess = e.count/2, e.excess/2
 	}
 	for len(s.order) > 0 && s.order[0].count == 0 {
-		delete(s.of, heap.Pop(&s.order).(*estimate).key)
+		delete(s.byKey, heap.Pop(&s.order).(*estimate).key)
 	}
 }
 
-// pendingUses remembers when keys that are to be deleted were last asked for, of the keys that were asked for last.
+// pendingUses remembers when keys that are pending deletion were last requested. It keeps only the most recently
+// requested keys.
 type pendingUses struct {
-	limit int
-	still func(arn string) bool
+	limit        int
+	stillPending func(arn string) bool
 
 	mu   sync.Mutex
 	last map[string]time.Time // guarded by mu; by ARN
 }
 
-// pendingShown is how many keys that are to be deleted are named: callers of other keys should not push out the one that somebody
-// needs, and few such keys are ever asked for.
+// pendingShown is the maximum number of keys pending deletion that get a series. It is generous so that requests for
+// other keys do not push out a key that someone still needs. In practice few such keys are requested.
 const pendingShown = 1000
 
 func newPendingUses(limit int, still func(arn string) bool) *pendingUses {
-	return &pendingUses{limit: limit, still: still, last: map[string]time.Time{}}
+	return &pendingUses{limit: limit, stillPending: still, last: map[string]time.Time{}}
 }
 
 func (p *pendingUses) add(key string, now time.Time) {
@@ -270,9 +277,9 @@ func (p *pendingUses) Describe(to chan<- *prometheus.Desc) { to <- descPendingUs
 func (p *pendingUses) Collect(to chan<- prometheus.Metric) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	latest := map[string]time.Time{} // by id, which the regions of a multi-Region key share
+	latest := map[string]time.Time{} // by key id, which all regions of a multi-Region key share
 	for arn, at := range p.last {
-		if !p.still(arn) {
+		if !p.stillPending(arn) {
 			delete(p.last, arn)
 			continue
 		}

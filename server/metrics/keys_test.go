@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// counts returns the series as a scrape has them.
+// counts returns the series as a scrape would see them.
 func (u *keyUses) counts(t *testing.T) map[string]uint64 {
 	t.Helper()
-	u.choose()
+	u.rebalance()
 	all := map[string]uint64{other: u.others.Load()}
 	for key, n := range *u.shown.Load() {
 		all[key] = n.Load()
@@ -24,7 +24,7 @@ func (u *keyUses) counts(t *testing.T) map[string]uint64 {
 	return all
 }
 
-// clock is a time that the test moves.
+// clock is a fake clock that the test advances.
 type clock struct{ at time.Time }
 
 func (c *clock) now() time.Time { return c.at }
@@ -49,8 +49,8 @@ func TestNoKeysAreShown(t *testing.T) {
 	}
 }
 
-// Keys that come to be used most take the places of those shown first, no count ever falls while its series is there, and every
-// use is an increase of one series.
+// TestMostUsedKeysAreShown checks that the most used keys displace those shown first, that no count decreases while its
+// series exists, and that every use increments one series.
 func TestMostUsedKeysAreShown(t *testing.T) {
 	c := &clock{time.Unix(0, 0)}
 	u := newKeyUses(10, c.now)
@@ -71,9 +71,9 @@ func TestMostUsedKeysAreShown(t *testing.T) {
 			}
 		}
 		before := u.snapshot()
-		c.at = c.at.Add(rebalance)
+		c.at = c.at.Add(rebalanceInterval)
 		now := u.counts(t)
-		for key, n := range before { // counted before the places were given anew
+		for key, n := range before { // counted before the slots were reassigned
 			if n < last[key] {
 				t.Fatalf("%s fell from %d to %d", key, last[key], n)
 			}
@@ -94,7 +94,7 @@ func TestMostUsedKeysAreShown(t *testing.T) {
 	}
 }
 
-// snapshot returns the series without giving places anew.
+// snapshot returns the series without reassigning the slots.
 func (u *keyUses) snapshot() map[string]uint64 {
 	all := map[string]uint64{other: u.others.Load()}
 	for key, n := range *u.shown.Load() {
@@ -112,7 +112,7 @@ func fresh(before, now map[string]uint64) (keys []string) {
 	return keys
 }
 
-// Where all keys are used alike no key is worth a new series.
+// TestEvenUseChangesNothing checks that no key gets a new series when all keys are used equally.
 func TestEvenUseChangesNothing(t *testing.T) {
 	c := &clock{time.Unix(0, 0)}
 	u := newKeyUses(10, c.now)
@@ -124,14 +124,14 @@ func TestEvenUseChangesNothing(t *testing.T) {
 		for range 5000 {
 			u.add(fmt.Sprint("key", rand.IntN(100_000)))
 		}
-		c.at = c.at.Add(rebalance)
+		c.at = c.at.Add(rebalanceInterval)
 		if now := slices.Sorted(maps.Keys(u.counts(t))); !slices.Equal(now, first) {
 			t.Fatalf("%v gave way to %v", first, now)
 		}
 	}
 }
 
-// The sketch is never wrong about what it says is sure.
+// TestSketchBounds checks that the bounds that the sketch guarantees always hold.
 func TestSketchBounds(t *testing.T) {
 	s := newSketch(8)
 	truth := map[string]uint64{}
@@ -140,21 +140,22 @@ func TestSketchBounds(t *testing.T) {
 		truth[key]++
 		s.note(key)
 		least := slices.MinFunc(s.order, func(a, b *estimate) int { return cmp.Compare(a.count, b.count) })
-		if first := s.order[0]; first.count != least.count || s.of[first.key] != first || len(s.of) != len(s.order) {
-			t.Fatalf("%+v gives way, %+v is the least of %d", first, least, len(s.of))
+		if first := s.order[0]; first.count != least.count || s.byKey[first.key] != first ||
+			len(s.byKey) != len(s.order) {
+			t.Fatalf("%+v gives way, %+v is the least of %d", first, least, len(s.byKey))
 		}
 	}
-	for key := range s.of {
-		if n := truth[key]; s.surely(key) > n || s.most(key) < n {
-			t.Errorf("%s came %d times, the sketch says %d to %d", key, n, s.surely(key), s.most(key))
+	for key := range s.byKey {
+		if n := truth[key]; s.lowerBound(key) > n || s.upperBound(key) < n {
+			t.Errorf("%s came %d times, the sketch says %d to %d", key, n, s.lowerBound(key), s.upperBound(key))
 		}
 	}
-	if len(s.of) > s.limit {
-		t.Errorf("%d keys", len(s.of))
+	if len(s.byKey) > s.limit {
+		t.Errorf("%d keys", len(s.byKey))
 	}
 }
 
-// What ages to nothing makes room, and the rest stays in order.
+// TestSketchAges checks that entries that decay to zero are dropped, and that the others stay in order.
 func TestSketchAges(t *testing.T) {
 	s := newSketch(8)
 	for i := range 8 {
@@ -164,11 +165,12 @@ func TestSketchAges(t *testing.T) {
 	}
 	s.age()
 	s.age()
-	if got := slices.Sorted(maps.Keys(s.of)); !slices.Equal(got, []string{"3", "4", "5", "6", "7"}) || len(s.order) != len(got) {
+	if got := slices.Sorted(maps.Keys(s.byKey)); !slices.Equal(got, []string{"3", "4", "5", "6", "7"}) ||
+		len(s.order) != len(got) {
 		t.Errorf("%v are left, %d in order", got, len(s.order))
 	}
-	if s.order[0].count != 1 || s.most("7") != 2 {
-		t.Errorf("the least came %d times, the most %d times", s.order[0].count, s.most("7"))
+	if s.order[0].count != 1 || s.upperBound("7") != 2 {
+		t.Errorf("the least came %d times, the most %d times", s.order[0].count, s.upperBound("7"))
 	}
 }
 
@@ -176,7 +178,7 @@ func BenchmarkKeyUses(b *testing.B) {
 	for _, limit := range []int{100, 1000} {
 		b.Run(fmt.Sprint(limit, " shown"), func(b *testing.B) {
 			u := newKeyUses(limit, time.Now)
-			keys := make([]string, 100*limit) // most samples are of a key that the sketch does not have
+			keys := make([]string, 100*limit) // Most samples are for a key that is not in the sketch.
 			for i := range keys {
 				keys[i] = fmt.Sprint("key", i)
 			}
@@ -191,7 +193,7 @@ func BenchmarkKeyUses(b *testing.B) {
 	}
 }
 
-// Who wants no key named has none named, not even one that is to be deleted.
+// TestNoPendingKeyIsNamed checks that with a limit of zero no key is named, not even a key that is pending deletion.
 func TestNoPendingKeyIsNamed(t *testing.T) {
 	p := newPendingUses(0, nil)
 	p.add("a", time.Unix(0, 0))
@@ -200,7 +202,8 @@ func TestNoPendingKeyIsNamed(t *testing.T) {
 	}
 }
 
-// However few keys are shown for their use, one that somebody needs and that is to be deleted stays named.
+// TestManyPendingKeysAreNamed checks that a key that is requested while pending deletion stays named, however low the
+// limit for per-key usage series is.
 func TestManyPendingKeysAreNamed(t *testing.T) {
 	m := node(State{})
 	for i := range pendingShown {
@@ -226,7 +229,7 @@ func TestPendingUsesKeepTheLast(t *testing.T) {
 	}
 }
 
-// Whose deletion is cancelled is named no more.
+// TestCancelledDeletionsAreForgotten checks that a key is no longer named once its deletion is cancelled.
 func TestCancelledDeletionsAreForgotten(t *testing.T) {
 	cancelled := false
 	m := New(Options{Keys: 1, State: func() State { return State{} }, ToBeDeleted: func(arn string) bool { return arn != "arn:aws:kms:us-east-1:0:key/k" || !cancelled }})

@@ -11,34 +11,35 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Options makes a Metrics. State is required.
+// Options configures a Metrics. State is required.
 type Options struct {
 	Node    string // this node's name
-	Version string // of the product
-	Commit  string // that it was built from
-	FIPS    bool   // the FIPS 140-3 mode is on
+	Version string // the product's version
+	Commit  string // the commit that the binary was built from
+	FIPS    bool   // whether FIPS 140-3 mode is on
 
-	Doors []string // names of the doors, as gate.Call.Door has them; others count as "other"
-	Keys  int      // how many keys have a series of their own
+	Doors []string // door names as in gate.Call.Door; any other door counts as "other"
+	Keys  int      // number of keys that get their own series
 
-	// State says how the node is. It is called at each scrape, may be called by several at a time, and answers at once.
+	// State returns the node's current state. It is called at each scrape, possibly concurrently, and must not block.
 	State func() State
 
-	// ToBeDeleted reports whether a key, named by its ARN, is still to be deleted. Default: all are.
+	// ToBeDeleted reports whether the key with the given ARN is still pending deletion. The default always returns
+	// true.
 	ToBeDeleted func(arn string) bool
 
-	// LostLines says how many lines of the node's own log were lost. Default: none.
+	// LostLines returns the number of lines lost from the node's own log. The default returns 0.
 	LostLines func() uint64
 
 	Now func() time.Time // default time.Now
 }
 
-// Metrics is the metrics of one node. It is safe for concurrent use.
+// Metrics holds the metrics of one node. It is safe for concurrent use.
 type Metrics struct {
 	registry *prometheus.Registry
 	now      func() time.Time
 	requests *requests
-	crypto   *cryptography
+	crypto   *cryptoCounters
 	uses     *keyUses
 	pending  *pendingUses
 
@@ -51,16 +52,16 @@ type Metrics struct {
 	pendingRefused prometheus.Counter
 }
 
-// Buckets of histograms, in seconds. Beside them every histogram is a native one too, which a Prometheus that asks for those
-// gets instead.
+// Classic histogram buckets, in seconds. Every histogram is also a native histogram, and a Prometheus that requests
+// native histograms gets that form instead.
 var (
 	requestBuckets = []float64{.00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, 1, 5}
 	diskBuckets    = []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .5, 2.5}
 )
 
-// histogram returns the options of a histogram that is served in both forms. A native one that would have more than 100 buckets
-// begins anew, its classic form with it, if it has not for an hour; otherwise its buckets become twice as wide until that hour
-// ends, and it begins anew then.
+// histogram returns the options for a histogram that is served in both classic and native form. If the native form
+// would exceed 100 buckets, both forms are reset, provided that the last reset was at least an hour ago. Otherwise the
+// native buckets become twice as wide, and the reset happens when the hour is over.
 func histogram(name, help string, buckets []float64) prometheus.HistogramOpts {
 	return prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets,
 		NativeHistogramBucketFactor: 1.1, NativeHistogramMaxBucketNumber: 100, NativeHistogramMinResetDuration: time.Hour}
@@ -79,7 +80,8 @@ func New(o Options) *Metrics {
 	}
 	m := &Metrics{
 		registry: prometheus.NewRegistry(), now: o.Now,
-		requests: newRequests(o.Doors), crypto: newCryptography(), uses: newKeyUses(o.Keys, o.Now), pending: newPendingUses(min(o.Keys, 1)*pendingShown, o.ToBeDeleted),
+		requests: newRequests(o.Doors), crypto: newCryptoCounters(), uses: newKeyUses(o.Keys, o.Now),
+		pending: newPendingUses(min(o.Keys, 1)*pendingShown, o.ToBeDeleted),
 		doorRefused: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_door_refused_total",
 			Help: "Requests refused before they reached an operation, by door and outcome."}, []string{"door", "outcome"}),
 		scheduled: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_scheduler_done_total",
@@ -96,19 +98,20 @@ func New(o Options) *Metrics {
 		pendingRefused: prometheus.NewCounter(prometheus.CounterOpts{Name: "lockstep_pending_deletion_requests_total",
 			Help: "Authorized requests that were refused because the key is pending deletion."}),
 	}
-	for _, event := range kms.ScheduledEvents { // from the start on, so that the first one is an increase
+	// Create the series up front, so that the first event shows as an increase.
+	for _, event := range kms.ScheduledEvents {
 		m.scheduled.WithLabelValues(event, outcomeOK)
 		m.scheduled.WithLabelValues(event, outcomeError)
 	}
 	m.registry.MustRegister(m.requests.total, m.requests.took, m.crypto.total, m.uses, m.pending, m.doorRefused, m.scheduled,
 		m.appendTook, m.appendEntries, m.auditTook, m.auditFailed, m.pendingRefused,
-		&stateCollector{read: o.State, now: o.Now}, build(o), lostLines(o),
+		&stateCollector{read: o.State, now: o.Now}, buildInfo(o), lostLines(o),
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
 
-// build is what never changes while a node runs.
-func build(o Options) prometheus.Collector {
+// buildInfo returns the collector for the facts that never change while a node runs.
+func buildInfo(o Options) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "lockstep_build_info",
 		Help: "Always 1. The labels give the node's name, version, commit, Go version and FIPS 140-3 mode.",
 		ConstLabels: prometheus.Labels{"node": o.Node, "version": o.Version, "commit": o.Commit, "go_version": runtime.Version(),
@@ -121,31 +124,32 @@ func lostLines(o Options) prometheus.Collector {
 		func() float64 { return float64(o.LostLines()) })
 }
 
-// Request counts a call that the service has answered. code is "" when it was done. It is called once for each call.
+// Request counts a call that the service has completed. code is "" on success. It is called once for each call.
 func (m *Metrics) Request(op *kms.Operation, door string, code kms.Code, took time.Duration) {
 	c := m.requests.cell(op, door, code)
 	c.count.Inc()
 	c.took.Observe(took.Seconds())
 }
 
-// DoorRefused counts a request that a door answered with an error by itself; door is a name of the product's.
+// DoorRefused counts a request that a door rejected without calling the service. door must be one of the product's door
+// names.
 func (m *Metrics) DoorRefused(door string, code kms.Code) {
 	m.doorRefused.WithLabelValues(door, outcomes[outcomeOf(code)]).Inc()
 }
 
-// Used counts a key as used by an operation that was done.
+// Used counts the use of a key by a successful operation.
 func (m *Metrics) Used(op *kms.Operation, spec kms.KeySpec, keyID string) {
 	m.crypto.counter(op, spec).Inc()
 	m.uses.add(keyID)
 }
 
-// PendingDeletion counts a request of a caller who may use a key that is to be deleted, and was refused for that.
+// PendingDeletion counts an authorized request that was refused because the key is pending deletion.
 func (m *Metrics) PendingDeletion(arn string) {
 	m.pendingRefused.Inc()
 	m.pending.add(arn, m.now())
 }
 
-// Scheduled counts scheduled work, one of kms.ScheduledEvents, as done (code "") or failed.
+// Scheduled counts the outcome of scheduled work. event is one of kms.ScheduledEvents, and code is "" on success.
 func (m *Metrics) Scheduled(event string, code kms.Code) {
 	outcome := outcomeOK
 	if code != "" {
@@ -154,16 +158,17 @@ func (m *Metrics) Scheduled(event string, code kms.Code) {
 	m.scheduled.WithLabelValues(event, outcome).Inc()
 }
 
-// LogAppended notes that a batch of entries was appended to the Raft log.
+// LogAppended records that a batch of entries was appended to the Raft log.
 func (m *Metrics) LogAppended(took time.Duration, entries int) {
 	m.appendTook.Observe(took.Seconds())
 	m.appendEntries.Add(float64(entries))
 }
 
-// AuditWritten notes that an audit sink was given a batch of records, and how that ended.
+// AuditWritten records the duration and result of writing a batch of records to an audit sink.
 func (m *Metrics) AuditWritten(sink string, took time.Duration, err error) {
 	m.auditTook.WithLabelValues(sink).Observe(took.Seconds())
-	failed := m.auditFailed.WithLabelValues(sink) // there from the first write on, so that the first failure is an increase
+	// Create the series at the first write, so that the first failure shows as an increase.
+	failed := m.auditFailed.WithLabelValues(sink)
 	if err != nil {
 		failed.Inc()
 	}

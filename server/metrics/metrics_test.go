@@ -18,7 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// node returns metrics of a node that is as state says.
+// node returns the metrics of a node in the given state.
 func node(state State) *Metrics {
 	return New(Options{Node: "node-0", Version: "v1", Commit: "abc", Doors: []string{"rest", "awskms"}, Keys: 3, State: func() State { return state }})
 }
@@ -37,7 +37,8 @@ func gathered(t testing.TB, m *Metrics) map[string]*dto.MetricFamily {
 	return by
 }
 
-// value returns the one series of a family that has these labels, as name=value; ok is false when there is none.
+// value returns the value of the family's series that has these labels, given as name=value. ok is false if there is no
+// such series.
 func value(f *dto.MetricFamily, labels ...string) (v float64, ok bool) {
 	for _, m := range f.GetMetric() {
 		have := map[string]bool{}
@@ -55,7 +56,8 @@ func value(f *dto.MetricFamily, labels ...string) (v float64, ok bool) {
 	return 0, false
 }
 
-// Every code of the product has an outcome of its class, and every operation a label of its name.
+// TestRequestLabels checks that every error code maps to the outcome of its class, and that every operation is labelled
+// with its name.
 func TestRequestLabels(t *testing.T) {
 	m := node(State{})
 	want := map[string]float64{"ok": 1}
@@ -89,8 +91,8 @@ func TestRequestLabels(t *testing.T) {
 	}
 }
 
-// The counters of failures are there from the first call of an operation at a door on: Prometheus sees no increase in a series that
-// begins with its value.
+// TestFailuresBeginAtZero checks that the failure counters exist from the first call of an operation at a door.
+// Prometheus sees no increase in a series that starts at a nonzero value.
 func TestFailuresBeginAtZero(t *testing.T) {
 	m := node(State{})
 	m.Request(kms.OpSign, "rest", kms.CodeAccessDenied, time.Millisecond)
@@ -160,7 +162,7 @@ func goVersion(got map[string]*dto.MetricFamily) string {
 	return ""
 }
 
-// What a node does not know it leaves out, and does not call 0.
+// TestUnknownIsLeftOut checks that an unknown value is omitted instead of being reported as 0.
 func TestUnknownIsLeftOut(t *testing.T) {
 	unknown := State{Lag: -1, Unreadable: -1, Cluster: Cluster{Healthy: -1, HealthyVoters: -1, Sealed: -1}, Bolt: Bolt{FileBytes: -1}, Raft: Raft{LastContact: -1}}
 	known := State{Keys: []KeyCount{{"RSA_2048", "Enabled", 2}}, Audit: Audit{Head: time.Now(), Anchor: time.Now()}}
@@ -175,15 +177,15 @@ func TestUnknownIsLeftOut(t *testing.T) {
 	}
 }
 
-// Every metric of the table is there for a state that has one of everything.
+// TestTable checks that every metric of the table is exported for a fully populated state.
 func TestTable(t *testing.T) {
 	now := time.Now()
 	s := State{Queues: []Queue{{"q", 1, 2, 3}}, Scheduler: []Due{{"RotateKey", 1, time.Hour}}, Keys: []KeyCount{{"RSA_2048", "Enabled", 2}},
 		Audit:        Audit{Sinks: []Sink{{"stdout", true, 1, 2, 3, true}}, Head: now.Add(-time.Minute), Anchor: now.Add(time.Minute)},
 		Certificates: []Certificate{{"api", now}}, Disks: []Disk{{"data", 1, 2, 3}}, Backup: &ceremony.BackupAnswer{}, AutoUnseal: ceremony.AutoUnsealReady, Raft: Raft{State: "Leader"}}
 	got := gathered(t, node(s))
-	for i := range table {
-		name := strings.Split(table[i].desc.String(), `"`)[1]
+	for i := range stateMetrics {
+		name := strings.Split(stateMetrics[i].desc.String(), `"`)[1]
 		if got[name] == nil {
 			t.Errorf("%s is not there", name)
 		}
@@ -205,7 +207,7 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// scrape asks as a scraper with these headers does.
+// scrape requests the metrics with the given headers.
 func scrape(t *testing.T, m *Metrics, headers map[string]string) (*http.Response, []byte) {
 	t.Helper()
 	w := httptest.NewRecorder()
@@ -238,7 +240,8 @@ func TestHandlerNegotiates(t *testing.T) {
 	}
 }
 
-// A scraper that asks for protocol buffers gets native histograms beside the classic ones.
+// TestNativeHistograms checks that a scraper that asks for protocol buffers gets native histograms as well as the
+// classic ones.
 func TestNativeHistograms(t *testing.T) {
 	m := node(State{})
 	m.Request(kms.OpEncrypt, "rest", "", 300*time.Microsecond)
@@ -258,7 +261,7 @@ func TestNativeHistograms(t *testing.T) {
 	}
 }
 
-// Counting a request takes no memory once its kind has been met.
+// TestCountingTakesNoMemory checks that counting a request does not allocate once its labels have been seen.
 func TestCountingTakesNoMemory(t *testing.T) {
 	m := node(State{})
 	count := func() {

@@ -26,7 +26,7 @@ var pageTables = []struct {
 
 // TestGeneratedPage checks the tables of metrics in the manual.
 func TestGeneratedPage(t *testing.T) {
-	remaining := whole(t)
+	remaining := allFamilies(t)
 	for _, table := range pageTables {
 		var rows [][]string
 		for _, name := range slices.Sorted(maps.Keys(remaining)) {

@@ -15,8 +15,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// whole returns every metric of the product, each with all of its labels.
-func whole(t *testing.T) map[string]*dto.MetricFamily {
+// allFamilies returns every metric of the product, each with all of its labels.
+func allFamilies(t *testing.T) map[string]*dto.MetricFamily {
 	now := time.Now()
 	m := node(State{Queues: []Queue{{"q", 1, 2, 3}}, Scheduler: []Due{{"RotateKey", 1, time.Hour}}, Keys: []KeyCount{{"RSA_2048", "Enabled", 2}},
 		Audit: Audit{Sinks: []Sink{{"stdout", true, 1, 2, 3, true}}, Head: now, Anchor: now}, Certificates: []Certificate{{"api", now}}, Disks: []Disk{{"data", 1, 2, 3}}, Backup: &ceremony.BackupAnswer{}, Raft: Raft{State: "Leader"}})
@@ -26,7 +26,8 @@ func whole(t *testing.T) map[string]*dto.MetricFamily {
 	m.DoorRefused("rest", kms.CodeNotFound)
 	m.AuditWritten("stdout", time.Millisecond, nil)
 	all := gathered(t, m)
-	maps.DeleteFunc(all, func(name string, _ *dto.MetricFamily) bool { return !strings.HasPrefix(name, "lockstep_") }) // those of Go and of the process are their library's
+	// The Go and process metrics belong to their library.
+	maps.DeleteFunc(all, func(name string, _ *dto.MetricFamily) bool { return !strings.HasPrefix(name, "lockstep_") })
 	return all
 }
 
@@ -40,10 +41,10 @@ func labelsOf(f *dto.MetricFamily) []string {
 	return slices.Sorted(maps.Keys(labels))
 }
 
-// TestReleased holds the names, types and labels of the metrics against what release 1 had.
+// TestReleased compares the names, types and labels of the metrics with those of release 1.
 func TestReleased(t *testing.T) {
 	var lines []string
-	for name, f := range whole(t) {
+	for name, f := range allFamilies(t) {
 		lines = append(lines, fmt.Sprintf("%s: %s", name, strings.ToLower(f.GetType().String())))
 		if labels := labelsOf(f); len(labels) > 0 {
 			lines = append(lines, released.Has(name, labels))

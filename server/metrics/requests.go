@@ -14,7 +14,8 @@ const (
 	other        = "other"
 )
 
-// outcomes are the values of the label outcome: ok, and a name for each class of error codes at its number.
+// outcomes holds the values of the outcome label: "ok" at index 0, and a name for each error class at that class's
+// number.
 var outcomes = [...]string{
 	0:                        outcomeOK,
 	kms.ClassInvalid:         "invalid",
@@ -31,7 +32,7 @@ var outcomes = [...]string{
 	kms.ClassUnknown:         "outcome_unknown",
 }
 
-// failures are the classes of errors that are the cluster's.
+// failures lists the error classes that are the cluster's fault rather than the caller's.
 var failures = [...]kms.Class{kms.ClassInternal, kms.ClassUnavailable, kms.ClassUnknown}
 
 func outcomeOf(code kms.Code) int {
@@ -41,31 +42,32 @@ func outcomeOf(code kms.Code) int {
 	return int(code.Class())
 }
 
-// requests counts calls by operation, door and outcome. There are over 10,000 combinations, of which a cluster meets some
-// dozens, so a series is made when its combination is first met, and the counters of failures beside the first of their operation
-// and door. It is found again with three look-ups and without a lock.
+// requests counts calls by operation, door and outcome. There are over 10,000 combinations but a cluster sees only a
+// few dozen, so each series is created on first use. The failure counters of an operation and door are created along
+// with their first series. Finding an existing series takes three lookups and no lock.
 type requests struct {
-	operations positions[*kms.Operation]
-	doors      positions[string]
-	cells      []atomic.Pointer[cell] // by operation, door and outcome
+	operations labelIndex[*kms.Operation]
+	doors      labelIndex[string]
+	cells      []atomic.Pointer[cell] // indexed by operation, door and outcome
 	total      *prometheus.CounterVec
 	took       *prometheus.HistogramVec
 }
 
-// cell is one combination.
+// cell holds the metrics for one combination of operation, door and outcome.
 type cell struct {
 	count prometheus.Counter
 	took  prometheus.Observer
 }
 
-// positions numbers the values of a label from 1 on; 0 is every value that is not in it. It is immutable.
-type positions[T comparable] struct {
+// labelIndex numbers the values of a label, starting at 1. Index 0 stands for any unknown value. A labelIndex is
+// immutable.
+type labelIndex[T comparable] struct {
 	at    map[T]int
 	names []string
 }
 
-func newPositions[T comparable](values []T, name func(T) string) positions[T] {
-	p := positions[T]{at: make(map[T]int, len(values)), names: []string{other}}
+func newLabelIndex[T comparable](values []T, name func(T) string) labelIndex[T] {
+	p := labelIndex[T]{at: make(map[T]int, len(values)), names: []string{other}}
 	for _, v := range values {
 		p.at[v] = len(p.names)
 		p.names = append(p.names, name(v))
@@ -73,16 +75,16 @@ func newPositions[T comparable](values []T, name func(T) string) positions[T] {
 	return p
 }
 
-func operations() positions[*kms.Operation] {
+func operations() labelIndex[*kms.Operation] {
 	all := append(append([]*kms.Operation{}, kms.Operations...), kms.AWSOperations...)
-	return newPositions(all, func(o *kms.Operation) string { return o.Name })
+	return newLabelIndex(all, func(o *kms.Operation) string { return o.Name })
 }
 
 func newRequests(doors []string) *requests {
 	labels := []string{"operation", "door", "outcome"}
 	r := &requests{
 		operations: operations(),
-		doors:      newPositions(doors, func(s string) string { return s }),
+		doors:      newLabelIndex(doors, func(s string) string { return s }),
 		total: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_requests_total",
 			Help: "Completed requests, by operation (AWS's name), door and outcome (ok or error class)."}, labels),
 		took: prometheus.NewHistogramVec(histogram("lockstep_request_duration_seconds",
@@ -101,24 +103,25 @@ func (r *requests) cell(op *kms.Operation, door string, code kms.Code) *cell {
 	}
 	labels := []string{r.operations.names[o], r.doors.names[d], outcomes[c]}
 	place.CompareAndSwap(nil, &cell{count: r.total.WithLabelValues(labels...), took: r.took.WithLabelValues(labels...)})
-	for _, class := range failures { // there from the first call on: what fails after the next scrape is an increase
+	// Create the failure series now, so that a failure after the next scrape shows as an increase.
+	for _, class := range failures {
 		r.total.WithLabelValues(labels[0], labels[1], outcomes[class])
 	}
 	return place.Load()
 }
 
-// cryptography counts uses of keys by operation and key spec, likewise.
-type cryptography struct {
-	operations positions[*kms.Operation]
-	specs      positions[kms.KeySpec]
+// cryptoCounters counts uses of keys by operation and key spec. Like requests, it creates each series on first use.
+type cryptoCounters struct {
+	operations labelIndex[*kms.Operation]
+	specs      labelIndex[kms.KeySpec]
 	cells      []atomic.Pointer[prometheus.Counter]
 	total      *prometheus.CounterVec
 }
 
-func newCryptography() *cryptography {
-	c := &cryptography{
+func newCryptoCounters() *cryptoCounters {
+	c := &cryptoCounters{
 		operations: operations(),
-		specs:      newPositions(kms.KeySpecs, func(s kms.KeySpec) string { return string(s) }),
+		specs:      newLabelIndex(kms.KeySpecs, func(s kms.KeySpec) string { return string(s) }),
 		total: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_crypto_operations_total",
 			Help: "Key uses by successful cryptographic operations, by operation and key spec. ReEncrypt uses two keys."}, []string{"operation", "key_spec"}),
 	}
@@ -126,7 +129,7 @@ func newCryptography() *cryptography {
 	return c
 }
 
-func (c *cryptography) counter(op *kms.Operation, spec kms.KeySpec) prometheus.Counter {
+func (c *cryptoCounters) counter(op *kms.Operation, spec kms.KeySpec) prometheus.Counter {
 	o, s := c.operations.at[op], c.specs.at[spec]
 	place := &c.cells[o*len(c.specs.names)+s]
 	found := place.Load()

@@ -6,23 +6,24 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// State is how a node is at a scrape. A duration that is negative, a time that is zero and a number of -1 are not known: their
-// metrics are left out.
+// State is a node's state at the time of a scrape. A negative duration, a zero time or a number of -1 means unknown,
+// and the corresponding metric is omitted.
 type State struct {
 	Initialized, Sealed      bool
-	UnsealProgress           int // shares given in the current attempt
+	UnsealProgress           int // shares submitted in the current attempt
 	UnsealThreshold          int // 0 before init
 	CanServeCrypto, CanWrite bool
 
 	AuditBlocked, Quarantined, DigestSplit, LogTrouble bool
 	ClockOK                                            bool
-	ClockOffset                                        time.Duration // against the voters' median; may be negative
+	// offset from the voters' median clock; may be negative
+	ClockOffset time.Duration
 
-	LeaseLeft       time.Duration // 0: no lease holds
+	LeaseLeft       time.Duration // 0 if there is no valid lease
 	RevocationBound time.Duration
 	Lag             time.Duration // age of the node's view
 
-	Applied, Opened uint64 // index of the last command applied, and opened; the latter 0 while sealed
+	Applied, Opened uint64 // last index applied by the state machine, and by the catalog (0 while sealed)
 
 	Cluster   Cluster
 	Raft      Raft
@@ -31,102 +32,103 @@ type State struct {
 	Queues    []Queue
 	Scheduler []Due
 	Keys      []KeyCount
-	Held      int           // deletions that wait for a release
-	TimeAhead time.Duration // of log time against the voters' clocks; 0 up to a minute
+	Held      int           // number of deletions that are waiting for a release
+	TimeAhead time.Duration // how far log time is ahead of the voters' clocks; 0 if at most a minute
 
-	Unreadable int // live records that do not open; -1 while sealed
-	OldKeys    int // live records under keys that a rekey has replaced; -1 while sealed
+	Unreadable int // live records that cannot be decrypted; -1 while sealed
+	OldKeys    int // live records encrypted under keys that a rekey has replaced; -1 while sealed
 
 	Audit        Audit
 	Certificates []Certificate
 	Disks        []Disk
-	AutoUnseal   ceremony.AutoUnseal    // "" when the node has no provider that unseals it
-	Backup       *ceremony.BackupAnswer // of those that the node makes by schedule; nil when it makes none
+	AutoUnseal   ceremony.AutoUnseal    // "" if the node has no auto-unseal provider
+	Backup       *ceremony.BackupAnswer // status of scheduled backups; nil if the node makes none
 }
 
-// Cluster is the membership. Only the leader hears from the others: elsewhere Healthy, HealthyVoters and Sealed are -1.
+// Cluster describes the membership. Only the leader hears from the other members, so on other nodes Healthy,
+// HealthyVoters and Sealed are -1.
 type Cluster struct {
-	Leader        bool // this node leads and has everything applied that was acknowledged before
+	Leader        bool // whether this node leads and has applied all previously acknowledged changes
 	LeaderKnown   bool
 	Members       int
 	Voters        int
-	Healthy       int // members heard of lately and without trouble
-	HealthyVoters int // of them those with a vote
-	Sealed        int // members that say so
+	Healthy       int // members that were heard from recently and report no trouble
+	HealthyVoters int // healthy members that have a vote
+	Sealed        int // members that report being sealed
 }
 
-// Raft is what Raft says of itself.
+// Raft holds Raft's own statistics.
 type Raft struct {
 	State         string // Follower, Candidate, Leader or Shutdown
 	Term          uint64
-	LeaderChanges uint64        // seen by this node since its start
-	LastContact   time.Duration // since a follower heard of the leader; 0 on the leader
-	LastLog       uint64        // indexes
+	LeaderChanges uint64        // leader changes seen since this node started
+	LastContact   time.Duration // time since a follower last heard from the leader; 0 on the leader
+	LastLog       uint64        // this and the next three fields are log indexes
 	Commit        uint64
 	Applied       uint64
 	LastSnapshot  uint64
-	FSMPending    int // batches that wait for the state machine
+	FSMPending    int // batches waiting for the state machine
 }
 
-// Bolt is what the log's store says of itself.
+// Bolt holds the statistics of the log's bolt store.
 type Bolt struct {
-	FileBytes     int64 // -1 when it cannot be told
+	FileBytes     int64 // -1 if unknown
 	FreePages     int
 	PendingPages  int
 	FreelistBytes int
-	Reads         int // transactions since the start
+	Reads         int // read transactions since the node started
 	OpenReads     int
-	Writes        int64 // to the file, since the start
+	Writes        int64 // writes to the file since the node started
 	WriteTime     time.Duration
 	SpillTime     time.Duration
 	RebalanceTime time.Duration
-	PageBytes     int64 // allocated since the start
+	PageBytes     int64 // bytes allocated for pages since the node started
 }
 
-// Gossip is what memberlist says.
+// Gossip holds memberlist's statistics.
 type Gossip struct {
-	Members int // believed to be up, this node included
+	Members int // members believed to be up, including this node
 	Score   int // 0 is healthy
 }
 
-// Queue is something in which requests or entries are or wait.
+// Queue describes a queue or limiter that holds requests or log entries.
 type Queue struct {
 	Name    string
 	Depth   int
 	Limit   int
-	Refused uint64 // since the start, for want of a place
+	Refused uint64 // refusals due to a full queue since the node started
 }
 
-// Due is scheduled work of one kind whose time has come.
+// Due describes scheduled work of one kind that is due.
 type Due struct {
 	Event  string // one of kms.ScheduledEvents
 	Keys   int
-	Oldest time.Duration // since the first of them was due
+	Oldest time.Duration // how long the oldest of the keys has been due
 }
 
-// KeyCount is how many keys of a spec are in a state.
+// KeyCount is the number of keys that have a given spec and state.
 type KeyCount struct {
 	Spec, State string
 	Keys        int
 }
 
-// Audit is what the audit trail says.
+// Audit holds the audit trail's statistics.
 type Audit struct {
 	Sinks    []Sink
-	Sequence uint64    // of the last record
-	Folded   uint64    // refusals counted in a record of many, since the start
+	Sequence uint64    // sequence number of the last record
+	Folded   uint64    // refusals folded into summary records since the node started
 	Head     time.Time // when the head of the chain was last signed
-	Anchor   time.Time // when it was last kept in the cluster's state
+	Anchor   time.Time // when the head was last stored in the cluster's state
 }
 
 // Sink is one audit sink.
 type Sink struct {
 	Name    string
 	Healthy bool
-	Records uint64 // taken since the start
-	Missed  uint64 // not taken since the start
-	Queue   int    // records that wait
-	Trouble bool   // its last write failed, or its files cannot be synced, rotated, compressed or removed
+	Records uint64 // records accepted since the node started
+	Missed  uint64 // records missed since the node started
+	Queue   int    // records waiting to be written
+	Trouble bool   // whether the last write failed, or files cannot be synced, rotated, compressed or removed
 }
 
 // Certificate is a certificate that this node uses.
@@ -137,8 +139,10 @@ type Certificate struct {
 
 // Disk is a file system that this node writes to.
 type Disk struct {
-	Directory string // what is in it: data, audit, or audit: and the path of a further directory with records
-	Free      uint64 // bytes that the node may take
+	Directory string // "data", "audit", or "audit:" followed by the path of another audit directory
+	Free      uint64 // bytes available to the node
 	Size      uint64
-	Left      float64 // seconds until it is full at the present pace; +Inf: it does not fill; NaN: that is not known yet
+	// Left is the number of seconds until the disk is full at the current rate. It is +Inf if the disk is not filling,
+	// and NaN if the rate is not known yet.
+	Left float64
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 )
 
-// Backup writes the state in a stopped node's data directory as a backup, and changes nothing in the directory. The
-// manifest has no valid MAC, which takes the root key. So the backup can be merged, but not restored.
+// Backup writes the state in a stopped node's data directory as a backup, without changing the directory. The manifest
+// has no valid MAC, because that requires the root key. The backup can therefore be merged but not restored.
 func Backup(dir string, w io.Writer) error {
 	kept, err := ReadState(dir)
 	if err != nil {

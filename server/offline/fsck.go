@@ -7,14 +7,14 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// Report is what Fsck found.
+// Report is the result of Fsck.
 type Report = storage.Report
 
-// DamageAdvice is what to do about a directory in which Fsck found problems.
+// DamageAdvice tells the operator how to handle a directory in which Fsck found problems.
 const DamageAdvice = storage.Advice
 
-// Fsck checks the data directory of a stopped node: the checksum of every log entry, that every
-// command is one this release knows, and every snapshot down to its digest. It changes nothing.
+// Fsck checks the data directory of a stopped node without changing it. It verifies the checksum of every log entry and
+// the digest of every snapshot, and checks that this release knows every command.
 func Fsck(dir string) (Report, error) {
 	return storage.Fsck(dir, storage.FsckOptions{
 		Snapshot: func(r io.Reader) error { _, err := fsm.VerifySnapshot(r); return err },
@@ -22,5 +22,5 @@ func Fsck(dir string) (Report, error) {
 	})
 }
 
-// Space returns the bytes that are free and that there are on the file system of a directory.
+// Space returns the free and total bytes of the file system that holds a directory.
 func Space(dir string) (free, size uint64, err error) { return storage.Space(dir) }

@@ -1,5 +1,5 @@
-// Package offline looks at the data directories of stopped nodes: whether they are complete, what is in them, how two of them differ. Only
-// Recover changes anything: it makes one of them a cluster of its own.
+// Package offline inspects the data directories of stopped nodes: it checks their integrity, reads their state and
+// compares them. Only Recover changes a directory, by turning it into a single-node cluster.
 package offline
 
 import (
@@ -17,18 +17,19 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// Kept is the state in a data directory: everything that its snapshots and its log hold, whether it was committed or not.
-type Kept struct {
+// State is the state in a data directory. It includes everything in the snapshots and the log, whether committed or
+// not.
+type State struct {
 	NodeID string
 	Last   uint64 // index of the last entry
 	view   *fsm.View
 }
 
-// Keys counts the keys.
-func (k Kept) Keys() int { return k.view.Count(fsm.KindKey) }
+// Keys returns the number of keys.
+func (k State) Keys() int { return k.view.Count(fsm.KindKey) }
 
 // ReadState reads the state of a stopped node. It changes nothing, and refuses a damaged directory.
-func ReadState(dir string) (Kept, error) {
+func ReadState(dir string) (State, error) {
 	var failed error
 	options := fsm.Options{Fatal: func(err error) { failed = err }}
 	state := fsm.New(options)
@@ -43,7 +44,7 @@ func ReadState(dir string) (Kept, error) {
 		return nil
 	}})
 	if slices.ContainsFunc(report.Snapshots, func(s storage.SnapshotReport) bool { return s.Term > report.LastTerm }) {
-		report.Last = 0 // whatever follows that snapshot in the log was never committed
+		report.Last = 0 // The log entries after that snapshot were never committed.
 	}
 	if err == nil && len(report.Problems) == 0 && report.Last > 0 {
 		from := state.View().Index()
@@ -56,30 +57,32 @@ func ReadState(dir string) (Kept, error) {
 	}
 	switch {
 	case err != nil:
-		return Kept{}, err
+		return State{}, err
 	case len(report.Problems) > 0:
-		return Kept{}, fmt.Errorf("the data directory %s is damaged: %s; %s", dir, strings.Join(report.Problems, "; "), DamageAdvice)
+		return State{}, fmt.Errorf("the data directory %s is damaged: %s; %s", dir, strings.Join(report.Problems, "; "),
+			DamageAdvice)
 	}
-	k := Kept{NodeID: report.NodeID, Last: max(report.Last, state.View().Index()), view: state.View()}
+	k := State{NodeID: report.NodeID, Last: max(report.Last, state.View().Index()), view: state.View()}
 	for _, s := range report.Snapshots {
 		k.Last = max(k.Last, s.Index)
 	}
 	return k, nil
 }
 
-// Changed returns when the last change was made that is in the state, by the clocks of the cluster.
-func (k Kept) Changed() time.Time { return time.UnixMilli(k.view.ChangedAt()).UTC() }
+// Changed returns the time of the last change in the state, by the cluster's clocks.
+func (k State) Changed() time.Time { return time.UnixMilli(k.view.ChangedAt()).UTC() }
 
-// Difference is how the records of one kind differ between two directories.
+// Difference counts the records of one kind that differ between two directories.
 type Difference struct {
-	Kind          string
-	Here, There   int // live records that the other has not
-	Newer, Older  int // records of both, of which this one is newer or older
-	Contradicting int // of one revision and different content: one of the two is wrong
+	Kind         string
+	Here, There  int // live records only in the first, and only in the second directory
+	Newer, Older int // records in both that are newer, or older, in the first directory
+	// Contradicting counts records with the same revision but different content, which means that one copy is wrong.
+	Contradicting int
 }
 
-// Compare lists the kinds of records in which two directories differ, from the view of a.
-func Compare(a, b Kept) []Difference {
+// Compare lists the kinds of records in which two directories differ. The counts treat a as the first directory.
+func Compare(a, b State) []Difference {
 	var all []Difference
 	for _, kind := range fsm.Kinds() {
 		d := Difference{Kind: kind.String()}
@@ -110,21 +113,21 @@ func Compare(a, b Kept) []Difference {
 	return all
 }
 
-// Recovery is what Recover found.
+// Recovery is the result of Recover.
 type Recovery = consensus.Recovery
 
-// EpochTime returns when an epoch was begun by a restore or a recovery.
+// EpochTime returns the time at which a restore or recovery started the epoch.
 func EpochTime(epoch uint64) time.Time { return time.Unix(fsm.EpochTime(epoch), 0).UTC() }
 
-// Recover turns a stopped node's data directory into a cluster of one. If do is false, it is a dry run.
-func Recover(path string, do bool) (Kept, Recovery, error) {
+// Recover turns a stopped node's data directory into a single-node cluster. If do is false, it is a dry run.
+func Recover(path string, do bool) (State, Recovery, error) {
 	kept, err := ReadState(path)
 	if err != nil {
-		return Kept{}, Recovery{}, err
+		return State{}, Recovery{}, err
 	}
 	dir, err := storage.Open(path)
 	if err != nil {
-		return Kept{}, Recovery{}, err
+		return State{}, Recovery{}, err
 	}
 	r, err := consensus.Recover(dir, do)
 	return kept, r, errors.Join(err, dir.Close())

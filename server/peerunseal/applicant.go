@@ -17,30 +17,31 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// applyTimeout is how long one sponsor may take, this node's TPM included.
+// applyTimeout limits one application to a sponsor, including the time spent in this node's TPM.
 const applyTimeout = 10 * time.Second
 
-// Applicant is the provider of a node that its peers unseal.
+// Applicant is the auto-unseal provider of a node that is unsealed by its peers.
 type Applicant struct {
 	node Node
 	net  Network
 	key  tpm.Key
 	boot id
 
-	mu   sync.Mutex
-	open map[id]*application // guarded by mu, with what it points to: by ticket
+	mu sync.Mutex
+	// pending holds the applications in progress, by ticket. The map and its values are guarded by mu.
+	pending map[id]*application
 }
 
 // application is a call to a sponsor that has not returned yet.
 type application struct {
-	challenge secret.Bytes // once the TPM has decrypted it
-	err       error        // why the TPM has not
+	challenge secret.Bytes // set once the TPM has decrypted it
+	err       error        // set if the TPM failed to decrypt the challenge
 }
 
-// NewApplicant returns the provider, which answers sponsors from now on.
+// NewApplicant returns an Applicant and registers its handlers for calls from sponsors.
 func NewApplicant(node Node, net Network, key tpm.Key) *Applicant {
-	a := &Applicant{node: node, net: net, key: key, boot: newID(), open: map[id]*application{}}
-	net.Handle(methodLook, a.serveLook)
+	a := &Applicant{node: node, net: net, key: key, boot: newID(), pending: map[id]*application{}}
+	net.Handle(methodProbe, a.serveProbe)
 	net.Handle(methodProve, a.serveProve)
 	return a
 }
@@ -60,7 +61,7 @@ func (a *Applicant) Encrypt(ctx context.Context, _ string, key []byte) (string, 
 	return provider.SchemePeer + name, grant, err
 }
 
-// Decrypt implements provider.Provider. It asks one member after the other to open the grant.
+// Decrypt implements provider.Provider. It asks one member after another to decrypt the grant.
 func (a *Applicant) Decrypt(ctx context.Context, _, name string, grant []byte) (secret.Bytes, error) {
 	if name != provider.SchemePeer+a.node.Hello().Name {
 		return nil, provider.ErrOtherKey
@@ -70,10 +71,12 @@ func (a *Applicant) Decrypt(ctx context.Context, _, name string, grant []byte) (
 		return nil, errors.New("the cluster has no other node that could unseal this one")
 	}
 	var refusals []string
-	for _, i := range rand.Perm(len(others)) { // members that hang must not use up every attempt
+	// Use a random order, so that a hung member does not use up every attempt.
+	for _, i := range rand.Perm(len(others)) {
 		key, err := a.apply(ctx, others[i], grant)
 		switch {
-		case err == nil && len(key) == 0: // the sponsor found this node unsealed, and would have unsealed it otherwise
+		case err == nil && len(key) == 0:
+			// The sponsor saw that this node is unsealed, so the application was a successful test.
 			barrier, _ := a.node.Keys()
 			_, key, err = openGrant(barrier, a.node.Hello().Name, grant)
 			return key, err
@@ -82,7 +85,7 @@ func (a *Applicant) Decrypt(ctx context.Context, _, name string, grant []byte) (
 		case errors.Is(err, tpm.ErrOtherKey):
 			return nil, provider.ErrOtherKey
 		}
-		refusals = append(refusals, others[i]+": "+reason(err))
+		refusals = append(refusals, others[i]+": "+errorMessage(err))
 	}
 	slices.Sort(refusals)
 	return nil, fmt.Errorf("no peer unseals this node (%s)", strings.Join(refusals, "; "))
@@ -93,14 +96,14 @@ func (a *Applicant) apply(ctx context.Context, sponsor string, grant []byte) (se
 	defer cancel()
 	ticket, app := newID(), new(application)
 	a.mu.Lock()
-	a.open[ticket] = app
+	a.pending[ticket] = app
 	a.mu.Unlock()
 
 	answer, err := a.net.CallPeer(ctx, sponsor, methodApply, slices.Concat(ticket[:], grant), a.node.Trusted)
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	delete(a.open, ticket)
+	delete(a.pending, ticket)
 	defer app.challenge.Wipe()
 	switch {
 	case app.err != nil:
@@ -111,38 +114,39 @@ func (a *Applicant) apply(ctx context.Context, sponsor string, grant []byte) (se
 	return aead.Open(nil, app.challenge, labelKey, nil, nil, answer)
 }
 
-// serveLook says which process answers, and proves that it is unsealed if it is.
-func (a *Applicant) serveLook(_ context.Context, _ transport.Peer, message []byte) ([]byte, error) {
+// serveProbe returns the boot id of this process. If the node is unsealed, it adds a token that proves so.
+func (a *Applicant) serveProbe(_ context.Context, _ transport.Peer, message []byte) ([]byte, error) {
 	nonce, _, err := cutID(message)
 	if err != nil {
 		return nil, err
 	}
 	var token []byte
 	if barrier, _ := a.node.Keys(); barrier != nil {
-		token, _ = barrier.SealToken(purposeLook, claim(nonce, a.boot, a.node.Hello()), nil) // none when sealed meanwhile
+		// There is no token if the node was sealed in the meantime.
+		token, _ = barrier.SealToken(purposeProbe, probeClaim(nonce, a.boot, a.node.Hello()), nil)
 	}
 	return slices.Concat(a.boot[:], token), nil
 }
 
-var errNotApplied = errors.New("another process of the node answers at its address")
+var errUnknownTicket = errors.New("another process of the node answers at its address")
 
-// serveProve has the TPM decrypt a challenge. It does so for this process's own applications only.
+// serveProve decrypts a sponsor's challenge with the TPM. It does so only for applications that this process has made.
 func (a *Applicant) serveProve(ctx context.Context, _ transport.Peer, message []byte) ([]byte, error) {
 	ticket, ciphertext, err := cutID(message)
 	if err != nil {
 		return nil, err
 	}
 	a.mu.Lock()
-	app := a.open[ticket]
+	app := a.pending[ticket]
 	a.mu.Unlock()
 	if app == nil {
-		return nil, errNotApplied
+		return nil, errUnknownTicket
 	}
 	challenge, err := tpm.Decrypt(ctx, a.key, labelChallenge, ciphertext)
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.open[ticket] == nil {
+	if a.pending[ticket] == nil {
 		challenge.Wipe()
 		return nil, errors.New("the TPM answered too late")
 	}

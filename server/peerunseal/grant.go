@@ -9,7 +9,8 @@ import (
 	"github.com/lockstep-kms/lockstep/seal/tpm"
 )
 
-// A grant says that a node with this TPM may have a wrapper key. It is the Key of a seal.Wrapper, and a token: only an unsealed node opens it.
+// A grant states that a node with a certain TPM may receive a wrapper key. It is stored as the Key of a seal.Wrapper.
+// It is a barrier token, so only an unsealed node can decrypt it.
 //
 //	+-------------------------+----------------+
 //	| the TPM's public key 65 | wrapper key 32 |   aad = the node's name
@@ -25,7 +26,8 @@ func sealGrant(barrier *seal.Barrier, node string, public *ecdh.PublicKey, key [
 	return barrier.SealToken(purposeGrant, []byte(node), plaintext)
 }
 
-// openGrant returns what sealGrant was given. The caller wipes the key.
+// openGrant decrypts a grant and returns the TPM's public key and the wrapper key. The caller must wipe the wrapper
+// key.
 func openGrant(barrier *seal.Barrier, node string, grant []byte) (*ecdh.PublicKey, secret.Bytes, error) {
 	if barrier == nil {
 		return nil, nil, errSealed

@@ -1,7 +1,9 @@
-// Package peerunseal lets an unsealed node, the sponsor, unseal a member that was restarted, the applicant. DESIGN.md has the protocol.
+// Package peerunseal lets an unsealed node, the sponsor, unseal a member that was restarted, the applicant. DESIGN.md
+// describes the protocol.
 //
-// It promises that no disk, TPM or certificate unseals a node by this way, nor all three together: it also takes a running, unsealed node that
-// has seen the applicant unsealed minutes ago, at the same address. The sponsor's audit record is written before a key leaves it.
+// A node's disk, TPM and certificate are not enough to unseal it this way, even together. It also takes a running,
+// unsealed node that saw the applicant unsealed at the same address within the last few minutes. The sponsor writes an
+// audit record before it releases a key.
 package peerunseal
 
 import (
@@ -19,13 +21,13 @@ import (
 
 // Calls between nodes.
 const (
-	methodLook  = "seal.peer.look"  // sponsor to applicant: nonce -> boot | token, which only an unsealed node adds
+	methodProbe = "seal.peer.look"  // sponsor to applicant: nonce -> boot id | token (only if unsealed)
 	methodApply = "seal.peer.apply" // applicant to sponsor: ticket | grant -> the wrapper key, encrypted under the challenge
 	methodProve = "seal.peer.prove" // sponsor to applicant: ticket | challenge, encrypted to the TPM -> MAC under the challenge
 )
 
 const (
-	purposeLook    = "peer-unseal/look/1"
+	purposeProbe   = "peer-unseal/look/1"
 	labelChallenge = "lockstep/peer-unseal/challenge/1"
 	labelProof     = "lockstep/peer-unseal/proof/1"
 	labelKey       = "lockstep/peer-unseal/key/1"
@@ -33,29 +35,30 @@ const (
 
 // Node is the node that both roles run on.
 type Node interface {
-	// Hello is what this node tells others of itself.
+	// Hello returns the identity that this node presents to its peers.
 	Hello() transport.Hello
-	// Keys returns this node's barrier and the wrappers that count now. The barrier is nil while the node is sealed or is being sealed.
+	// Keys returns this node's barrier and the currently valid wrappers. The barrier is nil while the node is sealed or
+	// is being sealed.
 	Keys() (*seal.Barrier, []seal.Wrapper)
-	// Others names the other members.
+	// Others returns the names of the other members.
 	Others(ctx context.Context) []string
-	// Trusted returns nil for a member with its present node id and certificate key.
+	// Trusted returns nil if the peer is a member and presents that member's current node id and certificate key.
 	Trusted(transport.Peer) error
 	// Confirm returns nil once this node knows every change that was acknowledged before the call.
 	Confirm(ctx context.Context) error
-	// Record writes the audit record of an application, which is granted when refusal is nil. It returns why it could not.
+	// Record writes the audit record of an application. A nil refusal means that the application was granted.
 	Record(ctx context.Context, applicant transport.Peer, refusal error) error
-	// Uptime is a clock that nobody sets, and that goes on while the machine is suspended.
+	// Uptime reads a clock that cannot be set and that keeps running while the machine is suspended.
 	Uptime() time.Duration
 }
 
-// Network is the part of *transport.Transport that is needed here.
+// Network is the subset of *transport.Transport that this package uses.
 type Network interface {
 	Handle(method string, h transport.Handler)
 	CallPeer(ctx context.Context, name, method string, payload []byte, accept func(transport.Peer) error) ([]byte, error)
 }
 
-// id is a random value: a nonce, a ticket, or the name of one run of a node's process, its boot.
+// id is a random value: a nonce, a ticket, or a boot id, which identifies one run of a node's process.
 type id [16]byte
 
 func newID() (i id) {
@@ -74,8 +77,9 @@ func cutID(message []byte) (first id, rest []byte, err error) {
 	return id(message), message[len(first):], nil
 }
 
-// claim is what a node's token in answer to a look is bound to. With the address in it, nobody can pass the token off as coming from elsewhere.
-func claim(nonce, boot id, h transport.Hello) []byte {
+// probeClaim returns the data to which the token in a probe response is bound. It includes the node's address, so that
+// the token cannot be presented from another address.
+func probeClaim(nonce, boot id, h transport.Hello) []byte {
 	return fmt.Appendf(nil, "%x %x %q %q %q", nonce, boot, h.Name, h.NodeID, h.PeerAddr)
 }
 
@@ -86,8 +90,8 @@ func proof(challenge []byte) []byte {
 	return h.Sum(nil)
 }
 
-// reason returns what the other node said, or why it said nothing.
-func reason(err error) string {
+// errorMessage returns the other node's error message, or the local error if that node did not respond.
+func errorMessage(err error) string {
 	if remote, ok := errors.AsType[*transport.RemoteError](err); ok {
 		return remote.Message
 	}

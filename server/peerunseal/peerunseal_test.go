@@ -17,31 +17,31 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// world is a cluster of a sponsor and of a node "b", for which a grant was added.
+// world is a cluster with a sponsor and a node "b" that the sponsor is allowed to unseal.
 type world struct {
 	tb       testing.TB
 	config   seal.Config
 	wrapper  seal.Wrapper
 	wrappers []seal.Wrapper
-	key      []byte // that the wrapper opens with
+	key      []byte // the key that decrypts the wrapper
 	tpm      tpmtest.Soft
 	now      time.Duration
-	answers  map[string]*process // who is reached under a name
+	answers  map[string]*process // the process that answers for each node name
 	a, b     *process
 	sponsor  *Sponsor
 
-	removed   bool         // b
-	confirm   func() error // what happens while the sponsor asks the leader
+	removed   bool         // b has been removed
+	confirm   func() error // runs when the sponsor confirms its state with the leader
 	auditFull bool
 	records   []error
 	wire      []byte
 }
 
-// process is one run of a node. It is its own Node and Network.
+// process is one run of a node. It implements both Node and Network.
 type process struct {
 	w         *world
 	hello     transport.Hello
-	at        string // where it really listens
+	at        string // the address on which it actually listens
 	barrier   *seal.Barrier
 	handlers  map[string]transport.Handler
 	applicant *Applicant
@@ -110,7 +110,7 @@ func (w *world) check(err error) {
 	}
 }
 
-// start runs a sealed process of a node, in place of the one before.
+// start starts a new, sealed process for a node, replacing the previous process.
 func (w *world) start(name string) *process {
 	p := &process{w: w, hello: transport.Hello{Name: name, NodeID: "id-" + name, PeerAddr: name + ":1"}, at: name + ":1", handlers: map[string]transport.Handler{}}
 	p.applicant = NewApplicant(p, p, w.tpm)
@@ -118,10 +118,10 @@ func (w *world) start(name string) *process {
 	return p
 }
 
-// pass lets time go by, after which the sponsor looks around.
+// pass advances the time and then makes the sponsor check on its peers.
 func (w *world) pass(d time.Duration) {
 	w.now += d
-	w.sponsor.LookAround(w.tb.Context(), w.a.barrier, w.wrappers)
+	w.sponsor.ProbeAll(w.tb.Context(), w.a.barrier, w.wrappers)
 }
 
 // byShares returns the barrier of a node that was unsealed without a peer.
@@ -132,7 +132,7 @@ func (w *world) byShares() *seal.Barrier {
 	return b
 }
 
-// apply returns nil when the process got a key that opens the cluster's configuration.
+// apply asks to be unsealed. It returns nil if the process got a key that decrypts the cluster's configuration.
 func (p *process) apply() error {
 	b, err := provider.Open(p.w.tb.Context(), p.applicant, p.w.config, p.w.wrapper, true)
 	if err == nil {
@@ -142,7 +142,7 @@ func (p *process) apply() error {
 }
 
 func TestWhoIsUnsealed(t *testing.T) {
-	// Each row changes the world in which b has just been restarted as p.
+	// Each row modifies a world in which b has just restarted as process p.
 	for name, row := range map[string]struct {
 		change func(w *world, p *process)
 		want   error
@@ -151,18 +151,19 @@ func TestWhoIsUnsealed(t *testing.T) {
 		"after 15 minutes":          {func(w *world, _ *process) { w.pass(15 * time.Minute) }, nil},
 		"at the configured address": {func(_ *world, p *process) { p.at = "b.inside:1" }, nil},
 		"too late":                  {func(w *world, _ *process) { w.pass(15 * time.Minute); w.pass(time.Second) }, errNotSeen},
-		"moved":                     {func(w *world, p *process) { p.at, p.hello.PeerAddr = "x:1", "x:1"; w.pass(0) }, errElsewhere},
-		"moved, and denies it":      {func(_ *world, p *process) { p.at = "x:1" }, errElsewhere},
-		"with another disk":         {func(_ *world, p *process) { p.hello.NodeID = "new" }, errOtherDisk},
-		"with another TPM":          {func(w *world, p *process) { p.applicant.key = tpmtest.NewSoft(w.tb) }, provider.ErrOtherKey},
+		"moved": {func(w *world, p *process) { p.at, p.hello.PeerAddr = "x:1", "x:1"; w.pass(0) },
+			errAddressChanged},
+		"moved, and denies it": {func(_ *world, p *process) { p.at = "x:1" }, errAddressChanged},
+		"with another disk":    {func(_ *world, p *process) { p.hello.NodeID = "new" }, errOtherDisk},
+		"with another TPM":     {func(w *world, p *process) { p.applicant.key = tpmtest.NewSoft(w.tb) }, provider.ErrOtherKey},
 		"with a made-up proof": {func(_ *world, p *process) {
 			p.handlers[methodProve] = func(context.Context, transport.Peer, []byte) ([]byte, error) { return proof(nil), nil }
 		}, errWrongProof},
-		"beside its old process": {func(w *world, _ *process) { w.answers["b"] = w.b }, errNotApplied},
+		"beside its old process": {func(w *world, _ *process) { w.answers["b"] = w.b }, errUnknownTicket},
 		"moved, with its old process's tokens": {func(w *world, p *process) {
-			p.at, p.hello.PeerAddr, p.handlers[methodLook] = "x:1", "x:1", w.b.handlers[methodLook]
+			p.at, p.hello.PeerAddr, p.handlers[methodProbe] = "x:1", "x:1", w.b.handlers[methodProbe]
 			w.pass(0)
-			p.handlers[methodLook] = p.applicant.serveLook
+			p.handlers[methodProbe] = p.applicant.serveProbe
 		}, errWasSealed},
 		"sealed by an operator before": {func(w *world, p *process) {
 			w.answers["b"], w.b.barrier = w.b, nil
@@ -217,7 +218,7 @@ func TestEveryRestartOfAYear(t *testing.T) {
 	}
 }
 
-// The test of an unsealed node leaves no record, so it must not be a way to the key.
+// An unsealed node's self-test leaves no audit record, so it must not return the key.
 func TestATestGetsNoKey(t *testing.T) {
 	w := newWorld(t)
 	if key, err := w.b.applicant.apply(t.Context(), "a", w.wrapper.Key); err != nil || len(key) > 0 || len(w.records) > 0 {
@@ -243,7 +244,8 @@ func TestPageExplainsRefusals(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, err := range []error{errSealed, errNotSeen, errWasSealed, errOtherDisk, errElsewhere, errNotApplied, errSameBoot, errManyBoots} {
+	for _, err := range []error{errSealed, errNotSeen, errWasSealed, errOtherDisk, errAddressChanged, errUnknownTicket,
+		errSameBoot, errManyBoots} {
 		if !bytes.Contains(page, []byte(err.Error())) {
 			t.Errorf("the page lacks %q", err)
 		}
@@ -262,7 +264,7 @@ func FuzzMessages(f *testing.F) {
 				t.Errorf("%s is answered without an application", method)
 			}
 		}
-		if answer, _ := p.applicant.serveLook(t.Context(), transport.Peer{}, message); len(answer) > len(id{}) {
+		if answer, _ := p.applicant.serveProbe(t.Context(), transport.Peer{}, message); len(answer) > len(id{}) {
 			t.Error("a sealed node has a token")
 		}
 	})

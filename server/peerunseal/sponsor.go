@@ -23,91 +23,97 @@ import (
 )
 
 const (
-	window      = 15 * time.Minute // after a node was last seen unsealed
-	maxBoots    = 3                // that a sponsor unseals without seeing one of them unsealed
-	lookEvery   = time.Second
-	lookTimeout = 2 * time.Second
-	recordEvery = time.Minute // a refusal, of one applicant: it goes on asking until it gets key shares
+	maxSightingAge = 15 * time.Minute // how recently an applicant must have been seen unsealed
+	maxBoots       = 3                // boots that a sponsor unseals without seeing any of them come up
+	probeEvery     = time.Second
+	probeTimeout   = 2 * time.Second
+	// An applicant keeps asking until it gets key shares, so its refusals are audited at most this often.
+	auditRefusalEvery = time.Minute
 )
 
-// Why a sponsor refuses. The applicant logs these behind the sponsor's name.
+// The reasons for which a sponsor refuses. The applicant logs them after the sponsor's name.
 var (
-	errSealed     = errors.New("it is sealed itself")
-	errNoGrant    = errors.New("the cluster has no such key for the node")
-	errNotSeen    = fmt.Errorf("it has not seen the node unsealed in the last %.0f minutes", window.Minutes())
-	errWasSealed  = errors.New("the node was sealed while it ran")
-	errOtherDisk  = errors.New("the node has another data directory than when it was last unsealed")
-	errElsewhere  = errors.New("the node has another address than when it was last unsealed")
-	errSameBoot   = errors.New("it has unsealed this process of the node once already")
-	errManyBoots  = fmt.Errorf("it has unsealed the node %d times without seeing it come up", maxBoots)
-	errWrongProof = errors.New("the node did not prove that it has its TPM")
+	errSealed  = errors.New("it is sealed itself")
+	errNoGrant = errors.New("the cluster has no such key for the node")
+	errNotSeen = fmt.Errorf("it has not seen the node unsealed in the last %.0f minutes",
+		maxSightingAge.Minutes())
+	errWasSealed      = errors.New("the node was sealed while it ran")
+	errOtherDisk      = errors.New("the node has another data directory than when it was last unsealed")
+	errAddressChanged = errors.New("the node has another address than when it was last unsealed")
+	errSameBoot       = errors.New("it has unsealed this process of the node once already")
+	errManyBoots      = fmt.Errorf("it has unsealed the node %d times without seeing it come up", maxBoots)
+	errWrongProof     = errors.New("the node did not prove that it has its TPM")
 )
 
-// Sponsor unseals members for which the cluster has a grant. Every node has one; without grants it calls nobody.
+// Sponsor unseals members for which the cluster has a grant. Every node runs a Sponsor, but it makes no calls if there
+// are no grants.
 type Sponsor struct {
 	node       Node
 	net        Network
 	configured map[string]string
 
 	mu      sync.Mutex
-	barrier *seal.Barrier            // guarded by mu: the one under which seen was filled
-	seen    map[string]*sighting     // guarded by mu, with what it points to: by name
-	refused map[string]time.Duration // guarded by mu: by name, when a refusal was last recorded
+	barrier *seal.Barrier // guarded by mu: the barrier that was in use when seen was filled
+	// seen holds the last sighting of each member, by name. The map and its values are guarded by mu.
+	seen    map[string]*sighting
+	refused map[string]time.Duration // guarded by mu: time of the last audited refusal, by name
 }
 
-// sighting is one answer of a member to a look.
+// sighting is a member's response to one probe.
 type sighting struct {
 	peer     transport.Peer
 	boot     id
-	at       time.Duration // when it was asked
+	at       time.Duration // uptime at which the probe was sent
 	unsealed bool
-	served   []id // the later boots that this node has unsealed since
+	served   []id // boot ids that this node has unsealed since the sighting
 }
 
-// NewSponsor returns a Sponsor, which answers applicants from now on. configured has the members' addresses as this node's configuration names them.
+// NewSponsor returns a Sponsor and registers its handler for applicants. configured maps the members' names to their
+// addresses in this node's configuration.
 func NewSponsor(node Node, net Network, configured map[string]string) *Sponsor {
 	s := &Sponsor{node: node, net: net, configured: configured, seen: map[string]*sighting{}, refused: map[string]time.Duration{}}
 	net.Handle(methodApply, s.serveApply)
 	return s
 }
 
-// Run keeps an eye on the members that have a grant, until ctx ends.
+// Run periodically probes the members that have a grant, until ctx ends.
 func (s *Sponsor) Run(ctx context.Context) {
-	for tick.Wait(ctx, lookEvery) {
+	for tick.Wait(ctx, probeEvery) {
 		if barrier, wrappers := s.node.Keys(); barrier != nil {
-			s.LookAround(ctx, barrier, wrappers)
+			s.ProbeAll(ctx, barrier, wrappers)
 		}
 	}
 }
 
-// LookAround notes which of the members that have a grant are unsealed now.
-func (s *Sponsor) LookAround(ctx context.Context, barrier *seal.Barrier, wrappers []seal.Wrapper) {
+// ProbeAll records which of the members that have a grant are unsealed now.
+func (s *Sponsor) ProbeAll(ctx context.Context, barrier *seal.Barrier, wrappers []seal.Wrapper) {
 	var looks sync.WaitGroup
 	for _, w := range wrappers {
 		if name, ok := strings.CutPrefix(w.Name, provider.SchemePeer); ok && name != s.node.Hello().Name {
-			looks.Go(func() { _, _ = s.look(ctx, barrier, name) }) // the sighting of a silent member ages
+			// If a member does not respond, its last sighting simply gets older.
+			looks.Go(func() { _, _ = s.probe(ctx, barrier, name) })
 		}
 	}
 	looks.Wait()
 }
 
-// look calls a member, and remembers it if it proves that it is unsealed.
-func (s *Sponsor) look(ctx context.Context, barrier *seal.Barrier, name string) (sighting, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+// probe calls a member and records a sighting if the member proves that it is unsealed.
+func (s *Sponsor) probe(ctx context.Context, barrier *seal.Barrier, name string) (sighting, error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	now, nonce := sighting{at: s.node.Uptime()}, newID()
-	answer, err := s.net.CallPeer(ctx, name, methodLook, nonce[:], func(p transport.Peer) error {
+	answer, err := s.net.CallPeer(ctx, name, methodProbe, nonce[:], func(p transport.Peer) error {
 		now.peer = p
 		return s.node.Trusted(p)
 	})
 	if err != nil {
-		return now, fmt.Errorf("it cannot call the node back: %s", reason(err))
+		return now, fmt.Errorf("it cannot call the node back: %s", errorMessage(err))
 	}
 	var token []byte
 	if now.boot, token, err = cutID(answer); err != nil {
 		return now, err
 	}
-	_, err = barrier.OpenToken(purposeLook, claim(nonce, now.boot, now.peer.Hello), token)
+	_, err = barrier.OpenToken(purposeProbe, probeClaim(nonce, now.boot, now.peer.Hello), token)
 	now.unsealed = err == nil
 	s.remember(barrier, now)
 	return now, nil
@@ -116,25 +122,26 @@ func (s *Sponsor) look(ctx context.Context, barrier *seal.Barrier, name string) 
 func (s *Sponsor) remember(barrier *seal.Barrier, now sighting) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.barrier != barrier { // this node was sealed in between, and perhaps the whole cluster
+	if s.barrier != barrier { // This node was sealed in the meantime, and perhaps the whole cluster was too.
 		s.barrier = barrier
 		clear(s.seen)
 	}
 	switch last := s.seen[now.peer.Name]; {
-	case last != nil && last.at > now.at: // an answer that was overtaken
-	case now.unsealed, last != nil && last.boot == now.boot: // a process that was unsealed and is sealed now was not restarted: somebody sealed it
+	case last != nil && last.at > now.at: // Ignore a response that is older than the stored sighting.
+	case now.unsealed, last != nil && last.boot == now.boot:
+		// Also record a sealed response from the same boot: the process was not restarted, so somebody sealed it.
 		s.seen[now.peer.Name] = &now
 	}
 }
 
-// serveApply answers an application.
+// serveApply handles an application.
 func (s *Sponsor) serveApply(ctx context.Context, p transport.Peer, message []byte) ([]byte, error) {
 	if err := s.node.Trusted(p); err != nil {
 		return nil, err
 	}
 	answer, err := s.decide(ctx, p, message)
 	if err != nil && s.refusalDue(p.Name) {
-		_ = s.node.Record(ctx, p, err) // refused in any case
+		_ = s.node.Record(ctx, p, err) // The application is refused even if auditing fails.
 	}
 	return answer, err
 }
@@ -143,14 +150,15 @@ func (s *Sponsor) refusalDue(name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.node.Uptime()
-	if last, ok := s.refused[name]; ok && now-last < recordEvery {
+	if last, ok := s.refused[name]; ok && now-last < auditRefusalEvery {
 		return false
 	}
 	s.refused[name] = now
 	return true
 }
 
-// decide returns the wrapper key, encrypted for the applicant. The application of an unsealed node is a test, and its answer has no key in it.
+// decide returns the wrapper key, encrypted for the applicant. An application from an unsealed node is only a test, and
+// its response contains no key.
 func (s *Sponsor) decide(ctx context.Context, p transport.Peer, message []byte) ([]byte, error) {
 	ticket, grant, err := cutID(message)
 	if err != nil {
@@ -162,7 +170,7 @@ func (s *Sponsor) decide(ctx context.Context, p transport.Peer, message []byte) 
 		return nil, err
 	}
 	defer key.Wipe()
-	now, err := s.look(ctx, barrier, p.Name)
+	now, err := s.probe(ctx, barrier, p.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -175,13 +183,14 @@ func (s *Sponsor) decide(ctx context.Context, p transport.Peer, message []byte) 
 	if now.unsealed {
 		return aead.Seal(nil, challenge, labelKey, nil, nil, nil)
 	}
-	if err := s.release(ctx, barrier, now, grant); err != nil {
+	if err := s.approveRelease(ctx, barrier, now, grant); err != nil {
 		return nil, err
 	}
 	return aead.Seal(nil, challenge, labelKey, nil, nil, key)
 }
 
-// challenge has the applicant prove that it has its TPM. The connection is judged: it may be another one than that of the look.
+// challenge makes the applicant prove that it has its TPM. It checks the peer again, because the connection may differ
+// from the connection used for the probe.
 func (s *Sponsor) challenge(ctx context.Context, now sighting, ticket id, public *ecdh.PublicKey, challenge []byte) error {
 	ciphertext, err := tpm.Encrypt(public, labelChallenge, challenge)
 	if err != nil {
@@ -191,31 +200,32 @@ func (s *Sponsor) challenge(ctx context.Context, now sighting, ticket id, public
 	answer, err := s.net.CallPeer(ctx, now.peer.Name, methodProve, slices.Concat(ticket[:], ciphertext), func(p transport.Peer) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		refusal = s.judge(p, now.boot)
+		refusal = s.checkApplicant(p, now.boot)
 		return refusal
 	})
 	switch {
 	case refusal != nil:
 		return refusal
 	case err != nil:
-		return fmt.Errorf("%w: %s", errWrongProof, reason(err))
+		return fmt.Errorf("%w: %s", errWrongProof, errorMessage(err))
 	case !secret.Equal(answer, proof(challenge)):
 		return errWrongProof
 	}
 	return nil
 }
 
-// judge holds a process against the last sighting of its node. The caller holds mu.
-func (s *Sponsor) judge(p transport.Peer, boot id) error {
+// checkApplicant checks an applicant's process against the last sighting of its node. The caller must hold mu.
+func (s *Sponsor) checkApplicant(p transport.Peer, boot id) error {
 	switch last := s.seen[p.Name]; {
-	case last == nil || s.node.Uptime()-last.at > window:
+	case last == nil || s.node.Uptime()-last.at > maxSightingAge:
 		return errNotSeen
 	case !last.unsealed:
 		return errWasSealed
 	case p.NodeID != last.peer.NodeID:
 		return errOtherDisk
-	case p.DialedAt != last.peer.PeerAddr && p.DialedAt != s.configured[p.Name]: // gossip and the roster follow a node that moves
-		return errElsewhere
+	case p.DialedAt != last.peer.PeerAddr && p.DialedAt != s.configured[p.Name]:
+		// Compare with these addresses because gossip and the membership records follow a node that moves.
+		return errAddressChanged
 	case slices.Contains(last.served, boot):
 		return errSameBoot
 	case len(last.served) >= maxBoots:
@@ -224,8 +234,8 @@ func (s *Sponsor) judge(p transport.Peer, boot id) error {
 	return nil
 }
 
-// release decides once more, by the newest state, and records that the key leaves.
-func (s *Sponsor) release(ctx context.Context, barrier *seal.Barrier, now sighting, grant []byte) error {
+// approveRelease repeats the checks against the latest state and audits the release of the key.
+func (s *Sponsor) approveRelease(ctx context.Context, barrier *seal.Barrier, now sighting, grant []byte) error {
 	if err := s.node.Confirm(ctx); err != nil {
 		return err
 	}
@@ -238,9 +248,10 @@ func (s *Sponsor) release(ctx context.Context, barrier *seal.Barrier, now sighti
 	case !slices.ContainsFunc(wrappers, func(w seal.Wrapper) bool { return bytes.Equal(w.Key, grant) }):
 		return errNoGrant
 	}
-	s.mu.Lock() // across the record, so that two applications of one boot do not both pass
+	s.mu.Lock() // Hold mu while auditing, so that two applications from the same boot cannot both pass.
 	defer s.mu.Unlock()
-	if err := cmp.Or(ctx.Err(), s.judge(now.peer, now.boot)); err != nil { // an applicant that has given up keeps its turn
+	// If the applicant has given up, this boot is not counted as served.
+	if err := cmp.Or(ctx.Err(), s.checkApplicant(now.peer, now.boot)); err != nil {
 		return err
 	}
 	if err := s.node.Record(ctx, now.peer, nil); err != nil {

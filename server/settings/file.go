@@ -24,7 +24,7 @@ func readFile(v reflect.Value, path string) error {
 	}
 	var doc yaml.Node
 	if err := yaml.NewDecoder(bytes.NewReader(raw)).Decode(&doc); errors.Is(err, io.EOF) {
-		return nil // nothing, or comments alone
+		return nil // The file is empty or has only comments.
 	} else if err != nil {
 		return fmt.Errorf("configuration %s: %s", path, strings.TrimPrefix(err.Error(), "yaml: "))
 	}
@@ -36,24 +36,26 @@ func readFile(v reflect.Value, path string) error {
 	return nil
 }
 
-// settingsFile collects what is wrong with a file of settings.
+// settingsFile collects the problems found in a settings file.
 type settingsFile struct{ problems []error }
 
-func (f *settingsFile) bad(at *yaml.Node, format string, args ...any) {
+func (f *settingsFile) addProblem(at *yaml.Node, format string, args ...any) {
 	f.problems = append(f.problems, fmt.Errorf("line %d: "+format, append([]any{at.Line}, args...)...))
 }
 
-// fill sets the fields of the struct v from a mapping; group is how the names of its settings begin, "api_tls.".
+// fill sets the fields of the struct v from a YAML mapping. group is the prefix of the settings' names, such as
+// "api_tls.".
 func (f *settingsFile) fill(n *yaml.Node, v reflect.Value, group string) {
-	n = named(n)
+	n = resolveAlias(n)
 	if n.Tag == "!!null" {
 		return
 	}
 	if n.Kind != yaml.MappingNode {
-		f.bad(n, "%s: settings are written NAME: VALUE, each on a line of its own below it", strings.TrimSuffix(cmp.Or(group, "configuration."), "."))
+		f.addProblem(n, "%s: settings are written NAME: VALUE, each on a line of its own below it",
+			strings.TrimSuffix(cmp.Or(group, "configuration."), "."))
 		return
 	}
-	for i := 0; i < len(n.Content); i += 2 { // what is merged in yields to what stands here
+	for i := 0; i < len(n.Content); i += 2 { // Apply merged mappings first, so that explicit keys override them.
 		if n.Content[i].Tag == "!!merge" {
 			f.merge(n.Content[i+1], v, group)
 		}
@@ -65,27 +67,28 @@ func (f *settingsFile) fill(n *yaml.Node, v reflect.Value, group string) {
 			continue
 		}
 		if line := lines[key.Value]; line > 0 {
-			f.bad(key, "%s%s stands in line %d already", group, key.Value, line)
+			f.addProblem(key, "%s%s stands in line %d already", group, key.Value, line)
 			continue
 		}
 		lines[key.Value] = key.Line
 		field, ok := fieldOf(v, key.Value)
 		switch name := group + key.Value; {
 		case !ok:
-			f.bad(key, "unknown setting %s", name)
+			f.addProblem(key, "unknown setting %s", name)
 		case field.Kind() == reflect.Struct:
 			f.fill(value, field, name+".")
 		default:
-			if err := setNode(field, named(value)); err != nil {
-				f.bad(value, "%s: %w", name, err)
+			if err := setNode(field, resolveAlias(value)); err != nil {
+				f.addProblem(value, "%s: %w", name, err)
 			}
 		}
 	}
 }
 
-// merge fills in what "<<" names: a mapping, or several, of which the first wins.
+// merge applies the value of a YAML merge key ("<<"). The value is a mapping or a list of mappings, in which earlier
+// mappings win.
 func (f *settingsFile) merge(n *yaml.Node, v reflect.Value, group string) {
-	if n = named(n); n.Kind != yaml.SequenceNode {
+	if n = resolveAlias(n); n.Kind != yaml.SequenceNode {
 		f.fill(n, v, group)
 		return
 	}
@@ -94,15 +97,15 @@ func (f *settingsFile) merge(n *yaml.Node, v reflect.Value, group string) {
 	}
 }
 
-// named follows an alias of YAML.
-func named(n *yaml.Node) *yaml.Node {
+// resolveAlias returns the node that a YAML alias refers to, or n itself.
+func resolveAlias(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode {
 		return n.Alias
 	}
 	return n
 }
 
-// fieldOf returns the field of the struct v that has the name in YAML.
+// fieldOf returns the field of the struct v that has the given YAML name.
 func fieldOf(v reflect.Value, name string) (reflect.Value, bool) {
 	for i := range v.NumField() {
 		if v.Type().Field(i).Tag.Get("yaml") == name {
@@ -112,7 +115,8 @@ func fieldOf(v reflect.Value, name string) (reflect.Value, bool) {
 	return reflect.Value{}, false
 }
 
-// setNode sets one setting. A list may also be written as in a variable, and what has names as a mapping.
+// setNode sets one setting from a YAML node. A list may also be written as a comma-separated string, and a list of
+// NAME=VALUE items as a mapping.
 func setNode(v reflect.Value, n *yaml.Node) error {
 	if v.Kind() != reflect.Slice {
 		if n.Kind != yaml.ScalarNode {
@@ -136,9 +140,9 @@ func setNode(v reflect.Value, n *yaml.Node) error {
 	return setList(v, items)
 }
 
-// itemsOf returns the elements of a list, those of a mapping as NAME=VALUE.
+// itemsOf returns the elements of a list. It returns the entries of a mapping as NAME=VALUE.
 func itemsOf(n *yaml.Node) (items []string, err error) {
-	switch n = named(n); n.Kind {
+	switch n = resolveAlias(n); n.Kind {
 	case yaml.ScalarNode:
 		return []string{n.Value}, nil
 	case yaml.SequenceNode:
@@ -153,11 +157,11 @@ func itemsOf(n *yaml.Node) (items []string, err error) {
 	}
 	pairs := map[string]string{}
 	for i := 0; i < len(n.Content); i += 2 {
-		name, value := n.Content[i].Value, named(n.Content[i+1])
+		name, value := n.Content[i].Value, resolveAlias(n.Content[i+1])
 		switch {
 		case value.Kind != yaml.ScalarNode:
 			return nil, fmt.Errorf("%s has one value, not a list or a group", name)
-		case value.Tag == "!!null": // "stdout:" without quotes
+		case value.Tag == "!!null": // YAML parses an unquoted "stdout:" as a key without a value.
 			items = append(items, name+":")
 		default:
 			items = append(items, name+"="+value.Value)

@@ -1,9 +1,9 @@
-// Package settings fills a struct from a YAML file, variables and flags. Tags of the fields say how: yaml is the setting's name, help says
-// what it is for, and secret marks a value that is never shown.
+// Package settings fills a struct from a YAML file, environment variables and flags. Struct tags describe each setting:
+// yaml is its name, help is its description, and secret marks a value that is never shown.
 //
-// It promises that each setting has the same name and takes the same values in all three. An error names the setting, with its line in the
-// file, and never a type of Go. The invariant that matters most: a name that no field has is an error, so a misspelt setting is never
-// ignored.
+// Each setting has the same name and accepts the same values in all three sources. An error names the setting and its
+// line in the file, never a Go type. Most importantly, an unknown name in the file is an error, so a misspelled setting
+// is not silently ignored.
 package settings
 
 import (
@@ -16,26 +16,26 @@ import (
 	"time"
 )
 
-// Setting is one setting as a flag and a variable.
+// Setting describes the flag and the environment variable of one setting.
 type Setting struct {
 	Flag   string // "api-tls-cert-file"
 	Env    string // "LOCKSTEP_API_TLS_CERT_FILE"
 	Help   string
 	Bool   bool
-	Secret bool  // never shown; better given by file or variable than by flag
-	Path   []int // of the field in the struct
+	Secret bool  // never shown; prefer the file or a variable over the flag
+	Path   []int // index path of the field in the struct
 }
 
 // Of lists the settings of the struct t, in the order of its fields.
-func Of(t reflect.Type) []Setting { return of(t, "", nil) }
+func Of(t reflect.Type) []Setting { return collectSettings(t, "", nil) }
 
-func of(t reflect.Type, prefix string, path []int) (all []Setting) {
+func collectSettings(t reflect.Type, prefix string, path []int) (all []Setting) {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		name := prefix + f.Tag.Get("yaml")
 		at := append(slices.Clone(path), i)
 		if f.Type.Kind() == reflect.Struct {
-			all = append(all, of(f.Type, name+"_", at)...)
+			all = append(all, collectSettings(f.Type, name+"_", at)...)
 			continue
 		}
 		all = append(all, Setting{
@@ -46,8 +46,8 @@ func of(t reflect.Type, prefix string, path []int) (all []Setting) {
 	return all
 }
 
-// Load fills the struct that into points to from the file at path (none when path is empty), then lookupEnv, then flags by name:
-// what comes later wins.
+// Load fills the struct that into points to. It reads the file at path (unless path is empty), then the environment
+// through lookupEnv, then flags, which is keyed by flag name. Later sources override earlier sources.
 func Load(into any, path string, lookupEnv func(string) (string, bool), flags map[string]string) error {
 	v := reflect.ValueOf(into).Elem()
 	if path != "" {
@@ -105,7 +105,7 @@ func setText(v reflect.Value, text string) error {
 	return nil
 }
 
-// setList sets a list of texts, or of what reads itself from text.
+// setList sets a slice of strings, or a slice of values that implement encoding.TextUnmarshaler.
 func setList(v reflect.Value, items []string) error {
 	if _, texts := v.Interface().([]string); texts {
 		v.Set(reflect.ValueOf(items))

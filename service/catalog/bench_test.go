@@ -20,37 +20,37 @@ import (
 // sizes are the numbers of keys that every benchmark runs with.
 var sizes = []int{10, 100_000, 1_000_000}
 
-// large is a node with many idle keys, as the service creates them.
-type large struct {
+// largeNode is a node with many idle keys, created as the service creates them.
+type largeNode struct {
 	*lab
-	sealed, opened float64 // live heap in bytes: of the state machine, of the catalog above it
+	sealed, opened float64 // live heap in bytes of the state machine, and of the catalog
 }
 
 var (
-	largeMu sync.Mutex
-	larges  = map[int]*large{} // guarded by largeMu: made once, for all benchmarks of a run
+	largeMu    sync.Mutex
+	largeNodes = map[int]*largeNode{} // guarded by largeMu; built once and shared by all benchmarks
 )
 
 // largeOf returns the node with n keys.
-func largeOf(tb testing.TB, n int) *large {
+func largeOf(tb testing.TB, n int) *largeNode {
 	largeMu.Lock()
 	defer largeMu.Unlock()
-	l := larges[n]
+	l := largeNodes[n]
 	if l == nil {
-		empty := heap()
-		l = &large{lab: newLab(tb)}
+		empty := liveHeap()
+		l = &largeNode{lab: newLab(tb)}
 		l.create(n)
-		l.sealed = heap() - empty
+		l.sealed = liveHeap() - empty
 		l.unseal(l.Catalog)
-		l.opened = heap() - empty - l.sealed
-		larges[n] = l
+		l.opened = liveHeap() - empty - l.sealed
+		largeNodes[n] = l
 	}
 	l.t = tb
 	return l
 }
 
-// heap returns the live heap in bytes.
-func heap() float64 {
+// liveHeap returns the size of the live heap in bytes.
+func liveHeap() float64 {
 	var m runtime.MemStats
 	runtime.GC()
 	runtime.GC()
@@ -58,7 +58,7 @@ func heap() float64 {
 	return float64(m.HeapAlloc)
 }
 
-// benchKey is the key of that number, with an id that looks random.
+// benchKey returns key number n, which has a random-looking id.
 func benchKey(n int) *kms.Key {
 	h := sha256.Sum256([]byte(fmt.Sprint("key ", n)))
 	return &kms.Key{Schema: 1, Scope: scopeA, ID: kms.KeyIDFromBytes([16]byte(h[:])), State: kms.StateEnabled, Spec: kms.SymmetricDefault,
@@ -66,8 +66,8 @@ func benchKey(n int) *kms.Key {
 		Materials: []kms.Material{{Version: 1, ID: hex.EncodeToString(h[:]), Created: testStamp}}}
 }
 
-// creation returns the transaction that makes a key, as the service does.
-func (l *lab) creation(n int) fsm.Txn {
+// createKeyTxn returns the transaction that creates key n, as the service would build it.
+func (l *lab) createKeyTxn(n int) fsm.Txn {
 	k := benchKey(n)
 	txn := fsm.Txn{Event: "key.created", Based: testStamp, Writes: []fsm.Write{
 		l.write(l.ids.Key(k.Scope, k.ID), k, l.ids.KeysOf(k.Scope.Account)),
@@ -77,10 +77,10 @@ func (l *lab) creation(n int) fsm.Txn {
 	return txn
 }
 
-// create makes keys 1 to n, sealed on every core, and waits for log time to pass until their creation is no
-// longer remembered.
+// create creates keys 1 to n, encrypting their records on all cores. It then advances log time until the transactions'
+// memos have expired.
 func (l *lab) create(n int) {
-	const pack = 200 // creations a command
+	const pack = 200 // keys created per command
 	apply := func(stamp int64, txns ...fsm.Txn) {
 		data, err := fsm.EncodeBatch(stamp, txns)
 		if err != nil {
@@ -98,7 +98,7 @@ func (l *lab) create(n int) {
 		for w := range runtime.GOMAXPROCS(0) {
 			sealing.Go(func() {
 				for i := w; i < len(txns); i += runtime.GOMAXPROCS(0) {
-					txns[i] = l.creation(from + i)
+					txns[i] = l.createKeyTxn(from + i)
 				}
 			})
 		}
@@ -117,8 +117,8 @@ func (l *lab) create(n int) {
 	}
 }
 
-// BenchmarkMemory reports what one key costs that nobody uses: as sealed records of the state machine, and
-// opened in the catalog.
+// BenchmarkMemory reports the memory that one unused key takes, both as encrypted records in the state machine and
+// decrypted in the catalog.
 func BenchmarkMemory(b *testing.B) {
 	for _, n := range sizes[1:] {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -133,7 +133,7 @@ func BenchmarkMemory(b *testing.B) {
 	}
 }
 
-// BenchmarkUnseal is how long a node takes to open 100,000 keys.
+// BenchmarkUnseal measures how long a node takes to decrypt 100,000 keys.
 func BenchmarkUnseal(b *testing.B) {
 	l := largeOf(b, 100_000)
 	for b.Loop() {
@@ -145,7 +145,7 @@ func BenchmarkUnseal(b *testing.B) {
 	}
 }
 
-// BenchmarkRestore is how long a node takes to read a snapshot of 100,000 keys, which comes before that.
+// BenchmarkRestore measures how long a node takes to read a snapshot of 100,000 keys, which precedes unsealing.
 func BenchmarkRestore(b *testing.B) {
 	var snapshot bytes.Buffer
 	if err := largeOf(b, 100_000).FSM.View().WriteSnapshot(&snapshot); err != nil {
@@ -158,7 +158,8 @@ func BenchmarkRestore(b *testing.B) {
 	}
 }
 
-// BenchmarkPage is a page of 100 keys. The smallest catalog that has more than one is of 1,000.
+// BenchmarkPage measures listing a page of 100 keys. The smallest catalog has 1,000 keys, so that there is more than
+// one page.
 func BenchmarkPage(b *testing.B) {
 	for _, n := range sizes {
 		n = max(n, 1000)
@@ -174,7 +175,7 @@ func BenchmarkPage(b *testing.B) {
 	}
 }
 
-// BenchmarkCommit is one key changed, from sealing its record to the view.
+// BenchmarkCommit measures a change to one key, from encrypting its record until it is visible in the view.
 func BenchmarkCommit(b *testing.B) {
 	for _, n := range sizes {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -184,7 +185,7 @@ func BenchmarkCommit(b *testing.B) {
 			for b.Loop() {
 				i++
 				if i%50_000 == 0 {
-					l.stamp += fsm.ShortMemory // the memory of transactions is bounded
+					l.stamp += fsm.ShortMemory // Let the memos expire, because their number is limited.
 				}
 				k := benchKey(1 + i*7919%n)
 				l.commit(l.write(l.ids.Key(k.Scope, k.ID), k, l.ids.KeysOf(k.Scope.Account)))
@@ -194,7 +195,7 @@ func BenchmarkCommit(b *testing.B) {
 	}
 }
 
-// BenchmarkKey is the look-up that every use of a key begins with.
+// BenchmarkKey measures the lookup that starts every use of a key.
 func BenchmarkKey(b *testing.B) {
 	for _, n := range sizes {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -220,7 +221,7 @@ func BenchmarkKey(b *testing.B) {
 	}
 }
 
-// BenchmarkEncrypt is a key found and 32 bytes encrypted with it, over a thousand keys in turn, or all there are.
+// BenchmarkEncrypt measures looking up a key and encrypting 32 bytes with it. It cycles through up to a thousand keys.
 func BenchmarkEncrypt(b *testing.B) {
 	plaintext, context := make([]byte, 32), map[string]string{"purpose": "bench"}
 	for _, n := range sizes {
@@ -248,7 +249,7 @@ func BenchmarkEncrypt(b *testing.B) {
 					b.Fatal(err)
 				}
 			}
-			for _, id := range ids { // opens their material
+			for _, id := range ids { // Decrypt the keys' material in advance.
 				encrypt(id)
 			}
 			b.ReportAllocs()
@@ -259,7 +260,7 @@ func BenchmarkEncrypt(b *testing.B) {
 	}
 }
 
-// BenchmarkNoteUse is what every use of a key ends with.
+// BenchmarkNoteUse measures the usage tracking that ends every use of a key.
 func BenchmarkNoteUse(b *testing.B) {
 	l := largeOf(b, 10)
 	k, err := l.view().Key(scopeA, raw(benchKey(1)))
@@ -276,7 +277,7 @@ func BenchmarkNoteUse(b *testing.B) {
 	b.Run("every second", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
-			at += useEvery
+			at += useResolution
 			k.NoteUse("Encrypt", at, "arn:aws:iam::111111111111:root", "request", [16]byte{1})
 		}
 	})

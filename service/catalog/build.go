@@ -15,52 +15,53 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// indexed are the kinds that the catalog keeps opened, in an order in which each needs only those
-// before it. Policies are read with their keys, material and usage when somebody asks; of material it only
-// matters here that what was opened is no more.
+// indexed lists the record kinds that the catalog keeps decrypted, ordered so that each kind depends only on earlier
+// kinds. Policies are read together with their keys. Material and usage records are read on demand; the builder only
+// has to drop decrypted material whose record is gone.
 var indexed = [...]fsm.Kind{
 	fsm.KindAccount, fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy, fsm.KindProvider,
 	fsm.KindKey, fsm.KindAlias, fsm.KindGrant, fsm.KindSetting, fsm.KindSecret, fsm.KindPolicy,
 }
 
-// builder holds the working trees. It belongs to one goroutine.
+// builder holds the working trees. Only one goroutine may use it.
 type builder struct {
-	session   *session
-	partition string
-	log       *slog.Logger
-	inherit   *View                 // keys keep the opened materials they had here; nil at the first load
-	kept      map[*handles]struct{} // those that keys kept
+	session     *session
+	partition   string
+	log         *slog.Logger
+	inherit     *View                 // previous view, whose decrypted material is reused; nil on the first load
+	keptHandles map[*handles]struct{} // handles carried over from inherit
 
-	accounts    map[string]*account
-	credentials *btree.Map[string, *Credential]
-	tenants     *btree.Map[string, *tenant] // as published
-	settings    *btree.Map[string, *Setting]
-	secrets     *btree.Map[string, fsm.ID]
-	unreadable  *btree.Map[string, struct{}]
-	due         *btree.BTreeG[dueItem]
-	classes     map[keyClass]*keyClass
-	kinds       map[KeyKind]int     // how many keys there are of each
-	published   map[KeyKind]int     // a copy of kinds that views have, nil when it is no longer the same
-	grants      map[fsm.ID]*Grant   // by record
-	dirty       map[string]*account // accounts to publish
+	accounts       map[string]*account
+	credentials    *btree.Map[string, *Credential]
+	tenants        *btree.Map[string, *tenant] // each account as last published
+	settings       *btree.Map[string, *Setting]
+	secrets        *btree.Map[string, fsm.ID]
+	unreadable     *btree.Map[string, struct{}]
+	due            *btree.BTreeG[dueItem]
+	classes        map[keyClass]*keyClass
+	kinds          map[KeyKind]int     // number of keys of each kind
+	publishedKinds map[KeyKind]int     // the copy of kinds shared by views; nil once kinds has changed
+	grants         map[fsm.ID]*Grant   // by record ID
+	dirty          map[string]*account // accounts to publish
 
-	// policies are those that the keys of the current batch were read with; nil during a load.
+	// policies holds the revisions of the policy records that were read together with their keys in the current batch.
+	// It is nil during a load.
 	policies map[fsm.ID]uint64
 }
 
 // account is the working state of one account.
 type account struct {
 	tenant
-	id        string               // the one string of it that all its entries share
-	touched   map[*region]struct{} // regions to publish
-	published map[*region]*region  // what was published of each last
-	changed   bool                 // people have to be published
-	last      *people              // what was published of them last
+	id              string               // account ID; all entries of the account share this string
+	dirtyRegions    map[*region]struct{} // regions to publish
+	published       map[*region]*region  // the last published copy of each region
+	peopleDirty     bool                 // the account's identities need to be published
+	publishedPeople *iamEntries          // the last published copy of the identities
 }
 
 func newBuilder(s *session, partition string, log *slog.Logger, inherit *View) *builder {
 	return &builder{
-		session: s, partition: partition, log: log, inherit: inherit, kept: map[*handles]struct{}{},
+		session: s, partition: partition, log: log, inherit: inherit, keptHandles: map[*handles]struct{}{},
 		accounts:    map[string]*account{},
 		credentials: btree.NewMap[string, *Credential](treeDegree),
 		tenants:     btree.NewMap[string, *tenant](treeDegree),
@@ -75,14 +76,14 @@ func newBuilder(s *session, partition string, log *slog.Logger, inherit *View) *
 	}
 }
 
-// load takes every record of the state.
+// load reads every record of the state into the working trees.
 func (b *builder) load(state *fsm.View) error {
 	b.session.follow(state)
-	return b.take(state, everything(state))
+	return b.ingest(state, allRecords(state))
 }
 
-// update takes the records that changed, as the state has them now. A policy that was read with its
-// key, which came in the same batch, is not read again.
+// update reads the changed records from the current state into the working trees. It skips a policy that was already
+// read together with its key in the same batch.
 func (b *builder) update(state *fsm.View, changes []fsm.Change) error {
 	b.session.follow(state)
 	var refs []fsm.Ref
@@ -101,40 +102,40 @@ func (b *builder) update(state *fsm.View, changes []fsm.Change) error {
 	})
 	policies := slices.IndexFunc(refs, func(r fsm.Ref) bool { return r.Kind == fsm.KindPolicy })
 	if policies < 0 {
-		return b.take(state, only(state, refs))
+		return b.ingest(state, selectedRecords(state, refs))
 	}
 	b.policies = map[fsm.ID]uint64{}
 	defer func() { b.policies = nil }()
-	if err := b.take(state, only(state, refs[:policies])); err != nil {
+	if err := b.ingest(state, selectedRecords(state, refs[:policies])); err != nil {
 		return err
 	}
-	return b.take(state, only(state, slices.DeleteFunc(refs[policies:], func(r fsm.Ref) bool {
+	return b.ingest(state, selectedRecords(state, slices.DeleteFunc(refs[policies:], func(r fsm.Ref) bool {
 		revision, read := b.policies[r.ID]
 		now, live := state.Revision(r.Kind, r.ID)
 		return read && live && revision == now
 	})))
 }
 
-func (b *builder) alarm(ref fsm.Ref, err error) {
+func (b *builder) logUnreadable(ref fsm.Ref, err error) {
 	b.log.Error("a record does not open: its object is unavailable on this node", "record", ref.String(), "error", err)
 }
 
-// put puts what was read into the trees.
-func (b *builder) put(f *found) {
+// put applies the result of reading one record to the working trees.
+func (b *builder) put(f *loadedRecord) {
 	switch {
 	case errors.Is(f.err, ErrNotFound), f.err != nil && f.record.Deleted:
 		b.dropRecord(f.ref)
-		b.noteReadable(f.ref, true)
+		b.setReadable(f.ref, true)
 		return
 	case f.err != nil:
-		b.alarm(f.ref, f.err)
+		b.logUnreadable(f.ref, f.err)
 		b.dropRecord(f.ref)
-		if f.ref.Kind != fsm.KindPolicy { // counted with its key
-			b.noteReadable(f.ref, false)
+		if f.ref.Kind != fsm.KindPolicy { // An unreadable policy is counted through its key.
+			b.setReadable(f.ref, false)
 		}
 		return
 	}
-	b.noteReadable(f.ref, true)
+	b.setReadable(f.ref, true)
 	switch body := f.body.(type) {
 	case *kms.Account:
 		b.putAccount(f, body)
@@ -161,14 +162,15 @@ func (b *builder) put(f *found) {
 	}
 }
 
-// account returns the working state of an account and marks it to be published.
+// account returns the working state of an account and marks it for publishing.
 func (b *builder) account(id string) *account {
 	a := b.accounts[id]
 	if a == nil {
 		a = &account{
-			tenant:  tenant{people: newPeople(), policy: newDocument(policy.KeyPolicy, auth.DefaultKeyPolicy(b.partition, id))},
-			id:      id,
-			touched: map[*region]struct{}{}, published: map[*region]*region{}, changed: true,
+			tenant: tenant{iam: newIAMEntries(),
+				policy: newDocument(policy.KeyPolicy, auth.DefaultKeyPolicy(b.partition, id))},
+			id:           id,
+			dirtyRegions: map[*region]struct{}{}, published: map[*region]*region{}, peopleDirty: true,
 		}
 		b.accounts[id] = a
 	}
@@ -176,18 +178,18 @@ func (b *builder) account(id string) *account {
 	return a
 }
 
-// region returns the working state of an account's region and marks it to be published.
+// region returns the working state of an account's region and marks it for publishing.
 func (a *account) region(name string) *region {
 	r := a.tenant.region(name)
 	if r == nil {
 		r = newRegion(kms.Scope{Account: a.id, Region: name})
 		a.regions = append(a.regions, r)
 	}
-	a.touched[r] = struct{}{}
+	a.dirtyRegions[r] = struct{}{}
 	return r
 }
 
-func (b *builder) putAccount(f *found, body *kms.Account) {
+func (b *builder) putAccount(f *loadedRecord, body *kms.Account) {
 	a := b.account(body.ID)
 	a.account = nil
 	if !f.record.Deleted {
@@ -196,18 +198,18 @@ func (b *builder) putAccount(f *found, body *kms.Account) {
 	}
 }
 
-// peopleChanged returns the working people of an account and marks them to be published.
-func (a *account) peopleChanged() *people {
-	a.changed = true
-	return a.people
+// peopleChanged returns the working set of the account's identities and marks it for publishing.
+func (a *account) peopleChanged() *iamEntries {
+	a.peopleDirty = true
+	return a.iam
 }
 
-func (b *builder) putKey(f *found, body *kms.Key) {
+func (b *builder) putKey(f *loadedRecord, body *kms.Key) {
 	a := b.account(body.Scope.Account)
 	r := a.region(body.Scope.Region)
 	raw, err := kms.KeyIDBytes(body.ID)
 	if err != nil {
-		return // checked when it was decoded
+		return // The ID was validated when the record was decoded.
 	}
 	if f.record.Deleted {
 		b.dropKey(r, raw)
@@ -216,7 +218,7 @@ func (b *builder) putKey(f *found, body *kms.Key) {
 	p := &packedKey{record: f.ref.ID, revision: f.record.Revision}
 	if !body.DefaultPolicy {
 		p.policy = new(f.policy)
-		a.share(p.policy)
+		a.shareDefaultPolicy(p.policy)
 		if b.policies != nil && p.policy.Document != nil {
 			b.policies[p.policy.Record] = p.policy.Revision
 		}
@@ -224,7 +226,7 @@ func (b *builder) putKey(f *found, body *kms.Key) {
 	b.setKey(r, raw, body, p)
 }
 
-// setKey puts a key in place of the one that is there. p has its record and its policy so far.
+// setKey adds or replaces a key. The caller has filled in p's record, revision and policy; setKey fills in the rest.
 func (b *builder) setKey(r *region, raw [16]byte, body *kms.Key, p *packedKey) {
 	item := keyPivot(raw)
 	item.packed = p
@@ -240,23 +242,23 @@ func (b *builder) setKey(r *region, raw [16]byte, body *kms.Key, p *packedKey) {
 		b.due.Set(dueItem{at, item})
 	}
 	b.count(p.class.KeyKind, 1)
-	b.noteReadable(fsm.Ref{Kind: fsm.KindKey, ID: p.record}, p.policy == nil || p.policy.Document != nil)
+	b.setReadable(fsm.Ref{Kind: fsm.KindKey, ID: p.record}, p.policy == nil || p.policy.Document != nil)
 }
 
-// setPolicy replaces the policy of a key that has one of its own.
+// setPolicy replaces the policy of a key that has its own policy record.
 func (b *builder) setPolicy(r *region, k *Key, p Policy) {
 	b.setKey(r, k.Raw, &k.Key, &packedKey{record: k.Record, revision: k.Revision, policy: &p})
 }
 
-// count notes that there are more or fewer keys of a kind.
+// count adds change to the number of keys of the given kind.
 func (b *builder) count(kind KeyKind, change int) {
 	if b.kinds[kind] += change; change < 0 && b.kinds[kind] == 0 {
 		delete(b.kinds, kind)
 	}
-	b.published = nil
+	b.publishedKinds = nil
 }
 
-// dropKey takes out a key that is gone, and what was opened of it.
+// dropKey removes a deleted key and drops its decrypted material.
 func (b *builder) dropKey(r *region, raw [16]byte) {
 	if old, ok := r.keys.Delete(keyPivot(raw)); ok {
 		b.forget(old)
@@ -264,7 +266,7 @@ func (b *builder) dropKey(r *region, raw [16]byte) {
 	}
 }
 
-// forget takes a key that has left its tree out of the schedule and the counts.
+// forget removes a key from the schedule and the counts after the key has been removed from its tree.
 func (b *builder) forget(old keyItem) {
 	if at := old.key().Due(); at > 0 {
 		b.due.Delete(dueItem{at, old})
@@ -272,12 +274,12 @@ func (b *builder) forget(old keyItem) {
 	b.count(old.packed.class.KeyKind, -1)
 }
 
-// handlesOf returns the opened materials that a key had before everything was read anew, or a place for them.
+// handlesOf returns the decrypted material that a key had before a full reload, or an empty set of handles.
 func (b *builder) handlesOf(s kms.Scope, raw [16]byte) *handles {
 	if b.inherit != nil {
 		if from := b.inherit.region(s); from != nil {
 			if old, ok := from.keys.Get(keyPivot(raw)); ok {
-				b.kept[old.packed.handles] = struct{}{}
+				b.keptHandles[old.packed.handles] = struct{}{}
 				return old.packed.handles
 			}
 		}
@@ -285,24 +287,27 @@ func (b *builder) handlesOf(s kms.Scope, raw [16]byte) *handles {
 	return &handles{session: b.session}
 }
 
-// share makes the default policies of an account one string.
-func (a *account) share(p *Policy) {
+// shareDefaultPolicy makes p use the account's default policy document if both have the same text, so that the text is
+// stored only once.
+func (a *account) shareDefaultPolicy(p *Policy) {
 	if p.Document != nil && p.Document.Text == a.policy.Text {
 		p.Document = a.policy
 	}
 }
 
-// noteReadable keeps count of the records that do not open. A key whose policy does not open is among them.
-func (b *builder) noteReadable(ref fsm.Ref, is bool) {
-	if !is {
+// setReadable updates the set of records that cannot be decrypted. A key counts as unreadable if its policy is
+// unreadable.
+func (b *builder) setReadable(ref fsm.Ref, readable bool) {
+	if !readable {
 		b.unreadable.Set(refKey(ref), struct{}{})
 	} else if b.unreadable.Len() > 0 {
 		b.unreadable.Delete(refKey(ref))
 	}
 }
 
-// putPolicy changes the policy of a key that is there; one that is not reads it when it comes.
-func (b *builder) putPolicy(f *found, body *kms.Policy) {
+// putPolicy updates the policy of a key that is already in the catalog. A key that is added later reads its policy at
+// that point.
+func (b *builder) putPolicy(f *loadedRecord, body *kms.Policy) {
 	a := b.account(body.Scope.Account)
 	r := a.region(body.Scope.Region)
 	raw, err := kms.KeyIDBytes(body.KeyID)
@@ -316,17 +321,17 @@ func (b *builder) putPolicy(f *found, body *kms.Policy) {
 	p := Policy{Record: f.ref.ID}
 	if !f.record.Deleted {
 		p.Revision, p.Document = f.record.Revision, newDocument(policy.KeyPolicy, body.Document)
-		a.share(&p)
+		a.shareDefaultPolicy(&p)
 	}
 	b.setPolicy(r, old.key(), p)
 }
 
-// putGrant puts a grant in place of the one that its record was before.
-func (b *builder) putGrant(f *found, body *kms.Grant) {
+// putGrant adds a grant, replacing any grant previously read from the same record.
+func (b *builder) putGrant(f *loadedRecord, body *kms.Grant) {
 	b.dropGrant(f.ref.ID)
 	raw, err := kms.KeyIDBytes(body.KeyID)
 	if f.record.Deleted || err != nil {
-		return // checked when it was decoded
+		return // The key ID was validated when the record was decoded.
 	}
 	r := b.account(body.Scope.Account).region(body.Scope.Region)
 	if r.grants == nil {
@@ -338,7 +343,7 @@ func (b *builder) putGrant(f *found, body *kms.Grant) {
 	b.grants[g.Record] = g
 }
 
-// dropGrant takes out the grant of a record.
+// dropGrant removes the grant that was read from the given record.
 func (b *builder) dropGrant(record fsm.ID) {
 	g := b.grants[record]
 	if g == nil {
@@ -348,7 +353,7 @@ func (b *builder) dropGrant(record fsm.ID) {
 	b.account(g.Scope.Account).region(g.Scope.Region).grants.delete(g)
 }
 
-func (b *builder) putAlias(f *found, body *kms.Alias) {
+func (b *builder) putAlias(f *loadedRecord, body *kms.Alias) {
 	a := b.account(body.Scope.Account)
 	r := a.region(body.Scope.Region)
 	if old, ok := r.aliases.Get(body.Name); ok {
@@ -360,8 +365,8 @@ func (b *builder) putAlias(f *found, body *kms.Alias) {
 	}
 	target, err := kms.KeyIDBytes(body.KeyID)
 	if err != nil {
-		b.alarm(f.ref, err)
-		b.noteReadable(f.ref, false)
+		b.logUnreadable(f.ref, err)
+		b.setReadable(f.ref, false)
 		return
 	}
 	body.Scope = r.scope
@@ -372,7 +377,7 @@ func (b *builder) putAlias(f *found, body *kms.Alias) {
 	r.byTarget.Set(item)
 }
 
-func (b *builder) putSetting(f *found, body *kms.Setting) {
+func (b *builder) putSetting(f *loadedRecord, body *kms.Setting) {
 	if f.record.Deleted {
 		b.settings.Delete(body.Name)
 		return
@@ -380,25 +385,26 @@ func (b *builder) putSetting(f *found, body *kms.Setting) {
 	b.settings.Set(body.Name, &Setting{Setting: *body, Record: f.ref.ID, Revision: f.record.Revision})
 }
 
-// publish returns the trees as they are as an immutable view.
+// publish returns an immutable snapshot of the working trees.
 func (b *builder) publish(state *fsm.View) *View {
 	for id, a := range b.dirty {
-		if a.changed {
-			a.last, a.changed = a.people.copy(), false
+		if a.peopleDirty {
+			a.publishedPeople, a.peopleDirty = a.iam.copy(), false
 		}
-		t := &tenant{account: a.account, regions: make([]*region, len(a.regions)), people: a.last, policy: a.policy}
+		t := &tenant{account: a.account, regions: make([]*region, len(a.regions)), iam: a.publishedPeople,
+			policy: a.policy}
 		for i, r := range a.regions {
-			if _, changed := a.touched[r]; changed {
+			if _, changed := a.dirtyRegions[r]; changed {
 				a.published[r] = r.copy()
 			}
 			t.regions[i] = a.published[r]
 		}
-		clear(a.touched)
+		clear(a.dirtyRegions)
 		b.tenants.Set(id, t)
 	}
 	clear(b.dirty)
-	if b.published == nil {
-		b.published = maps.Clone(b.kinds)
+	if b.publishedKinds == nil {
+		b.publishedKinds = maps.Clone(b.kinds)
 	}
 	return &View{
 		session: b.session, state: state,
@@ -408,13 +414,13 @@ func (b *builder) publish(state *fsm.View) *View {
 		secrets:     b.secrets.Copy(),
 		unreadable:  b.unreadable.Copy(),
 		due:         b.due.Copy(),
-		kinds:       b.published,
+		kinds:       b.publishedKinds,
 		bound:       b.bound(),
 	}
 }
 
-// bound returns the revocation bound. A value that cannot be read is the shortest: it is never
-// longer than what somebody set.
+// bound returns the revocation bound. If the setting cannot be read, it returns the minimum, so that the result never
+// exceeds the configured value.
 func (b *builder) bound() time.Duration {
 	s, ok := b.settings.Get(kms.SettingRevocationBound)
 	if !ok && !b.isUnreadable(func() fsm.Ref { return NewIDs(b.session.barrier).Setting(kms.SettingRevocationBound) }) {
@@ -430,7 +436,8 @@ func (b *builder) bound() time.Duration {
 	return d
 }
 
-// isUnreadable asks for the id of a record only when some record is unreadable.
+// isUnreadable reports whether a record cannot be decrypted. It calls ref to compute the record's ID only if there are
+// unreadable records.
 func (b *builder) isUnreadable(ref func() fsm.Ref) bool {
 	if b.unreadable.Len() == 0 {
 		return false

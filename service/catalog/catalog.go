@@ -13,30 +13,33 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
-// maxBehind is how many changes may wait for the catalog before it reads everything anew. That takes seconds with a million keys, so it has to
-// be more than come meanwhile, as they do when a node that has just started applies its log.
+// maxBehind is how many changes may queue up before the catalog reloads all records instead. A reload takes seconds
+// with a million keys, so the limit must exceed the number of changes that arrive during a reload, for example while a
+// newly started node applies its log.
 const maxBehind = 1 << 20
 
-// Catalog opens the records of a state machine while the node is unsealed. It is safe for concurrent
+// Catalog keeps a decrypted view of a state machine's records while the node is unsealed. It is safe for concurrent
 // use.
 type Catalog struct {
 	fsm       *fsm.FSM
 	partition string
 	log       *slog.Logger
-	keysLost  func(error) // see KeysLost; nil: nobody
+	keysLost  func(error) // set by OnKeysLost; may be nil
 
-	session atomic.Pointer[session] // nil while sealed; written under life
+	session atomic.Pointer[session] // nil while sealed; writes are guarded by life
 
-	life   chan struct{}      // full during an Unseal or Seal; no mutex, since a Seal waits for a timer
-	cancel context.CancelFunc // guarded by life: ends the follower
-	ended  chan struct{}      // guarded by life: closed when it ended
+	// life is a lock that Unseal and Seal hold. It is a channel rather than a mutex because Seal waits on a timer while
+	// holding it.
+	life   chan struct{}
+	cancel context.CancelFunc // stops the follow goroutine; guarded by life
+	ended  chan struct{}      // closed when the follow goroutine exits; guarded by life
 	feed   *fsm.Feed          // guarded by life
 
 	mu      sync.Mutex
 	waiters map[*waiter]struct{} // guarded by mu
 }
 
-// New returns a sealed catalog. partition is that of ARNs ("aws"); a nil logger is silent.
+// New returns a sealed catalog. partition is the ARN partition, such as "aws". A nil logger discards all output.
 func New(f *fsm.FSM, partition string, logger *slog.Logger) *Catalog {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
@@ -44,9 +47,11 @@ func New(f *fsm.FSM, partition string, logger *slog.Logger) *Catalog {
 	return &Catalog{fsm: f, partition: partition, log: logger, life: make(chan struct{}, 1), waiters: map[*waiter]struct{}{}}
 }
 
-// Unseal opens everything there is and follows the state machine from then on. The catalog owns the
-// barrier from the call on and wipes it at Seal, when it is unsealed already, or when Unseal fails:
-// with ctx's error or with what stopped the state machine.
+// Unseal decrypts the existing records and follows the state machine from then on. It fails with ctx's error or with
+// the error that stopped the state machine.
+//
+// The catalog takes ownership of the barrier. It wipes the barrier at Seal, or at once if Unseal fails or the catalog
+// is already unsealed.
 func (c *Catalog) Unseal(ctx context.Context, b *seal.Barrier) error {
 	c.life <- struct{}{}
 	defer func() { <-c.life }()
@@ -69,7 +74,8 @@ func (c *Catalog) Unseal(ctx context.Context, b *seal.Barrier) error {
 		return err
 	}
 	s.view.Store(builder.publish(batch.View))
-	if err := ctx.Err(); err != nil { // loading takes a while, and the caller may have been told to seal meanwhile
+	// Loading takes a while, and the caller may have been told to seal in the meantime.
+	if err := ctx.Err(); err != nil {
 		feed.Close()
 		s.wipe()
 		return err
@@ -82,7 +88,7 @@ func (c *Catalog) Unseal(ctx context.Context, b *seal.Barrier) error {
 	return nil
 }
 
-// follow publishes what the state machine applies until ctx ends. It owns the builder.
+// follow publishes a new view for each batch that the state machine applies, until ctx ends. It owns the builder.
 func (c *Catalog) follow(ctx context.Context, s *session, b *builder, feed *fsm.Feed, ended chan<- struct{}) {
 	defer close(ended)
 	defer feed.Close()
@@ -100,10 +106,11 @@ func (c *Catalog) follow(ctx context.Context, s *session, b *builder, feed *fsm.
 	}
 }
 
-// ErrRestored says that the state was restored from a backup, whose keys may be others.
+// ErrRestored reports that the state was restored from a backup, which may be encrypted under different keys.
 var ErrRestored = errors.New("the cluster was restored from a backup")
 
-// advance publishes one batch. After a Reset it begins with new trees.
+// advance applies one batch and publishes the resulting view. If the batch is a Reset, advance rebuilds the trees from
+// scratch.
 func (c *Catalog) advance(s *session, b *builder, batch fsm.Batch) (*builder, error) {
 	err := ErrRestored
 	if batch.View.Epoch() == s.view.Load().Epoch() {
@@ -118,8 +125,8 @@ func (c *Catalog) advance(s *session, b *builder, batch fsm.Batch) (*builder, er
 	if batch.Reset {
 		b = newBuilder(s, c.partition, c.log, s.view.Load())
 		err = b.load(batch.View)
-		s.keepOnly(batch.View, b.kept)
-		b.inherit, b.kept = nil, nil
+		s.keepOnly(batch.View, b.keptHandles)
+		b.inherit, b.keptHandles = nil, nil
 	} else {
 		err = b.update(batch.View, batch.Changes)
 	}
@@ -131,8 +138,8 @@ func (c *Catalog) advance(s *session, b *builder, batch fsm.Batch) (*builder, er
 	return b, nil
 }
 
-// Seal closes the gate, waits up to 5 s for those who hold the view, and wipes everything that was
-// opened, the barrier too. On a sealed catalog it does nothing.
+// Seal refuses new holds on the view, waits up to 5 s for existing holds to be released, and wipes all decrypted data
+// and the barrier. It does nothing if the catalog is already sealed.
 func (c *Catalog) Seal() { c.sealWithin(drainTime) }
 
 func (c *Catalog) sealWithin(limit time.Duration) {
@@ -156,7 +163,7 @@ func (c *Catalog) sealWithin(limit time.Duration) {
 // Sealed reports whether the catalog is sealed.
 func (c *Catalog) Sealed() bool { return c.session.Load() == nil }
 
-// BackupMAC is seal.Barrier.BackupMAC.
+// BackupMAC calls seal.Barrier.BackupMAC on the catalog's barrier. It fails if the catalog is sealed.
 func (c *Catalog) BackupMAC(config seal.Config, manifest []byte) ([32]byte, error) {
 	hold, err := c.Hold()
 	if err != nil {
@@ -166,7 +173,7 @@ func (c *Catalog) BackupMAC(config seal.Config, manifest []byte) ([32]byte, erro
 	return hold.session.barrier.BackupMAC(config, manifest)
 }
 
-// View returns the opened state, nil while sealed. Requests use Hold instead.
+// View returns the current decrypted view, or nil while the catalog is sealed. Requests use Hold instead.
 func (c *Catalog) View() *View {
 	if s := c.session.Load(); s != nil {
 		return s.view.Load()
@@ -174,7 +181,7 @@ func (c *Catalog) View() *View {
 	return nil
 }
 
-// OpenedIndex returns the index of View; 0 while sealed.
+// OpenedIndex returns the log index of the current view, or 0 while the catalog is sealed.
 func (c *Catalog) OpenedIndex() uint64 {
 	if v := c.View(); v != nil {
 		return v.Index()
@@ -182,7 +189,7 @@ func (c *Catalog) OpenedIndex() uint64 {
 	return 0
 }
 
-// RevocationBound returns the setting of that name as the view has it, or its default while sealed.
+// RevocationBound returns the revocation bound setting of the current view, or the default while the catalog is sealed.
 func (c *Catalog) RevocationBound() time.Duration {
 	if v := c.View(); v != nil {
 		return v.RevocationBound()
@@ -190,8 +197,9 @@ func (c *Catalog) RevocationBound() time.Duration {
 	return kms.DefaultRevocationBound
 }
 
-// errSealed says why there is no view. A node that has applied nothing yet, as after a restart without
-// contact, does not know whether the cluster is initialized; that it is sealed is true anyway.
+// errSealed returns the error that explains why there is no view. A node that has applied nothing yet, such as an
+// isolated node after a restart, cannot know whether the cluster is initialized. It reports that it is sealed, which is
+// true either way.
 func (c *Catalog) errSealed() error {
 	if v := c.fsm.View(); v.Index() > 0 && v.Count(fsm.KindSealConfig) == 0 {
 		return kms.Errorf(kms.CodeNotInitialized, "The cluster is not initialized.")
@@ -199,15 +207,15 @@ func (c *Catalog) errSealed() error {
 	return errSealed()
 }
 
-// waiter is one call of WaitOpened.
+// waiter represents a blocked call to WaitOpened.
 type waiter struct {
 	index uint64        // immutable
-	done  chan struct{} // closed when the index is opened or the catalog is sealed
+	done  chan struct{} // closed when the view reaches index or the catalog is sealed
 	err   error         // set before done is closed
 }
 
-// WaitOpened returns nil once OpenedIndex is at least index. Errors: ctx's, and CodeSealed or
-// CodeNotInitialized when the catalog is sealed or gets sealed meanwhile.
+// WaitOpened blocks until OpenedIndex is at least index. It returns ctx's error if ctx ends first, and CodeSealed or
+// CodeNotInitialized if the catalog is sealed before or during the wait.
 func (c *Catalog) WaitOpened(ctx context.Context, index uint64) error {
 	if v := c.View(); v != nil && v.Index() >= index {
 		return nil
@@ -235,7 +243,8 @@ func (c *Catalog) WaitOpened(ctx context.Context, index uint64) error {
 	}
 }
 
-// wake ends the waits that the opened index satisfies, or all of them with err.
+// wake releases the waiters whose index the view has reached. If err is not nil, it releases all waiters with that
+// error.
 func (c *Catalog) wake(err error) {
 	index := c.OpenedIndex()
 	c.mu.Lock()

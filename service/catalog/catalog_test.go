@@ -23,17 +23,17 @@ import (
 
 var testingContext = context.Background()
 
-// Whatever is written, in whatever order and batches, the catalog that followed holds what one that
-// opens everything now holds, and no view changes once it is published.
+// For any writes, in any order and batching, a catalog that followed the log equals a catalog that loads the final
+// state. A published view never changes.
 func TestCatalogEqualsRecords(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		equalsRecords(t, dump, func(l *lab) []fsm.Write { return l.randomWrites(t) })
+		checkEqualsRecords(t, dump, func(l *lab) []fsm.Write { return l.randomWrites(t) })
 	})
 }
 
-// equalsRecords commits up to 25 transactions, and fails when a view changes once it is published or
-// the catalog that followed does not dump as one that opens everything then.
-func equalsRecords(t *rapid.T, dump func(*View) string, random func(*lab) []fsm.Write) {
+// checkEqualsRecords commits up to 25 transactions. It fails if a published view changes, or if the catalog that
+// followed the log differs from a freshly loaded catalog.
+func checkEqualsRecords(t *rapid.T, dump func(*View) string, random func(*lab) []fsm.Write) {
 	l := newLab(t)
 	defer l.close()
 	l.unseal(l.Catalog)
@@ -58,7 +58,7 @@ func equalsRecords(t *rapid.T, dump func(*View) string, random func(*lab) []fsm.
 	}
 }
 
-// difference returns the lines that only one of two texts has.
+// difference returns the lines that occur in only one of the two texts.
 func difference(a, b string) string {
 	var d strings.Builder
 	for line := range strings.Lines(a) {
@@ -74,8 +74,8 @@ func difference(a, b string) string {
 	return d.String()
 }
 
-// randomWrites returns writes of one transaction over a small world of names, damaged ones and
-// tombstones among them.
+// randomWrites returns the writes of one transaction over a small set of names, including damaged records and
+// tombstones.
 func (l *lab) randomWrites(t *rapid.T) []fsm.Write {
 	scope := kms.Scope{Account: rapid.SampledFrom([]string{"111111111111", "222222222222"}).Draw(t, "account"),
 		Region: rapid.SampledFrom([]string{"us-east-1", "eu-west-1"}).Draw(t, "region")}
@@ -89,13 +89,13 @@ func (l *lab) randomWrites(t *rapid.T) []fsm.Write {
 	var writes []fsm.Write
 	switch rapid.IntRange(0, 9).Draw(t, "what") {
 	case 7, 8:
-		k = keyNumber(scope, 1) // so that some meet
+		k = keyNumber(scope, 1) // Use one key, so that some writes collide.
 		unique := rapid.SampledFrom([]string{"x", "y"}).Draw(t, "grant")
 		writes = []fsm.Write{l.write(l.ids.Grant(scope, k.ID, unique), &kms.Grant{Schema: 1, Scope: scope, KeyID: k.ID,
 			ID:               unique + rapid.SampledFrom([]string{"1", "2"}).Draw(t, "made again"),
 			GranteePrincipal: rapid.SampledFrom([]string{"alice", "bob"}).Draw(t, "grantee"), RetiringPrincipal: rapid.SampledFrom([]string{"", "alice", "bob"}).Draw(t, "retiring"),
 			Operations: []kms.GrantOperation{"Decrypt"}}, l.ids.GrantsOf(scope, k.ID))}
-	case 9: // to or from the default policy, in either order
+	case 9: // switch to or from the default policy, in either write order
 		p := l.write(l.ids.Policy(scope, k.ID), policyOf(k))
 		if k.DefaultPolicy {
 			p = deleted(p)
@@ -139,14 +139,14 @@ func (l *lab) randomWrites(t *rapid.T) []fsm.Write {
 	return writes
 }
 
-// An unreadable record costs the one object it describes, and one line in the log.
+// An unreadable record affects only the object that it describes, and is logged once.
 func TestUnreadableRecord(t *testing.T) {
 	rows := []struct {
 		name   string
 		damage func(l *lab, k *kms.Key) fsm.Write
 		mend   func(l *lab, k *kms.Key) fsm.Write
 		read   func(v *View, k *kms.Key) error
-		gone   error // what read returns instead of CodeUnavailable
+		gone   error // error that read returns instead of CodeUnavailable
 	}{
 		{"key", func(l *lab, k *kms.Key) fsm.Write { return l.damaged(l.ids.Key(scopeA, k.ID), k) },
 			func(l *lab, k *kms.Key) fsm.Write { return l.write(l.ids.Key(scopeA, k.ID), k) },
@@ -190,7 +190,8 @@ func TestUnreadableRecord(t *testing.T) {
 			func(v *View, k *kms.Key) error { _, err := v.Key(scopeA, raw(k)); return err }, nil},
 	}
 	for _, row := range rows {
-		for _, loaded := range []bool{false, true} { // damaged while it is followed, or before it is loaded
+		// The record is damaged either while the catalog follows the log or before it loads.
+		for _, loaded := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s/loaded=%v", row.name, loaded), func(t *testing.T) {
 				l := newLab(t)
 				defer l.close()
@@ -260,7 +261,7 @@ func useCredential(v *View) error {
 	return nil
 }
 
-// install restores a snapshot of source under the catalog.
+// install restores a snapshot of source into the state machine that the catalog follows.
 func (l *lab) install(t *testing.T, source *lab) {
 	t.Helper()
 	var b bytes.Buffer
@@ -277,8 +278,7 @@ func (l *lab) install(t *testing.T, source *lab) {
 	l.index = source.index
 }
 
-// A snapshot that is installed under a catalog replaces everything, and keys that stay keep the
-// material that is open.
+// Installing a snapshot replaces the whole catalog. Keys that remain keep their decrypted material.
 func TestReset(t *testing.T) {
 	source, l := newLab(t), newLab(t)
 	defer source.close()
@@ -313,7 +313,7 @@ func TestReset(t *testing.T) {
 	}
 }
 
-// memorySink is a raft.SnapshotSink in memory.
+// memorySink is an in-memory raft.SnapshotSink.
 type memorySink struct{ *bytes.Buffer }
 
 func (*memorySink) Close() error  { return nil }
@@ -337,9 +337,9 @@ func TestSealedStates(t *testing.T) {
 	if l.Catalog.View() != nil || l.OpenedIndex() != 0 || !l.Sealed() || l.RevocationBound() != kms.DefaultRevocationBound {
 		t.Error("a sealed catalog shows a view")
 	}
-	l.Catalog.Seal() // does nothing
+	l.Catalog.Seal() // Sealing a sealed catalog does nothing.
 	l.unseal(l.Catalog)
-	l.unseal(l.Catalog) // neither
+	l.unseal(l.Catalog) // Unsealing again does nothing.
 	if l.Sealed() || l.OpenedIndex() != l.index {
 		t.Error("it did not open")
 	}
@@ -368,8 +368,7 @@ func TestSealedStates(t *testing.T) {
 	wantCode(t, "sealed while waiting", <-waiting, kms.CodeSealed)
 }
 
-// Sealing waits for those who hold the view; everything they have works until they let go, and is
-// wiped then.
+// Sealing waits for the holders of a view. Their material works until they release the view, and is wiped afterwards.
 func TestSealDrains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
@@ -399,7 +398,7 @@ func TestSealDrains(t *testing.T) {
 		if _, err := l.Hold(); kms.CodeOf(err) != kms.CodeSealed {
 			t.Errorf("a hold after the gate closed: %v", err)
 		}
-		time.Sleep(4 * time.Second) // of the bubble's clock
+		time.Sleep(4 * time.Second) // on synctest's fake clock
 		m, err := h.View().Material(e, 1)
 		if err != nil {
 			t.Fatalf("first use while draining: %v", err)
@@ -432,7 +431,7 @@ func TestSealDrains(t *testing.T) {
 	})
 }
 
-// Who does not let go in time is told to drop the answer, and loses the material.
+// A holder that does not release the view in time is told to drop its response, and its material is wiped.
 func TestSealDoesNotWaitForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
@@ -471,7 +470,7 @@ func TestSealDoesNotWaitForEver(t *testing.T) {
 	})
 }
 
-// Who looked for the view just before the gate closed gets none either.
+// A caller that races with the start of sealing does not get a view either.
 func TestHoldAfterTheGateClosed(t *testing.T) {
 	l := newLab(t)
 	defer l.close()
@@ -487,14 +486,14 @@ func TestHoldAfterTheGateClosed(t *testing.T) {
 	}
 }
 
-// keyEntry returns the key as if nobody had used it.
+// keyEntry returns a copy of the key without its usage state.
 func keyEntry(e *Key) *Key {
 	c := *e
 	c.handles = new(handles)
 	return &c
 }
 
-// Material is opened once, whoever comes first.
+// Material is decrypted only once, by the first caller that needs it.
 func TestMaterialOpensOnce(t *testing.T) {
 	l := newLab(t)
 	defer l.close()
@@ -522,7 +521,7 @@ func TestMaterialOpensOnce(t *testing.T) {
 			t.Fatal("two handles of one material")
 		}
 	}
-	// A change of the key does not open it again.
+	// Changing the key does not decrypt the material again.
 	changed := *k
 	changed.State = kms.StateDisabled
 	l.commit(l.write(l.ids.Key(scopeA, k.ID), &changed))
@@ -537,7 +536,7 @@ func TestMaterialOpensOnce(t *testing.T) {
 	if _, err := v.Material(e, 2); !errors.Is(err, ErrNotFound) {
 		t.Errorf("a version the key does not have: %v", err)
 	}
-	// A key that is gone takes its material along.
+	// Deleting the key wipes its material.
 	l.commit(deleted(l.write(l.ids.Key(scopeA, k.ID), k)))
 	l.view()
 	m, _ := v.Material(e, 1)
@@ -545,7 +544,7 @@ func TestMaterialOpensOnce(t *testing.T) {
 	wantCode(t, "material of a deleted key", err, kms.CodeSealed)
 }
 
-// What one commit through the catalog allocates does not grow with the number of keys.
+// The allocations of one commit through the catalog do not grow with the number of keys.
 func TestCommitAllocations(t *testing.T) {
 	perCommit := func(keys int) float64 {
 		l := newLab(t)
@@ -566,7 +565,7 @@ func TestCommitAllocations(t *testing.T) {
 	}
 }
 
-// fill commits keys 1 to n, many a transaction, with or without their material.
+// fill commits keys 1 to n, many per transaction, with or without their material.
 func (l *lab) fill(n int, material bool) {
 	l.t.Helper()
 	var writes []fsm.Write

@@ -20,29 +20,30 @@ import (
 // schema is the version of every record body this release writes and reads.
 const schema = 1
 
-// Material is the body of a material record. KeyID and Version tie it to its key, beside the key's
-// own record, which names it.
+// Material is the body of a key material record. The key's record refers to the material, and KeyID and Version link
+// the material back to the key.
 type Material struct {
-	Schema  uint8         `cbor:"0,keyasint"` // 1
+	Schema  uint8         `cbor:"0,keyasint"` // always 1
 	KeyID   [16]byte      `cbor:"1,keyasint"`
 	Version uint32        `cbor:"2,keyasint"`
 	Plain   kms.Sensitive `cbor:"3,keyasint"`
 }
 
-// codec is how record bodies become bytes: CBOR with integer keys (RFC 8949, core deterministic
-// encoding), read strictly. Most keys have a form of their own, see package short.
+// codec encodes record bodies as CBOR with integer keys (RFC 8949, core deterministic encoding) and decodes them
+// strictly. Most key records use a separate, shorter encoding; see package compact.
 type codec struct {
-	enc cbor.UserBufferEncMode // into buffers of ours: the library's own are pooled and never wiped
+	// enc encodes into caller-supplied buffers, because the library's own buffers are pooled and never wiped.
+	enc cbor.UserBufferEncMode
 	dec cbor.DecMode
 }
 
-// records is the one codec. It is immutable.
+// records is the codec for all record bodies. It is immutable.
 var records = newCodec()
 
 func newCodec() codec {
 	enc, err := cbor.CoreDetEncOptions().UserBufferEncMode()
 	if err != nil {
-		panic(err) // constant options
+		panic(err) // The options are constant, so this cannot happen.
 	}
 	dec, err := cbor.DecOptions{
 		DupMapKey:         cbor.DupMapKeyEnforcedAPF,
@@ -55,12 +56,12 @@ func newCodec() codec {
 		MaxMapPairs:       4096,
 	}.DecMode()
 	if err != nil {
-		panic(err) // constant options
+		panic(err) // The options are constant, so this cannot happen.
 	}
 	return codec{enc, dec}
 }
 
-// newBody returns an empty body of a kind of sealed record.
+// newBody returns an empty body for an encrypted record of the given kind, or false if the kind is unknown.
 func newBody(kind fsm.Kind) (any, bool) {
 	switch kind {
 	case fsm.KindAccount:
@@ -99,7 +100,7 @@ func newBody(kind fsm.Kind) (any, bool) {
 	return nil, false
 }
 
-// decode reads the plaintext of a record of the kind.
+// decode parses and validates the plaintext of a record of the given kind.
 func (c codec) decode(kind fsm.Kind, plain []byte) (any, error) {
 	if kind == fsm.KindKey && compact.Is(plain) {
 		return compact.Decode(plain)
@@ -125,7 +126,7 @@ func (c codec) decode(kind fsm.Kind, plain []byte) (any, error) {
 	return body, nil
 }
 
-// checkAnchor refuses what no key could be made of.
+// checkAnchor rejects an audit anchor whose seed or hash has the wrong length.
 func checkAnchor(a *kms.AuditAnchor) error {
 	if len(a.Seed) != ed25519.SeedSize || a.Seq > 0 && len(a.Hash) != sha256.Size {
 		return errors.New("the seed of an audit key has 32 bytes, and so has a hash")
@@ -133,7 +134,7 @@ func checkAnchor(a *kms.AuditAnchor) error {
 	return nil
 }
 
-// checkKey refuses what other code relies on not to happen.
+// checkKey validates the invariants of a key that other code relies on.
 func checkKey(k *kms.Key) error {
 	if _, err := kms.KeyIDBytes(k.ID); err != nil {
 		return err
@@ -154,7 +155,7 @@ func checkKey(k *kms.Key) error {
 	return nil
 }
 
-// checkGrant refuses what no tree could hold.
+// checkGrant rejects a grant that cannot be indexed because its key id is invalid or its own id is empty.
 func checkGrant(g *kms.Grant) error {
 	if _, err := kms.KeyIDBytes(g.KeyID); err != nil {
 		return err
@@ -165,7 +166,7 @@ func checkGrant(g *kms.Grant) error {
 	return nil
 }
 
-// open returns the body of a record, a tombstone's too.
+// open decrypts and decodes the body of a record. It also works on tombstones.
 func (c codec) open(b *seal.Barrier, ref fsm.Ref, r fsm.Record) (any, error) {
 	plain, err := b.Open(uint8(ref.Kind), string(ref.ID), r.Revision, r.Body)
 	if err != nil {
@@ -175,8 +176,8 @@ func (c codec) open(b *seal.Barrier, ref fsm.Ref, r fsm.Record) (any, error) {
 	return c.decode(ref.Kind, plain)
 }
 
-// Marshal encodes a value as record bodies are encoded. What has at most size bytes then is in the answer only,
-// for the caller to wipe.
+// Marshal encodes v in the same way as record bodies. If the encoding takes at most size bytes, the returned slice is
+// its only copy in memory, so the caller can wipe it.
 func Marshal(v any, size int) ([]byte, error) {
 	var b bytes.Buffer
 	b.Grow(size)
@@ -184,9 +185,9 @@ func Marshal(v any, size int) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// Write seals body, a pointer to the record type of ref's kind, into the write of one record.
-// Revisions are chosen by the caller; see View.Put. The errors are the barrier's: CodeSealed once it
-// is wiped.
+// Write encrypts body and returns the write that stores it as one record. body must point to the record type of ref's
+// kind. The caller chooses the revision; see View.Put. Errors come from the barrier, which returns CodeSealed once it
+// has been wiped.
 func Write(b *seal.Barrier, ref fsm.Ref, revision uint64, body any, scopes ...fsm.ScopeID) (fsm.Write, error) {
 	size := 512
 	if m, ok := body.(*Material); ok {
@@ -196,11 +197,12 @@ func Write(b *seal.Barrier, ref fsm.Ref, revision uint64, body any, scopes ...fs
 	if err != nil {
 		return fsm.Write{}, err
 	}
-	return sealed(b, ref, revision, plain, scopes)
+	return encryptRecord(b, ref, revision, plain, scopes)
 }
 
-// sealed makes the write of a plaintext, which it wipes.
-func sealed(b *seal.Barrier, ref fsm.Ref, revision uint64, plain []byte, scopes []fsm.ScopeID) (w fsm.Write, err error) {
+// encryptRecord encrypts plain and returns the write that stores it. It wipes plain.
+func encryptRecord(b *seal.Barrier, ref fsm.Ref, revision uint64, plain []byte, scopes []fsm.ScopeID) (
+	w fsm.Write, err error) {
 	defer secret.Wipe(plain)
 	w = fsm.Write{Kind: ref.Kind, ID: ref.ID, Revision: revision, Scopes: scopes}
 	w.Body, w.Term, err = b.Seal(uint8(ref.Kind), string(ref.ID), revision, plain)

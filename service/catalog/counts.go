@@ -9,12 +9,13 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// maxCounts bounds the counters in the record of a key's use: ten a day. Beyond that the oldest go.
+// maxCounts limits a key's usage record to ten counters per counted day. The oldest counters beyond the limit are
+// dropped.
 const maxCounts = 10 * kms.CountedDays
 
 // dayCounts counts the uses of one key on this node, without a lock.
 type dayCounts struct {
-	days atomic.Pointer[[]*dayCount] // the last begun first; the list is replaced, never changed
+	days atomic.Pointer[[]*dayCount] // most recently started day first; the slice is replaced, never modified
 }
 
 type dayCount struct {
@@ -41,7 +42,7 @@ func (d *dayCounts) add(day int32) {
 	}
 }
 
-// UseCounts returns how often this node used the key since it was unsealed, latest day first.
+// UseCounts returns how often this node has used the key since the node was unsealed, latest day first.
 func (k *Key) UseCounts() (all []kms.UseCount) {
 	u := k.handles.use.Load()
 	if u == nil || u.days.days.Load() == nil {
@@ -53,7 +54,7 @@ func (k *Key) UseCounts() (all []kms.UseCount) {
 	return mergeCounts(all, nil)
 }
 
-// mergeCounts keeps the highest report of each counter, latest day first.
+// mergeCounts merges two lists, keeping the highest value reported for each counter. The latest day comes first.
 func mergeCounts(a, b []kms.UseCount) []kms.UseCount {
 	all := slices.Concat(a, b)
 	slices.SortFunc(all, func(x, y kms.UseCount) int {

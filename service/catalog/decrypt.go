@@ -5,9 +5,11 @@ import (
 	"github.com/lockstep-kms/lockstep/service/material"
 )
 
-// Decrypt calls open with each material of a key version until one decrypts, and returns that one. A version has
-// several materials when two histories of the cluster each rotated the key and were merged. Trying them is safe, since
-// a ciphertext commits to its material. The error is ErrNotFound if the key has no such version.
+// Decrypt calls open with each material of a key version until a call succeeds, and returns the plaintext and that
+// material. It returns ErrNotFound if the key has no such version.
+//
+// A version has several materials when two diverged histories of the cluster each rotated the key and were then merged.
+// Trying each material is safe, because a ciphertext commits to its material.
 func (v *View) Decrypt(k *Key, version uint32, open func(*material.Key) ([]byte, error)) ([]byte, kms.Material, error) {
 	var plaintext []byte
 	var opened *material.Key
@@ -33,7 +35,7 @@ func (v *View) Decrypt(k *Key, version uint32, open func(*material.Key) ([]byte,
 	return plaintext, own, err
 }
 
-// mergedMaterial is Material for one of k.Merged.
+// mergedMaterial is like Material, but for an element of k.Merged.
 func (v *View) mergedMaterial(k *Key, m kms.Material) (*material.Key, error) {
 	if one := k.handles.find(m.Version, m.ID); one != nil && one.err == nil {
 		return one.material, nil

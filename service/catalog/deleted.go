@@ -8,21 +8,22 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// DeletedKey is a key that was deleted, as far as its tombstones tell.
+// DeletedKey describes a deleted key, using the information left in its tombstones.
 type DeletedKey struct {
 	Scope kms.Scope
 	ID    string
-	At    int64  // log time at which the last of its material went, ms
-	Term  uint32 // the newest keyring term that its records were sealed under
-	InUse bool   // a key of another region has its material
+	At    int64  // log time in ms at which the key's last material was deleted
+	Term  uint32 // the newest keyring term under which the key's records were encrypted
+	InUse bool   // whether a key in another region still uses the material
 }
 
-// DeletedKeys returns deleted keys that still have a tombstone, the latest first, up to a number, and how many more there are. With an id in ref
-// it returns only keys of that id, and of ref's scope if it has one.
-func (v *View) DeletedKeys(ref kms.KeyRef, most int) (found []DeletedKey, others int, err error) {
+// DeletedKeys returns up to limit deleted keys that still have a tombstone, latest first, and the number of tombstones
+// that remain. If ref has an id, only keys with that id are returned. If ref also has a scope, the scope must match
+// too.
+func (v *View) DeletedKeys(ref kms.KeyRef, limit int) (found []DeletedKey, others int, err error) {
 	all := v.state.Deleted(fsm.KindKey)
 	for i, id := range slices.Backward(all) {
-		if len(found) == most {
+		if len(found) == limit {
 			return found, i + 1, nil
 		}
 		record, _ := v.state.GetAny(fsm.KindKey, id)
@@ -47,10 +48,11 @@ func (v *View) DeletedKeys(ref kms.KeyRef, most int) (found []DeletedKey, others
 	return found, 0, nil
 }
 
-// BroughtAt returns the log time at which records of a backup last came into the log, see fsm.View.
+// BroughtAt returns the log time at which records from a backup were last written to the log. See fsm.View.
 func (v *View) BroughtAt() int64 { return v.state.BroughtAt() }
 
-// Keyring says whether this node has the keys up to a keyring term, and when they go; 0: not known.
+// Keyring reports whether this node still has the keys of the given keyring term, and the time at which they can be
+// retired. until is 0 if that time is not known.
 func (v *View) Keyring(term uint32) (state ceremony.KeyringState, until int64) {
 	b := v.session.barrier
 	switch {
@@ -63,5 +65,5 @@ func (v *View) Keyring(term uint32) (state ceremony.KeyringState, until int64) {
 	return ceremony.KeyringPresent, 0
 }
 
-// Term is the keyring term that records are sealed under.
+// Term returns the keyring term under which new records are encrypted.
 func (v *View) Term() uint32 { return v.session.barrier.Term() }

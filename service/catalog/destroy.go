@@ -6,26 +6,26 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 )
 
-// Material that is deleted or replaced in the records must not stay in memory. The follower first gives the session the state that it is
-// about to publish (follow), and then drops the material that this state no longer has. So a first use in between, on an older view,
-// cannot open material that is gone.
+// Key material that is deleted or replaced in the records must not stay in memory. The catalog's follow goroutine first
+// passes the state it is about to publish to session.follow, and then drops the material that this state no longer has.
+// This order ensures that a request on an older view cannot decrypt deleted material between the two steps.
 
-// follow takes the state from which material is opened from now on.
+// follow sets the state from which key material is decrypted from now on.
 func (s *session) follow(state *fsm.View) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.latest = state
 }
 
-// dropMaterial wipes what was opened from a record that is deleted or has another revision now, once nobody
-// uses it. The next caller opens the record as it is.
+// dropMaterial discards the material decrypted from a record that has since been deleted or rewritten. The material is
+// wiped once it is no longer in use. The next caller decrypts the current record.
 func (s *session) dropMaterial(state *fsm.View, record fsm.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dropRecord(state, record)
 }
 
-// dropRecord is dropMaterial. The caller holds mu.
+// dropRecord is like dropMaterial, but the caller must hold mu.
 func (s *session) dropRecord(state *fsm.View, record fsm.ID) {
 	all := s.opened[record]
 	if all == nil {
@@ -42,7 +42,7 @@ func (s *session) dropRecord(state *fsm.View, record fsm.ID) {
 	s.setOpened(record, left)
 }
 
-// setOpened notes who holds what was opened from a record. The caller holds mu.
+// setOpened records which keys' handles hold material decrypted from a record. The caller must hold mu.
 func (s *session) setOpened(record fsm.ID, all []*handles) {
 	if len(all) == 0 {
 		delete(s.opened, record)
@@ -51,7 +51,7 @@ func (s *session) setOpened(record fsm.ID, all []*handles) {
 	}
 }
 
-// dropHandles wipes the materials of a key that is gone, once nobody uses them.
+// dropHandles wipes the materials of a deleted key once they are no longer in use.
 func (s *session) dropHandles(h *handles) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,7 +61,8 @@ func (s *session) dropHandles(h *handles) {
 	h.wipe()
 }
 
-// keepOnly runs after every record was read anew. It wipes material that belongs to no key any more, or differs from the state's.
+// keepOnly runs after a full reload. It wipes material that no longer belongs to a key, or whose record has changed in
+// state.
 func (s *session) keepOnly(state *fsm.View, kept map[*handles]struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,8 +80,8 @@ func (s *session) keepOnly(state *fsm.View, kept map[*handles]struct{}) {
 	}
 }
 
-// drop wipes the handles that are gone and takes them out of the list, which is made anew, in its order: who
-// reads it holds no lock.
+// drop removes and wipes the handles for which gone returns true. It builds a new list in the same order, because
+// readers hold no lock.
 func (h *handles) drop(gone func(*handle) bool) {
 	old := h.first.Load()
 	var kept *handle
@@ -100,7 +101,7 @@ func (h *handles) drop(gone func(*handle) bool) {
 	}
 }
 
-// holds reports whether something was opened from a record.
+// holds reports whether h contains material decrypted from the record.
 func (h *handles) holds(record fsm.ID) bool {
 	for one := h.first.Load(); one != nil; one = one.next {
 		if one.record == record {

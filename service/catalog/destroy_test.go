@@ -9,13 +9,13 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// opened is what the tests ask of opened material.
-type opened interface {
+// encrypter is the part of decrypted material that these tests use.
+type encrypter interface {
 	Encrypt(dst []byte, keyID [16]byte, version uint32, context map[string]string, plaintext []byte) ([]byte, error)
 }
 
-// use opens the material of a key as a view has it, and returns it once it works.
-func (l *lab) use(t *testing.T, v *View, k *kms.Key) opened {
+// use decrypts the material of a key in view v, checks that it works, and returns it.
+func (l *lab) use(t *testing.T, v *View, k *kms.Key) encrypter {
 	t.Helper()
 	e, err := v.Key(k.Scope, raw(k))
 	if err != nil {
@@ -31,14 +31,14 @@ func (l *lab) use(t *testing.T, v *View, k *kms.Key) opened {
 	return m
 }
 
-func wantWiped(t *testing.T, what string, k *kms.Key, m opened) {
+func wantWiped(t *testing.T, what string, k *kms.Key, m encrypter) {
 	t.Helper()
 	_, err := m.Encrypt(nil, raw(k), 1, nil, []byte("p"))
 	wantCode(t, what, err, kms.CodeSealed)
 }
 
-// What a material record no longer holds is wiped and not served, on older views neither; what is imported
-// again is opened again.
+// Material that was removed from its record is wiped and no longer served, even on older views. Material that is
+// imported again is decrypted again.
 func TestDestroyedMaterial(t *testing.T) {
 	l := newLab(t)
 	defer l.close()
@@ -70,7 +70,8 @@ func TestDestroyedMaterial(t *testing.T) {
 	if again == old {
 		t.Fatal("the wiped material is served")
 	}
-	l.commit(l.write(l.ids.Material(k.Current().ID), materialOf(k))) // replaced: imported again, sealed again
+	// Replace the record, as a new import or a re-encryption would.
+	l.commit(l.write(l.ids.Material(k.Current().ID), materialOf(k)))
 	if l.use(t, l.view(), k) == again {
 		t.Fatal("the replaced material is served")
 	}
@@ -80,8 +81,8 @@ func TestDestroyedMaterial(t *testing.T) {
 	}
 }
 
-// The keys of two regions share a record: when it goes, both lose what they opened of it; when one key goes,
-// the other keeps it.
+// The keys of two regions share a material record. Deleting the record wipes the decrypted material of both keys.
+// Deleting one key leaves the other key's material intact.
 func TestSharedMaterial(t *testing.T) {
 	l := newLab(t)
 	defer l.close()
@@ -109,7 +110,7 @@ func TestSharedMaterial(t *testing.T) {
 	}
 }
 
-// A snapshot that is installed takes along the material of what it does not hold.
+// Installing a snapshot wipes the material that the snapshot does not contain.
 func TestResetDestroys(t *testing.T) {
 	rows := []struct {
 		name   string
@@ -142,7 +143,7 @@ func TestResetDestroys(t *testing.T) {
 	}
 }
 
-// First uses that race with the destruction, on whatever view, end with nothing opened.
+// A first use that races with the destruction of the material leaves no decrypted material behind, on any view.
 func TestDestructionRaces(t *testing.T) {
 	l := newLab(t)
 	defer l.close()

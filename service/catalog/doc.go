@@ -1,18 +1,20 @@
-// Package catalog is the opened view of the replicated state: while a node is unsealed, the records
-// of its state machine, decrypted, ordered and indexed, as a sequence of immutable Views.
+// Package catalog is the decrypted in-memory view of the replicated state. While a node is unsealed, the catalog
+// decrypts, sorts and indexes the records of the state machine and publishes them as a sequence of immutable Views.
 //
-// Keys are ordered by id, and those that the scheduler has to look at by time; aliases by name and by key; grants by key, by key and
-// grantee, and by who may retire them. Idle keys are kept packed, and usage records are opened when asked for.
-// What this node itself notes of a key's use is in memory and
-// not in a View, until it is written to those records.
+// Keys are indexed by ID, and also by due time if the scheduler must act on them. Aliases are indexed by name and by
+// key. Grants are indexed by key, by key and grantee, and by retiring principal. Idle keys are kept in a packed form,
+// and usage records are decrypted on demand. Key uses that this node has observed stay in memory, outside any View,
+// until they are written to the usage records.
 //
-// It promises that a View has exactly what the records had at its index. Publishing a change costs O(changes x log n), and a look-up of a
-// key in use costs the same, whatever the number of keys. Key material stays sealed until its first use, and is wiped before a View is
-// published whose records no longer have it. A record that does not open makes only the object that it describes unavailable, with an alarm
-// in the log. Sealing closes the gate first, lets those who use the view finish, and wipes then.
+// A View holds exactly the contents of the records at its log index. Publishing a change costs O(changes x log n), and
+// looking up a key that is in use takes constant time regardless of the number of keys. Key material stays encrypted
+// until its first use, and is wiped before the catalog publishes a View that no longer contains it. If a record cannot
+// be decrypted, an error is logged and only the object that the record describes becomes unavailable. Sealing first
+// blocks new readers, then waits for the current readers to finish, and then wipes the decrypted data.
 //
-// It promises no freshness: a View is as old as what this node has applied. And it decides nothing:
-// who may see what is for service/gate.
+// The catalog does not guarantee freshness: a View reflects only the entries that this node has applied. It also makes
+// no access decisions; those belong to service/gate.
 //
-// The invariant that matters most: one goroutine changes the working trees, and what a published View refers to is never changed again.
+// The most important invariant is that a single goroutine modifies the working trees, and that data reachable from a
+// published View is never modified again.
 package catalog

@@ -2,8 +2,9 @@ package catalog
 
 import "github.com/lockstep-kms/lockstep/fsm"
 
-// dropRecord removes the object of a record that can no longer be read, so that nobody relies on an outdated one. Only the record could say
-// which object that is, so all of them are searched. That is slow, and happens with damaged records only.
+// dropRecord removes the entry of a record that can no longer be read, so that requests do not rely on outdated data.
+// Only the record's body could identify the entry, so all entries are searched. The search is slow, but only damaged
+// records cause it.
 func (b *builder) dropRecord(ref fsm.Ref) {
 	if ref.Kind == fsm.KindSetting {
 		b.dropSetting(ref)
@@ -36,7 +37,7 @@ func (b *builder) dropSetting(ref fsm.Ref) {
 	b.settings.Delete(name)
 }
 
-// dropRecord reports whether the record was one of the account's.
+// dropRecord removes the record's entry from the account, and reports whether the account had such an entry.
 func (a *account) dropRecord(b *builder, ref fsm.Ref) bool {
 	switch ref.Kind {
 	case fsm.KindAccount:
@@ -45,14 +46,14 @@ func (a *account) dropRecord(b *builder, ref fsm.Ref) bool {
 			return true
 		}
 	case fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy, fsm.KindProvider:
-		if a.dropPerson(b, ref) {
-			a.changed = true
+		if a.dropIAMEntry(b, ref) {
+			a.peopleDirty = true
 			return true
 		}
 	default:
 		for _, r := range a.regions {
 			if r.dropRecord(b, ref) {
-				a.touched[r] = struct{}{}
+				a.dirtyRegions[r] = struct{}{}
 				return true
 			}
 		}

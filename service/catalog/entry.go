@@ -12,14 +12,14 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Entries are immutable and shared between views. Each carries the record it was read from, so that
-// a decision can guard what it read.
+// Catalog entries are immutable and shared between views. Each entry carries the id and revision of its record, so that
+// a transaction can guard against changes to the entries it read.
 
 // Key is a key with its policy.
 type Key struct {
 	kms.Key
 	ARN      string
-	Raw      [16]byte // the key id, as ciphertexts carry it
+	Raw      [16]byte // the key id in binary form, as stored in ciphertexts
 	Record   fsm.ID
 	Revision uint64
 	Policy   Policy
@@ -27,23 +27,23 @@ type Key struct {
 	handles *handles // shared by all entries of this key
 }
 
-// Guard guards that the key is as it was read.
+// Guard returns a guard that fails a transaction if the key has changed since it was read.
 func (k *Key) Guard() fsm.Guard {
 	return fsm.Guard{Kind: fsm.KindKey, ID: k.Record, Revision: k.Revision}
 }
 
-// Policy is a key's policy document. A key always has one: Document is nil when its record could
-// not be read. The account's default policy has no record, and then Record and Revision are zero.
+// Policy is a key's policy document. Every key has a policy, so a nil Document means that the policy's record could not
+// be read. The account's default policy has no record, and its Record and Revision are zero.
 type Policy struct {
 	Document *Document
 	Record   fsm.ID
 	Revision uint64
 
-	key *Key // whose policy it is, when that is the default one
+	key *Key // the key that the policy belongs to; set only for the default policy
 }
 
-// Ref is the policy as the gate reports what it read: its record, or that of the key, which says that it
-// has the default one.
+// Ref returns the record that the gate reports as read when it evaluates the policy. For the default policy, which has
+// no record, Ref returns the key's record, because that record selects the default.
 func (p *Policy) Ref() auth.Ref {
 	if p.key != nil {
 		return auth.Ref{Kind: uint8(fsm.KindKey), ID: string(p.key.Record), Revision: p.key.Revision}
@@ -51,65 +51,65 @@ func (p *Policy) Ref() auth.Ref {
 	return auth.Ref{Kind: uint8(fsm.KindPolicy), ID: string(p.Record), Revision: p.Revision}
 }
 
-// Alias is an alias.
+// Alias is the catalog entry for a key alias.
 type Alias struct {
 	kms.Alias
-	Target   [16]byte // KeyID, as trees order it
+	Target   [16]byte // KeyID in binary form, by which the trees are ordered
 	Record   fsm.ID
 	Revision uint64
 }
 
-// Guard guards that the alias is as it was read.
+// Guard returns a guard that fails a transaction if the alias has changed since it was read.
 func (a *Alias) Guard() fsm.Guard {
 	return fsm.Guard{Kind: fsm.KindAlias, ID: a.Record, Revision: a.Revision}
 }
 
-// Grant is a grant.
+// Grant is the catalog entry for a grant.
 type Grant struct {
 	kms.Grant
-	KeyRaw   [16]byte // KeyID, as trees order it
+	KeyRaw   [16]byte // KeyID in binary form, by which the trees are ordered
 	Record   fsm.ID
 	Revision uint64
 }
 
-// Guard guards that the grant is as it was read.
+// Guard returns a guard that fails a transaction if the grant has changed since it was read.
 func (g *Grant) Guard() fsm.Guard {
 	return fsm.Guard{Kind: fsm.KindGrant, ID: g.Record, Revision: g.Revision}
 }
 
-// Account is an account.
+// Account is the catalog entry for an account.
 type Account struct {
 	kms.Account
 	Record   fsm.ID
 	Revision uint64
 }
 
-// Guard guards that the account is as it was read.
+// Guard returns a guard that fails a transaction if the account has changed since it was read.
 func (a *Account) Guard() fsm.Guard {
 	return fsm.Guard{Kind: fsm.KindAccount, ID: a.Record, Revision: a.Revision}
 }
 
-// Setting is a setting that was written once.
+// Setting is the catalog entry for a setting that has been written at least once.
 type Setting struct {
 	kms.Setting
 	Record   fsm.ID
 	Revision uint64
 }
 
-// handles are what all entries of one key share: its opened materials, and what this node knows of its
-// use. The list of materials is never changed in place; its pointer is set under the session's mutex and
-// read without it.
+// handles holds the state that all entries of one key share: the decrypted materials and this node's usage data. The
+// list of materials is never modified in place. Its head pointer is written under the session's mutex and read without
+// a lock.
 type handles struct {
 	first   atomic.Pointer[handle]
-	use     atomic.Pointer[use] // set once, at the first use
-	session *session            // immutable
+	use     atomic.Pointer[useTracker] // set once, at the first use
+	session *session                   // immutable
 }
 
-// treeDegree makes nodes of at most 31 items, as the record tree's: small nodes keep down what a
-// commit copies.
+// treeDegree limits B-tree nodes to 31 items, as in the state machine's record tree. Small nodes reduce the amount of
+// data that a commit copies.
 const treeDegree = 16
 
-// keyItem is a key in its tree. Raw ids order as the lower-case UUIDs do.
+// keyItem is an item in the tree of keys. Binary key ids sort in the same order as their lower-case UUID strings.
 type keyItem struct {
 	hi, lo uint64
 	packed *packedKey
@@ -127,9 +127,9 @@ func keyPivot(raw [16]byte) keyItem {
 
 func keyLess(a, b keyItem) bool { return a.hi < b.hi || a.hi == b.hi && a.lo < b.lo }
 
-// targetItem is an alias in the tree that is ordered by the key it names.
+// targetItem is an item in the tree that orders aliases by their target key.
 type targetItem struct {
-	keyItem // of the target; packed is nil
+	keyItem // the target key's id; packed is nil
 	name    string
 	alias   *Alias
 }
@@ -145,7 +145,7 @@ func targetLess(a, b targetItem) bool {
 	return a.name < b.name
 }
 
-// dueItem is a key that the scheduler has to look at.
+// dueItem is a key together with the time at which the scheduler must next process it.
 type dueItem struct {
 	at int64
 	keyItem
@@ -159,10 +159,10 @@ func dueLess(a, b dueItem) bool {
 	return cmp.Or(cmp.Compare(x.Account, y.Account), cmp.Compare(x.Region, y.Region), cmp.Compare(a.hi, b.hi), cmp.Compare(a.lo, b.lo)) < 0
 }
 
-// grantItem is a grant in a tree that is ordered by a principal, the key and the grant's id.
+// grantItem is an item in one of the grant trees, which are ordered by combinations of principal, key id and grant id.
 type grantItem struct {
 	principal string // "" in the tree of all grants
-	keyItem          // packed is nil
+	keyItem          // the key's id; packed is nil
 	id        string
 	grant     *Grant
 }
@@ -181,7 +181,7 @@ func grantLess(a, b grantItem) bool {
 	return a.id < b.id
 }
 
-// retirableLess orders by the principal first.
+// retirableLess orders grants by principal, then by key id and grant id.
 func retirableLess(a, b grantItem) bool {
 	if a.principal != b.principal {
 		return a.principal < b.principal
@@ -189,7 +189,7 @@ func retirableLess(a, b grantItem) bool {
 	return grantLess(a, b)
 }
 
-// grants are the grants of a region. Nothing is kept for a region that has none.
+// grants indexes the grants of a region. It is not allocated until the region has a grant.
 type grants struct {
 	all       *btree.BTreeG[grantItem] // by key and id
 	byGrantee *btree.BTreeG[grantItem] // by key, grantee and id
@@ -233,13 +233,13 @@ func (g *grants) delete(one *Grant) {
 
 var treeOptions = btree.Options{Degree: treeDegree, NoLocks: true}
 
-// region holds the names of one account in one region.
+// region holds the keys, aliases and grants of one account in one region.
 type region struct {
 	scope    kms.Scope
 	keys     *btree.BTreeG[keyItem]
 	aliases  *btree.Map[string, *Alias]
 	byTarget *btree.BTreeG[targetItem]
-	grants   *grants // nil: none yet
+	grants   *grants // nil until the first grant is added
 }
 
 func newRegion(s kms.Scope) *region {
@@ -255,12 +255,12 @@ func (r *region) copy() *region {
 	return &region{scope: r.scope, keys: r.keys.Copy(), aliases: r.aliases.Copy(), byTarget: r.byTarget.Copy(), grants: r.grants.copy()}
 }
 
-// tenant is everything of one account. Published, it is immutable; the working one belongs to the
-// goroutine that follows the state machine.
+// tenant holds all entries of one account. A published tenant is immutable. The working copy belongs to the goroutine
+// that follows the state machine.
 type tenant struct {
-	account *Account // nil: no record, or one that does not open
+	account *Account // nil if the record is missing or cannot be decrypted
 	regions []*region
-	people  *people
+	iam     *iamEntries
 	policy  *Document // the account's default key policy
 }
 

@@ -12,20 +12,22 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Grant returns a grant of a key. Errors: ErrNotFound, or CodeUnavailable when its record does not open. The
-// record of a grant that was made with a name cannot be told from others that do not open: it is not found.
+// Grant returns a grant of a key. It returns ErrNotFound if there is no such grant, or CodeUnavailable if the grant's
+// record cannot be decrypted. If the grant was created with a name, its undecryptable record cannot be identified, so
+// the error is ErrNotFound.
 func (v *View) Grant(s kms.Scope, key [16]byte, grantID string) (*Grant, error) {
 	if r := v.region(s); r != nil && r.grants != nil {
 		if item, ok := r.grants.all.Get(grantPivot("", key, grantID)); ok {
 			return item.grant, nil
 		}
 	}
-	return nil, v.missing(
+	return nil, v.missingError(
 		func() fsm.Ref { return v.IDs().Grant(s, kms.KeyIDFromBytes(key), grantID) },
 		func() fsm.Ref { return v.IDs().Grant(s, kms.MultiRegionIDFromBytes(key), grantID) })
 }
 
-// Grants returns up to limit grants of a key whose id is above after, ascending.
+// Grants returns up to limit of a key's grants, in ascending order of grant id, starting with the first id greater than
+// after.
 func (v *View) Grants(s kms.Scope, key [16]byte, after string, limit int) []*Grant {
 	r := v.region(s)
 	if r == nil || r.grants == nil {
@@ -36,7 +38,7 @@ func (v *View) Grants(s kms.Scope, key [16]byte, after string, limit int) []*Gra
 	})
 }
 
-// GrantsTo is Grants of one grantee. It looks at no other grant.
+// GrantsTo is like Grants, but returns only the grants to one grantee. It does not scan other grants.
 func (v *View) GrantsTo(s kms.Scope, key [16]byte, grantee, after string, limit int) []*Grant {
 	r := v.region(s)
 	if r == nil || r.grants == nil {
@@ -47,7 +49,7 @@ func (v *View) GrantsTo(s kms.Scope, key [16]byte, grantee, after string, limit 
 	})
 }
 
-// EachGrantTo calls do with the grants of a key and grantee until it returns false.
+// EachGrantTo calls do for each grant of the key to the grantee, until do returns false.
 func (v *View) EachGrantTo(s kms.Scope, key [16]byte, grantee string, do func(*Grant) bool) {
 	r := v.region(s)
 	if r == nil || r.grants == nil {
@@ -59,8 +61,8 @@ func (v *View) EachGrantTo(s kms.Scope, key [16]byte, grantee string, do func(*G
 	})
 }
 
-// RetirableGrants returns up to limit grants of the scope that name retiring as the principal who may retire
-// them, in the order of key and grant id, those above (afterKey, after).
+// RetirableGrants returns up to limit grants in the scope whose retiring principal is retiring. They are ordered by key
+// id and grant id, and start after the position (afterKey, after).
 func (v *View) RetirableGrants(s kms.Scope, retiring string, afterKey [16]byte, after string, limit int) []*Grant {
 	r := v.region(s)
 	if r == nil || r.grants == nil || retiring == "" {
@@ -71,7 +73,8 @@ func (v *View) RetirableGrants(s kms.Scope, retiring string, afterKey [16]byte, 
 	})
 }
 
-// grantPage returns up to limit grants above pivot for as long as they belong to what is asked for.
+// grantPage returns up to limit grants that follow pivot in the tree. It stops at the first grant for which belongs
+// returns false.
 func grantPage(tree *btree.BTreeG[grantItem], pivot grantItem, limit int, belongs func(item, pivot grantItem) bool) []*Grant {
 	var page []*Grant
 	tree.Ascend(pivot, func(item grantItem) bool {
@@ -86,8 +89,8 @@ func grantPage(tree *btree.BTreeG[grantItem], pivot grantItem, limit int, belong
 	return page
 }
 
-// Due returns up to limit keys of all accounts and regions whose time to be looked at, kms.Key.Due, is not
-// after before, the soonest first. A key whose policy cannot be read is among them.
+// Due returns up to limit keys, from all accounts and regions, whose due time (see kms.Key.Due) is at or before the
+// given time, earliest first. Keys whose policy cannot be read are included.
 func (v *View) Due(before int64, limit int) []*Key {
 	var page []*Key
 	v.due.Scan(func(item dueItem) bool {
@@ -100,8 +103,8 @@ func (v *View) Due(before int64, limit int) []*Key {
 	return page
 }
 
-// Usage returns what the records tell of a key's use, and the revision of that record; nil and 0 when there is
-// none. It is opened anew by every call. The error is CodeUnavailable when it does not open, or CodeSealed.
+// Usage returns a key's usage record and its revision, or nil and 0 if there is none. Every call decrypts the record
+// again. The error is CodeUnavailable if decryption fails, or CodeSealed.
 func (v *View) Usage(k *Key) (*kms.Usage, uint64, error) {
 	ref := v.IDs().Usage(k.Scope, k.ID)
 	r, ok := v.state.Get(ref.Kind, ref.ID)
@@ -115,14 +118,15 @@ func (v *View) Usage(k *Key) (*kms.Usage, uint64, error) {
 	return body.(*kms.Usage), r.Revision, nil
 }
 
-// ClusterID returns the cluster's id, hexadecimal.
+// ClusterID returns the cluster's id in hexadecimal.
 func (v *View) ClusterID() string {
 	id := v.session.barrier.ClusterID()
 	return hex.EncodeToString(id[:])
 }
 
-// AuditAnchor returns what the records tell of a node's audit trail, nil when there is nothing. The caller wipes its
-// seed. It is opened anew by every call. The error is CodeUnavailable when it does not open, or CodeSealed.
+// AuditAnchor returns the anchor record of a node's audit trail, or nil if there is none. Every call decrypts the
+// record again, and the caller must wipe the anchor's seed. The error is CodeUnavailable if decryption fails, or
+// CodeSealed.
 func (v *View) AuditAnchor(node string) (*kms.AuditAnchor, error) {
 	ref := v.IDs().AuditAnchor(node)
 	r, ok := v.state.Get(ref.Kind, ref.ID)
@@ -132,8 +136,9 @@ func (v *View) AuditAnchor(node string) (*kms.AuditAnchor, error) {
 	return v.openAnchor(ref, r)
 }
 
-// AuditAnchors returns those of all nodes that ever had one, by name, as far as they can be opened; the caller wipes
-// the seeds. The error is CodeUnavailable when one does not open, or CodeSealed.
+// AuditAnchors returns the audit anchors of all current and former nodes, sorted by node name. The caller must wipe
+// their seeds. If an anchor cannot be decrypted, AuditAnchors returns the anchors read so far with CodeUnavailable or
+// CodeSealed.
 func (v *View) AuditAnchors() (all []*kms.AuditAnchor, err error) {
 	v.state.Ascend(fsm.KindAuditAnchor, "", func(id fsm.ID, r fsm.Record) bool {
 		var a *kms.AuditAnchor
@@ -152,23 +157,25 @@ func (v *View) openAnchor(ref fsm.Ref, r fsm.Record) (*kms.AuditAnchor, error) {
 		return nil, unavailable(err)
 	}
 	a := body.(*kms.AuditAnchor)
-	if r.Stamp <= v.state.RestoredAt() { // the node still has the key, but the head is from before the restore
+	// The node still has this signing key, but the recorded head of the trail predates the restore.
+	if r.Stamp <= v.state.RestoredAt() {
 		a.Seq, a.Hash, a.Signed = 0, nil, 0
 	}
 	return a, nil
 }
 
-// SealToken is seal.Barrier.SealToken. A token ends when the state is restored from a backup, which cannot know it.
+// SealToken encrypts a token with seal.Barrier.SealToken and binds it to the current epoch. The token becomes invalid
+// when the state is restored from a backup, because the backup knows nothing of it.
 func (v *View) SealToken(purpose string, aad, plaintext []byte) ([]byte, error) {
-	return v.session.barrier.SealToken(purpose, v.inEpoch(aad), plaintext)
+	return v.session.barrier.SealToken(purpose, v.appendEpoch(aad), plaintext)
 }
 
-// OpenToken is seal.Barrier.OpenToken.
+// OpenToken decrypts a token made by SealToken. See seal.Barrier.OpenToken.
 func (v *View) OpenToken(purpose string, aad, token []byte) ([]byte, error) {
-	return v.session.barrier.OpenToken(purpose, v.inEpoch(aad), token)
+	return v.session.barrier.OpenToken(purpose, v.appendEpoch(aad), token)
 }
 
-func (v *View) inEpoch(aad []byte) []byte {
+func (v *View) appendEpoch(aad []byte) []byte {
 	if v.Epoch() == fsm.FirstEpoch {
 		return aad
 	}

@@ -20,7 +20,7 @@ func grantOf(k *kms.Key, id, grantee, retiring string) *kms.Grant {
 		Operations: []kms.GrantOperation{"Decrypt"}}
 }
 
-// Whatever is asked for, page by page, is what a search through all grants finds.
+// For any filter, paging returns the same grants as a scan of all grants.
 func TestGrantPages(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := newLab(t)
@@ -101,7 +101,7 @@ func TestGrant(t *testing.T) {
 	if _, err := v.Grant(scopeA, raw(k), "c3"); !errors.Is(err, ErrNotFound) {
 		t.Errorf("no grant: %v", err)
 	}
-	// Retired and made again under its name, it is another grant of the same record.
+	// A grant that is retired and created again with the same name is a new grant in the same record.
 	l.commit(deleted(l.write(l.ids.Grant(scopeA, k.ID, "digest"), named)))
 	l.commit(l.write(l.ids.Grant(scopeA, k.ID, "digest"), grantOf(k, "d4", "alice", "bob")))
 	v = l.view()
@@ -111,7 +111,7 @@ func TestGrant(t *testing.T) {
 	if all := v.GrantsTo(scopeA, raw(k), "alice", "", 9); len(all) != 2 || all[1].ID != "d4" {
 		t.Errorf("%d grants", len(all))
 	}
-	// One that cannot be read is not honoured, and costs nothing else.
+	// An unreadable grant is not honored, and affects nothing else.
 	l.commit(l.damaged(l.ids.Grant(scopeA, k.ID, "b2"), plain))
 	v = l.view()
 	_, err = v.Grant(scopeA, raw(k), "b2")
@@ -157,7 +157,7 @@ func TestDue(t *testing.T) {
 		}
 	}
 	later := keyNumber(scopeA, 2)
-	l.commit(l.write(l.ids.Key(scopeA, later.ID), later)) // its deletion is cancelled
+	l.commit(l.write(l.ids.Key(scopeA, later.ID), later)) // Cancel the key's deletion.
 	if got := due(99, 1); !slices.Equal(got, []string{want[4]}) {
 		t.Errorf("%q", got)
 	}
@@ -167,8 +167,7 @@ func TestDue(t *testing.T) {
 	}
 }
 
-// A key with the default policy has no policy record, and what it is decided by is guarded by its own.
-// Keys are counted by what they are now, through every change of them and a reset.
+// Keys are counted by their current spec and state, across all changes and a reset.
 func TestKeyKinds(t *testing.T) {
 	l := newLab(t)
 	defer l.close()
@@ -191,7 +190,7 @@ func TestKeyKinds(t *testing.T) {
 	if got := before.KeyKinds()[KeyKind{spec, kms.StateEnabled}]; got != 2 {
 		t.Errorf("an earlier view changed: %d", got)
 	}
-	l.commit(l.write(l.ids.Key(scopeA, k.ID), k)) // the same again
+	l.commit(l.write(l.ids.Key(scopeA, k.ID), k)) // Write the same key again.
 	check("written again", map[KeyKind]int{{spec, kms.StateEnabled}: 1, {spec, kms.StateDisabled}: 1})
 	l.commit(deleted(l.write(l.ids.Key(scopeA, k.ID), k)))
 	check("one deleted", map[KeyKind]int{{spec, kms.StateEnabled}: 1})
@@ -225,7 +224,7 @@ func TestDefaultPolicy(t *testing.T) {
 	if _, p = read(own); p.Document.String() != "{}" || p.Ref() != policyRef {
 		t.Errorf("%+v, %+v", p, p.Ref())
 	}
-	// To the default and back.
+	// Switch to the default policy and back.
 	changed := *own
 	changed.DefaultPolicy = true
 	l.commit(deleted(l.write(l.ids.Policy(scopeA, own.ID), policy)), l.write(l.ids.Key(scopeA, own.ID), &changed))
@@ -236,7 +235,7 @@ func TestDefaultPolicy(t *testing.T) {
 	if _, p = read(own); p.Document.String() != "{}" {
 		t.Errorf("%+v", p)
 	}
-	// A key that says it has a policy of its own and has none is unavailable.
+	// A key that claims to have its own policy but has no policy record is unavailable.
 	l.commit(deleted(l.write(l.ids.Policy(scopeA, own.ID), policy)))
 	_, err := l.view().Key(scopeA, raw(own))
 	wantCode(t, "no policy", err, kms.CodeUnavailable)

@@ -23,27 +23,27 @@ import (
 
 const testStamp = 1_800_000_000_000
 
-// tester is what *testing.T, *testing.B and *rapid.T share.
+// tester is the common subset of *testing.T, *testing.B and *rapid.T.
 type tester interface {
 	Helper()
 	Fatalf(string, ...any)
 }
 
-// lab is a state machine, a catalog of it, and barriers to write records with.
+// lab is the test fixture: a state machine, its catalog, and a barrier for writing records.
 type lab struct {
 	t tester
 	*fsm.FSM
 	*Catalog
 	config  seal.Config
 	share   secret.Bytes
-	barrier *seal.Barrier // the writer's
+	barrier *seal.Barrier // encrypts the records that the test writes
 	ids     IDs
 	index   uint64
-	stamp   int64 // of the next command
+	stamp   int64 // timestamp of the next command
 	alarms  *logBuffer
 }
 
-// logBuffer collects what is logged.
+// logBuffer collects log output.
 type logBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -77,7 +77,7 @@ func newLab(t tester) *lab {
 	return l
 }
 
-// unseal opens a catalog with a barrier of its own.
+// unseal unseals a catalog with a new barrier.
 func (l *lab) unseal(c *Catalog) {
 	l.t.Helper()
 	_, b, err := seal.NewUnsealer(0, true).Submit(l.config, string(l.share), "")
@@ -89,7 +89,7 @@ func (l *lab) unseal(c *Catalog) {
 	}
 }
 
-// close ends what the lab holds.
+// close seals the catalog and wipes the barrier.
 func (l *lab) close() {
 	l.Catalog.Seal()
 	l.barrier.Wipe()
@@ -111,7 +111,7 @@ func (l *lab) commit(writes ...fsm.Write) {
 	}
 }
 
-// view waits until the catalog holds everything and returns its view.
+// view waits until the catalog has caught up and returns its view.
 func (l *lab) view() *View {
 	l.t.Helper()
 	if err := l.WaitOpened(testingContext, l.index); err != nil {
@@ -120,7 +120,7 @@ func (l *lab) view() *View {
 	return l.Catalog.View()
 }
 
-// write seals a record for the next index.
+// write encrypts a record for the next index.
 func (l *lab) write(ref fsm.Ref, body any, scopes ...fsm.ScopeID) fsm.Write {
 	l.t.Helper()
 	w, err := Write(l.barrier, ref, l.index+1, body, scopes...)
@@ -130,7 +130,7 @@ func (l *lab) write(ref fsm.Ref, body any, scopes ...fsm.ScopeID) fsm.Write {
 	return w
 }
 
-// damaged is write with a body that does not open.
+// damaged is like write, but corrupts the body so that it cannot be decrypted.
 func (l *lab) damaged(ref fsm.Ref, body any) fsm.Write {
 	w := l.write(ref, body)
 	w.Body[len(w.Body)-1] ^= 1
@@ -144,7 +144,7 @@ func deleted(w fsm.Write) fsm.Write {
 
 var scopeA = kms.Scope{Account: "111111111111", Region: "us-east-1"}
 
-// keyNumber is the key of that number.
+// keyNumber returns test key number n.
 func keyNumber(s kms.Scope, n int) *kms.Key {
 	var id [16]byte
 	id[0], id[13], id[14], id[15] = byte(n*7), byte(n>>16), byte(n>>8), byte(n)
@@ -162,7 +162,7 @@ func materialOf(k *kms.Key) *Material {
 	return &Material{Schema: 1, KeyID: raw, Version: 1, Plain: bytes.Repeat([]byte{raw[15]}, 32)}
 }
 
-// writeKey returns the writes that make a key.
+// writeKey returns the writes that create a key.
 func (l *lab) writeKey(k *kms.Key) []fsm.Write {
 	return []fsm.Write{
 		l.write(l.ids.Key(k.Scope, k.ID), k, l.ids.KeysOf(k.Scope.Account)),
@@ -171,7 +171,7 @@ func (l *lab) writeKey(k *kms.Key) []fsm.Write {
 	}
 }
 
-// writeAccount returns the writes that make an account with one access key.
+// writeAccount returns the writes that create an account with one access key.
 func (l *lab) writeAccount(id string) []fsm.Write {
 	return []fsm.Write{
 		l.write(l.ids.Account(id), &kms.Account{Schema: 1, ID: id}),
@@ -186,7 +186,7 @@ func (g *grants) trees() iter.Seq2[string, *btree.BTreeG[grantItem]] {
 	}
 }
 
-// dump writes out everything that a view tells.
+// dump returns the whole content of a view as text.
 func dump(v *View) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "index %d, bound %s\n", v.Index(), v.RevocationBound())

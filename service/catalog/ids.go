@@ -5,8 +5,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog/recordid"
 )
 
-// IDs gives records and scopes their ids.
+// IDs derives the ids of records and scopes.
 type IDs = recordid.IDs
 
-// NewIDs returns the ids of the barrier's cluster, for who has no View yet.
+// NewIDs returns the IDs of the barrier's cluster. It is for callers that have no View yet.
 func NewIDs(b *seal.Barrier) IDs { return recordid.New(b) }

@@ -5,20 +5,21 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm/level"
 )
 
-// Allow returns nil when the cluster has taken the level of f, so that it may be written, and else a
-// CodeLevelNotTaken.
+// Allow returns nil if the cluster has reached the format level that feature f requires, so that f may be written.
+// Otherwise it returns a CodeLevelNotTaken error.
 func (v *View) Allow(f *level.Feature) error { return level.Allow(v.state, f) }
 
-// Earlier returns the names of the nodes that run an earlier release.
-func (v *View) Earlier() (names []string) {
+// NodesOnEarlierRelease returns the names of the nodes that run an earlier release.
+func (v *View) NodesOnEarlierRelease() (names []string) {
 	for _, n := range level.Behind(v.state, level.Newest) {
 		names = append(names, n.Name)
 	}
 	return names
 }
 
-// SameKeys guards that what was sealed for the view belongs to the state still: since then nobody has finished a rekey, nor restored a
-// backup. Before their level neither can happen, and release 1 does not know what is guarded.
+// SameKeys returns guards that fail a transaction if a rekey has finished or a backup has been restored since this
+// view. They ensure that data encrypted for this view still matches the state's keys. Below level.Restores there are no
+// guards, because neither event can happen and release 1 does not know the guarded records.
 func (v *View) SameKeys() []fsm.Guard {
 	if !level.Taken(v.state, level.Restores) {
 		return nil

@@ -23,7 +23,8 @@ func TestKeysAreShortOnlyFromTheirLevelOn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if plain, err := l.barrier.Open(uint8(w.Kind), string(w.ID), w.Revision, w.Body); err != nil || compact.Is(plain) != taken {
+		if plain, err := l.barrier.Open(uint8(w.Kind), string(w.ID), w.Revision, w.Body); err != nil ||
+			compact.Is(plain) != taken {
 			t.Errorf("level taken: %t, stored: %x, %v", taken, plain, err)
 		}
 		l.commit(w)

@@ -11,36 +11,39 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog/compact"
 )
 
-// packedKey is a key as the trees hold it. Most keys of a large cluster are idle, and most of what a Key says is empty or the same for all of
-// them. So only what differs is kept, in a fifth of the space, and the Key is made when somebody asks. Nothing is decrypted for that,
-// and it cannot fail. Once published, only whole changes.
+// packedKey is the compact form in which the trees hold a key. In a large cluster most keys are idle, and most fields
+// of a Key are empty or the same for all keys. A packedKey keeps only the fields that differ, in a fifth of the space,
+// and the Key is built on demand. Building it needs no decryption and cannot fail. Once a packedKey is published, only
+// its whole field changes.
 type packedKey struct {
-	whole   atomic.Pointer[Key] // from the first look-up on; from the start if the fields below cannot hold all of the key
+	// whole is the complete Key. It is set at the first lookup, or from the start if the fields below cannot represent
+	// the key.
+	whole   atomic.Pointer[Key]
 	handles *handles
 	class   *keyClass
-	labels  string // see Glance.Labels; of every key
+	labels  string // set for every key; see KeySummary.Labels
 
-	record    fsm.ID
-	revision  uint64
-	policy    *Policy // nil: the account's default one
-	created   int64
-	material  [32]byte // id of the only one
-	described int      // bytes of labels that are the description
-	tags      map[string]string
-	rotation  *kms.Rotation
+	record         fsm.ID
+	revision       uint64
+	policy         *Policy // nil if the key has the account's default policy
+	created        int64
+	material       [32]byte // id of the key's only material
+	descriptionLen int      // length of the description at the start of labels
+	tags           map[string]string
+	rotation       *kms.Rotation
 }
 
-// keyClass is what many keys have in common.
+// keyClass holds the attributes that many keys have in common.
 type keyClass struct {
 	KeyKind
 	scope     kms.Scope
 	usage     kms.KeyUsage
 	origin    kms.Origin
 	partition string
-	policy    *Document // the account's default one
+	policy    *Document // the account's default key policy
 }
 
-// classOf returns the one instance of a key's class.
+// classOf returns the shared keyClass for k, creating it if necessary.
 func (b *builder) classOf(k *kms.Key) *keyClass {
 	c := keyClass{KeyKind{k.Spec, k.State}, k.Scope, k.Usage, k.Origin, b.partition, b.accounts[k.Scope.Account].policy}
 	known := b.classes[c]
@@ -51,33 +54,34 @@ func (b *builder) classOf(k *kms.Key) *keyClass {
 	return known
 }
 
-// pack takes what a key's record says; the other fields are set before.
+// pack copies the contents of a key's record into p. The caller must set p's other fields first.
 func (p *packedKey) pack(k *kms.Key, raw [16]byte) {
 	labels := []string{k.Description}
 	for name, value := range k.Tags {
 		labels = append(labels, " ", name, "=", value)
 	}
-	p.labels, p.described = strings.Join(labels, ""), len(k.Description)
+	p.labels, p.descriptionLen = strings.Join(labels, ""), len(k.Description)
 	if !compact.Ordinary(k) {
 		whole := p.entry(*k, raw)
-		whole.Materials = slices.Clip(whole.Materials) // who appends gets a copy
+		whole.Materials = slices.Clip(whole.Materials) // Clipping forces a later append to make a copy.
 		p.whole.Store(whole)
 		return
 	}
 	p.created, p.tags, p.rotation = k.Created, k.Tags, k.Rotation
-	_, _ = hex.Decode(p.material[:], []byte(k.Materials[0].ID)) // Ordinary has checked it
+	_, _ = hex.Decode(p.material[:], []byte(k.Materials[0].ID)) // Ordinary has already validated the id.
 }
 
 func (p *packedKey) unpack(raw [16]byte) *Key {
 	k := p.entry(kms.Key{
-		Schema: schema, ID: kms.KeyIDFromBytes(raw), Description: p.labels[:p.described], Tags: p.tags, Created: p.created,
+		Schema: schema, ID: kms.KeyIDFromBytes(raw), Description: p.labels[:p.descriptionLen], Tags: p.tags,
+		Created:       p.created,
 		DefaultPolicy: p.policy == nil, Rotation: p.rotation,
 	}, raw)
 	k.Materials = []kms.Material{{Version: 1, ID: hex.EncodeToString(p.material[:]), Created: p.created}}
 	return k
 }
 
-// entry makes the Key of a body, with the strings of its class.
+// entry builds a Key from a record body. The Key shares the strings of p's class.
 func (p *packedKey) entry(body kms.Key, raw [16]byte) *Key {
 	c := p.class
 	k := &Key{Key: body, Raw: raw, Record: p.record, Revision: p.revision, handles: p.handles}
@@ -90,7 +94,7 @@ func (p *packedKey) entry(body kms.Key, raw [16]byte) *Key {
 	return k
 }
 
-// key returns the item's key and leaves it packed: going through all keys does not make the catalog grow.
+// key returns the item's Key without caching it, so that iterating over all keys does not make the catalog grow.
 func (i keyItem) key() *Key {
 	if k := i.packed.whole.Load(); k != nil {
 		return k
@@ -98,7 +102,7 @@ func (i keyItem) key() *Key {
 	return i.packed.unpack(i.raw())
 }
 
-// keyInUse is key for one that is likely to be asked for again.
+// keyInUse is like key, but caches the Key because it is likely to be requested again.
 func (i keyItem) keyInUse() *Key {
 	if i.packed.whole.Load() == nil {
 		i.packed.whole.CompareAndSwap(nil, i.packed.unpack(i.raw()))

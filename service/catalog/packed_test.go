@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// vary gives a field another value.
+// vary changes a field to a different value.
 func vary(t *testing.T, v reflect.Value) {
 	switch {
 	case v.CanInt():
@@ -32,7 +32,7 @@ func vary(t *testing.T, v reflect.Value) {
 	}
 }
 
-// Every field of a key and of its material comes back from the trees, those of later releases too.
+// Every field of a key and of its material survives packing into the trees, including fields that later releases add.
 func TestPackingLosesNothing(t *testing.T) {
 	changes := map[string]func(*kms.Key){
 		"nothing":                 func(*kms.Key) {},
@@ -50,7 +50,7 @@ func TestPackingLosesNothing(t *testing.T) {
 		want := benchKey(1)
 		change(want)
 		b := newBuilder(nil, "aws", nil, nil)
-		b.putKey(&found{}, want)
+		b.putKey(&loadedRecord{}, want)
 		item, _ := b.account(want.Scope.Account).region(want.Scope.Region).keys.Get(keyPivot(raw(want)))
 		if got := item.key(); !reflect.DeepEqual(&got.Key, want) || got.ARN != kms.ARN("aws", want.Scope, "key/"+want.ID) {
 			t.Errorf("%s: got %+v\nwant %+v", name, got, want)
@@ -64,12 +64,12 @@ func TestIdleKeyTakesLessThanAKiB(t *testing.T) {
 	l := newLab(t)
 	defer l.close()
 	l.unseal(l.Catalog)
-	before := heap()
+	before := liveHeap()
 	l.create(keys)
 	if n := len(l.view().Keys(scopeA, [16]byte{}, 2*keys)); n != keys {
 		t.Fatalf("%d keys of %d", n, keys)
 	}
-	if each := (heap() - before) / keys; each > 1024 {
+	if each := (liveHeap() - before) / keys; each > 1024 {
 		t.Errorf("a key takes %.0f bytes", each)
 	}
 }

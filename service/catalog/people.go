@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Document is a policy document of a record. It is compiled at its first use, once for each revision.
+// Document is a policy document stored in a record. It is compiled on first use, once for each revision of the record.
 type Document struct {
 	Text string
 
@@ -23,7 +23,7 @@ type Document struct {
 	compiled *policy.Document
 }
 
-// newDocument returns the document of a text, nil for none.
+// newDocument returns a Document for text, or nil if text is empty.
 func newDocument(kind policy.Kind, text string) *Document {
 	if text == "" {
 		return nil
@@ -31,7 +31,8 @@ func newDocument(kind policy.Kind, text string) *Document {
 	return &Document{Text: text, kind: kind}
 }
 
-// Policy returns the compiled document; nil when it does not parse, which denies everything.
+// Policy returns the compiled document. It returns nil if the document does not parse, and a nil policy denies
+// everything.
 func (d *Document) Policy() *policy.Document {
 	if d == nil {
 		return nil
@@ -40,7 +41,7 @@ func (d *Document) Policy() *policy.Document {
 	return d.compiled
 }
 
-// String returns the text, "" of a document that is not there.
+// String returns the document's text, or "" if d is nil.
 func (d *Document) String() string {
 	if d == nil {
 		return ""
@@ -58,7 +59,7 @@ type Identity struct {
 	trust  *Document
 }
 
-// Guard guards that the identity is as it was read.
+// Guard returns a guard that fails a transaction if the identity has changed since it was read.
 func (i *Identity) Guard() fsm.Guard {
 	return fsm.Guard{Kind: fsm.KindIdentity, ID: i.Record, Revision: i.Revision}
 }
@@ -67,7 +68,7 @@ func (i *Identity) ref() auth.Ref {
 	return auth.Ref{Kind: uint8(fsm.KindIdentity), ID: string(i.Record), Revision: i.Revision}
 }
 
-// TrustPolicy returns the compiled trust policy of a role, nil when it does not parse.
+// TrustPolicy returns the compiled trust policy of a role, or nil if the policy does not parse.
 func (i *Identity) TrustPolicy() *policy.Document { return i.trust.Policy() }
 
 // Credential is an access key. Its secret is wiped when the catalog is sealed.
@@ -77,20 +78,20 @@ type Credential struct {
 	Revision uint64
 }
 
-// Guard guards that the access key is as it was read.
+// Guard returns a guard that fails a transaction if the access key has changed since it was read.
 func (c *Credential) Guard() fsm.Guard {
 	return fsm.Guard{Kind: fsm.KindCredential, ID: c.Record, Revision: c.Revision}
 }
 
-// ManagedPolicy is a managed policy.
+// ManagedPolicy is the catalog entry for a managed policy.
 type ManagedPolicy struct {
 	kms.ManagedPolicy
 	Record   fsm.ID
 	Revision uint64
-	Default  *Document // of the version that counts
+	Default  *Document // the document of the default version
 }
 
-// Guard guards that the policy is as it was read.
+// Guard returns a guard that fails a transaction if the policy has changed since it was read.
 func (p *ManagedPolicy) Guard() fsm.Guard {
 	return fsm.Guard{Kind: fsm.KindManagedPolicy, ID: p.Record, Revision: p.Revision}
 }
@@ -105,24 +106,24 @@ type Provider struct {
 	Record   fsm.ID
 	Revision uint64
 
-	anchor *auth.Anchor // of a trust anchor whose certificates could be read
+	anchor *auth.Anchor // set only for a trust anchor whose certificates could be parsed
 }
 
-// Guard guards that the provider is as it was read.
+// Guard returns a guard that fails a transaction if the provider has changed since it was read.
 func (p *Provider) Guard() fsm.Guard {
 	return fsm.Guard{Kind: fsm.KindProvider, ID: p.Record, Revision: p.Revision}
 }
 
-// people is who there is in one account and what they may.
-type people struct {
+// iamEntries holds the identities, access keys, managed policies and identity providers of one account.
+type iamEntries struct {
 	identities  *btree.Map[string, *Identity]      // by kms.IdentityKey
 	credentials *btree.Map[string, *Credential]    // by identity id and access key id
 	policies    *btree.Map[string, *ManagedPolicy] // by lower-case name
 	providers   *btree.Map[string, *Provider]      // by type and name
 }
 
-func newPeople() *people {
-	return &people{
+func newIAMEntries() *iamEntries {
+	return &iamEntries{
 		identities:  btree.NewMap[string, *Identity](treeDegree),
 		credentials: btree.NewMap[string, *Credential](treeDegree),
 		policies:    btree.NewMap[string, *ManagedPolicy](treeDegree),
@@ -130,15 +131,16 @@ func newPeople() *people {
 	}
 }
 
-func (p *people) copy() *people {
-	return &people{identities: p.identities.Copy(), credentials: p.credentials.Copy(), policies: p.policies.Copy(), providers: p.providers.Copy()}
+func (p *iamEntries) copy() *iamEntries {
+	return &iamEntries{identities: p.identities.Copy(), credentials: p.credentials.Copy(), policies: p.policies.Copy(),
+		providers: p.providers.Copy()}
 }
 
 func credentialKey(c *kms.Credential) string { return c.Identity + "/" + c.AccessKeyID }
 
 func providerKey(kind, name string) string { return kind + "/" + name }
 
-func (b *builder) putIdentity(f *found, body *kms.Identity) {
+func (b *builder) putIdentity(f *loadedRecord, body *kms.Identity) {
 	p := b.account(body.Account).peopleChanged()
 	if f.record.Deleted {
 		p.identities.Delete(body.Key())
@@ -154,7 +156,7 @@ func (b *builder) putIdentity(f *found, body *kms.Identity) {
 	p.identities.Set(body.Key(), i)
 }
 
-func (b *builder) putCredential(f *found, body *kms.Credential) {
+func (b *builder) putCredential(f *loadedRecord, body *kms.Credential) {
 	p := b.account(body.Account).peopleChanged()
 	if f.record.Deleted {
 		p.credentials.Delete(credentialKey(body))
@@ -167,7 +169,7 @@ func (b *builder) putCredential(f *found, body *kms.Credential) {
 	b.credentials.Set(body.AccessKeyID, c)
 }
 
-func (b *builder) putManagedPolicy(f *found, body *kms.ManagedPolicy) {
+func (b *builder) putManagedPolicy(f *loadedRecord, body *kms.ManagedPolicy) {
 	p := b.account(body.Account).peopleChanged()
 	name := lower(body.Name)
 	if f.record.Deleted {
@@ -178,7 +180,7 @@ func (b *builder) putManagedPolicy(f *found, body *kms.ManagedPolicy) {
 		Default: newDocument(policy.IdentityPolicy, body.Document())})
 }
 
-func (b *builder) putProvider(f *found, body *kms.Provider) {
+func (b *builder) putProvider(f *loadedRecord, body *kms.Provider) {
 	p := b.account(body.Account).peopleChanged()
 	key := providerKey(body.Type, body.Name)
 	if f.record.Deleted {
@@ -187,7 +189,7 @@ func (b *builder) putProvider(f *found, body *kms.Provider) {
 	}
 	one := &Provider{Provider: *body, Record: f.ref.ID, Revision: f.record.Revision}
 	if body.Type == kms.ProviderTrustAnchor {
-		if pool, names := authorities(body.CA); pool != nil {
+		if pool, names := parseAuthorities(body.CA); pool != nil {
 			one.anchor = &auth.Anchor{ARN: body.ARN(b.partition), Roots: pool, Names: names, Mappings: body.Mappings,
 				Ref: auth.Ref{Kind: uint8(fsm.KindProvider), ID: string(f.ref.ID), Revision: f.record.Revision}}
 		}
@@ -195,8 +197,9 @@ func (b *builder) putProvider(f *found, body *kms.Provider) {
 	p.providers.Set(key, one)
 }
 
-// authorities reads certificates in PEM; nil when one cannot be read or there is none.
-func authorities(pems string) (*x509.CertPool, map[string]struct{}) {
+// parseAuthorities parses PEM certificates and returns them as a pool, with the set of their raw subjects. It returns
+// nil if a certificate is invalid or there are none.
+func parseAuthorities(pems string) (*x509.CertPool, map[string]struct{}) {
 	pool, names := x509.NewCertPool(), map[string]struct{}{}
 	blocks, err := text.PEM([]byte(pems))
 	if err != nil {
@@ -220,10 +223,10 @@ func authorities(pems string) (*x509.CertPool, map[string]struct{}) {
 	return pool, names
 }
 
-// dropPerson reports whether the record was one of the account's identities, access keys, policies or providers,
-// which it takes out.
-func (a *account) dropPerson(b *builder, ref fsm.Ref) bool {
-	p := a.people
+// dropIAMEntry removes the identity, access key, managed policy or provider that came from the record, and reports
+// whether the account had such an entry.
+func (a *account) dropIAMEntry(b *builder, ref fsm.Ref) bool {
+	p := a.iam
 	switch ref.Kind {
 	case fsm.KindIdentity:
 		return dropFrom(p.identities, func(i *Identity) bool { return i.Record == ref.ID })

@@ -52,13 +52,13 @@ func (l *lab) writeAnchor(account, name, ca, role string) fsm.Write {
 		Mappings: []kms.CertificateMapping{{Role: role, CommonName: "*"}}}, l.ids.ProvidersOf(account))
 }
 
-// sessionOf is a session of a role as its token would say.
+// sessionOf returns a session of a role, as its token would describe it.
 func sessionOf(role *kms.Identity) *auth.Session {
 	return &auth.Session{Schema: 1, AccessKeyID: "ASIA", Secret: []byte("s"), Account: role.Account, Role: role.Name, RoleID: role.ID, Name: "session", Issued: testStamp, Expires: testStamp + 1000}
 }
 
-// tell writes out what a principal is, may and rests on.
-func tell(p *auth.Principal) string {
+// describePrincipal returns a principal's identity, its permissions and the records that it depends on, as text.
+func describePrincipal(p *auth.Principal) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %s %s %s %v %v %v\n", p.ARN, p.UserID, p.Type, p.Name, p.Operator, p.Tags, p.Refs)
 	all := p.Identity
@@ -76,35 +76,35 @@ func may(d *policy.Document) bool {
 	return policy.Evaluate(q).Allow()
 }
 
-// dumpPeople writes out every identity, access key, policy and provider of a view, and the principals that they make.
+// dumpPeople returns every identity, access key, policy and provider of a view, and the resulting principals, as text.
 func dumpPeople(v *View) string {
 	var b strings.Builder
 	v.tenants.Scan(func(account string, t *tenant) bool {
 		if t.account != nil {
 			fmt.Fprintf(&b, "account %s\n", account)
 		}
-		t.people.identities.Scan(func(key string, i *Identity) bool {
+		t.iam.identities.Scan(func(key string, i *Identity) bool {
 			fmt.Fprintf(&b, "identity %s %+v %x %d %v\n", key, i.Identity, i.Record, i.Revision, i.trust)
 			if i.Type == kms.TypeGroup {
 				return true
 			}
 			if p := v.PrincipalOf(i); p != nil {
-				b.WriteString(tell(p))
+				b.WriteString(describePrincipal(p))
 			}
 			if p, ok := v.Assumed(sessionOf(&i.Identity)); ok {
-				b.WriteString("assumed " + tell(p))
+				b.WriteString("assumed " + describePrincipal(p))
 			}
 			return true
 		})
-		t.people.credentials.Scan(func(key string, c *Credential) bool {
+		t.iam.credentials.Scan(func(key string, c *Credential) bool {
 			fmt.Fprintf(&b, "access key %s %s %v %d\n", key, string([]byte(c.Secret)), c.Disabled, c.Revision)
 			return true
 		})
-		t.people.policies.Scan(func(key string, p *ManagedPolicy) bool {
+		t.iam.policies.Scan(func(key string, p *ManagedPolicy) bool {
 			fmt.Fprintf(&b, "policy %s %+v %d %v\n", key, p.ManagedPolicy, p.Revision, p.Default)
 			return true
 		})
-		t.people.providers.Scan(func(key string, p *Provider) bool {
+		t.iam.providers.Scan(func(key string, p *Provider) bool {
 			fmt.Fprintf(&b, "provider %s %+v %d %v\n", key, p.Provider, p.Revision, p.anchor != nil)
 			return true
 		})
@@ -114,14 +114,14 @@ func dumpPeople(v *View) string {
 		c, ok := v.Credential(id)
 		fmt.Fprintf(&b, "credential %s %v\n", id, ok)
 		if ok {
-			fmt.Fprintf(&b, "%v %s", c.Disabled, tell(&c.Principal))
+			fmt.Fprintf(&b, "%v %s", c.Disabled, describePrincipal(&c.Principal))
 		}
 		return true
 	})
 	return b.String()
 }
 
-// randomPerson returns writes over a small world of people, damaged ones and tombstones among them.
+// randomPerson returns writes over a small set of identities, including damaged records and tombstones.
 func (l *lab) randomPerson(t *rapid.T, ca string) []fsm.Write {
 	account := rapid.SampledFrom([]string{peopleA, "222222222222"}).Draw(t, "account")
 	documents := []string{allowsAll, deniesAll, "nonsense"}
@@ -159,7 +159,9 @@ func (l *lab) randomPerson(t *rapid.T, ca string) []fsm.Write {
 		writes = []fsm.Write{l.writePerson(i)}
 	case 2:
 		i.Type = kms.TypeUser
-		writes = []fsm.Write{l.writeAccessKey(rapid.SampledFrom([]string{"AKx", "AKy"}).Draw(t, "access key")+account+i.ID, i)} // it never comes to another
+		// An access key never moves to another identity.
+		writes = []fsm.Write{l.writeAccessKey(rapid.SampledFrom([]string{"AKx", "AKy"}).Draw(t,
+			"access key")+account+i.ID, i)}
 	case 3:
 		writes = []fsm.Write{l.writeManaged(account, name, rapid.SampledFrom(documents).Draw(t, "policy"))}
 	case 4:
@@ -180,16 +182,16 @@ func (l *lab) randomPerson(t *rapid.T, ca string) []fsm.Write {
 	return writes
 }
 
-// Whatever is written of people, the catalog that followed holds whom and what one that opens everything now holds, their
-// principals too, and no view changes once it is published.
+// For any writes of identities, a catalog that followed the log equals a catalog that loads the final state, including
+// the principals. A published view never changes.
 func TestPeopleEqualRecords(t *testing.T) {
 	ca, _ := newAnchorPEM(t)
 	rapid.Check(t, func(t *rapid.T) {
-		equalsRecords(t, dumpPeople, func(l *lab) []fsm.Write { return l.randomPerson(t, ca) })
+		checkEqualsRecords(t, dumpPeople, func(l *lab) []fsm.Write { return l.randomPerson(t, ca) })
 	})
 }
 
-// newAnchorPEM makes a certificate authority and a client certificate of it.
+// newAnchorPEM creates a certificate authority and a client certificate that it signed.
 func newAnchorPEM(t testing.TB) (ca string, client *x509.Certificate) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -208,14 +210,14 @@ func newAnchorPEM(t testing.TB) (ca string, client *x509.Certificate) {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: raw})), client
 }
 
-// mayEncrypt decides as the gate does what a principal may that its policies alone speak of.
+// mayEncrypt reports whether a principal's own policies allow encryption, decided in the same way as in the gate.
 func mayEncrypt(p *auth.Principal) bool {
 	d := auth.Decide(&auth.Query{Principal: p, Operation: kms.OpGetUser, Action: "kms:Encrypt", Resource: "*", ResourceAccount: p.Account})
 	return d.Allow()
 }
 
-// A record of people that does not open, or whose text does not parse, takes rights away and gives none: whoever depends
-// on it may nothing until it is mended. Nothing crashes.
+// An identity record that cannot be decrypted, or whose policy does not parse, only removes permissions. Every
+// principal that depends on it is denied everything until the record is repaired. Nothing crashes.
 func TestUnreadablePeople(t *testing.T) {
 	ca, cert := newAnchorPEM(t)
 	user := func() *kms.Identity {
@@ -240,9 +242,9 @@ func TestUnreadablePeople(t *testing.T) {
 	}
 	rows := []struct {
 		name  string
-		write func(l *lab) fsm.Write // mends it
-		hits  string                 // whom it takes everything from
-		text  func(l *lab) fsm.Write // with a text that does not parse; nil: there is none
+		write func(l *lab) fsm.Write // writes the intact record
+		hits  string                 // the principals that lose all permissions
+		text  func(l *lab) fsm.Write // writes the record with an unparsable policy; nil if not applicable
 	}{
 		{"user", func(l *lab) fsm.Write { return l.writePerson(user()) }, "user", func(l *lab) fsm.Write {
 			u := user()
@@ -307,12 +309,12 @@ func TestUnreadablePeople(t *testing.T) {
 	}
 }
 
-// wantWays fails unless every way leads to rights but those that are named.
+// wantWays fails unless each way of authenticating grants access, except for the ways named in closed.
 func (l *lab) wantWays(ways map[string]func(*View) bool, closed, when string) {
 	l.t.Helper()
 	v := l.view()
 	for name, open := range ways {
-		for range 2 { // the second finds what the first left
+		for range 2 { // The second pass uses the cache that the first pass filled.
 			if got := open(v); got == strings.Contains(closed, name) {
 				l.t.Fatalf("%s the way of a %s is open: %v", when, name, got)
 			}
@@ -320,7 +322,7 @@ func (l *lab) wantWays(ways map[string]func(*View) bool, closed, when string) {
 	}
 }
 
-// What a view keeps of a principal is of that view: the next one tells what is changed, and the one before stays.
+// Cached principals belong to one view. The next view reflects changes, and the previous view stays the same.
 func TestPrincipalsAreOfTheirView(t *testing.T) {
 	u := &kms.Identity{Account: peopleA, ID: "AIDAu", Type: kms.TypeUser, Name: "u", Attached: []string{policyARN(peopleA, "p")}, Groups: []string{"g"}}
 	r := &kms.Identity{Account: peopleA, ID: "AROAr", Type: kms.TypeRole, Name: "r", Attached: []string{policyARN(peopleA, "p")}}
@@ -344,7 +346,7 @@ func TestPrincipalsAreOfTheirView(t *testing.T) {
 	if again := read(v); again != before {
 		t.Error("a view makes its principals again and again")
 	}
-	told := [2]string{tell(before[0]), tell(before[1])}
+	told := [2]string{describePrincipal(before[0]), describePrincipal(before[1])}
 	tagged := *r
 	tagged.Tags = map[string]string{"a": "b"}
 	for _, step := range []struct {
@@ -363,11 +365,11 @@ func TestPrincipalsAreOfTheirView(t *testing.T) {
 		l.commit(step.write())
 		next := read(l.view())
 		for i := range next {
-			if changed := tell(next[i]) != tell(last[i]); changed != step.changes[i] {
+			if changed := describePrincipal(next[i]) != describePrincipal(last[i]); changed != step.changes[i] {
 				t.Errorf("after %s was changed, principal %d is another: %v", step.what, i, changed)
 			}
 		}
-		if old := read(v); tell(old[0]) != told[0] || tell(old[1]) != told[1] {
+		if old := read(v); describePrincipal(old[0]) != told[0] || describePrincipal(old[1]) != told[1] {
 			t.Errorf("after %s was changed, the first view tells another principal", step.what)
 		}
 	}
@@ -381,13 +383,13 @@ func TestPrincipalsAreOfTheirView(t *testing.T) {
 			t.Error("the first principals are changed")
 		}
 	}
-	// A session that another view kept its principal in is not answered from it.
+	// A principal that another view cached in the session is not reused.
 	if p, _ := v.Assumed(s); !reflect.DeepEqual(p.Refs, before[1].Refs) {
 		t.Error("the session's principal is that of another view")
 	}
 }
 
-// Every way to a session of a role asks the role, as it is.
+// Every way of using a role's session checks the role's current state.
 func TestAssumed(t *testing.T) {
 	r := func(change func(*kms.Identity)) *kms.Identity {
 		i := &kms.Identity{Account: peopleA, ID: "AROAr", Type: kms.TypeRole, Name: "r", Generation: 3, ValidFrom: testStamp, Tags: map[string]string{"Team": "red", "Place": "here"}}
@@ -436,7 +438,8 @@ func TestAssumed(t *testing.T) {
 	}
 }
 
-// A token is read by the cluster that gave it and for as long as it is unsealed; its secret is wiped then.
+// A token can be read only by the cluster that issued it, and only while that cluster is unsealed. Sealing wipes the
+// token's secret.
 func TestSessionTokens(t *testing.T) {
 	l, other := newLab(t), newLab(t)
 	defer l.close()

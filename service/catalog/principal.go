@@ -21,18 +21,18 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
-// A principal is put together from the records of its identity, groups and policies when somebody asks for it, and
-// kept with the view: a change of one policy costs one record, however many identities have it.
+// A principal is assembled on demand from the records of its identity, groups and policies, and is cached with the
+// view. Changing a policy therefore writes a single record, however many identities use the policy.
 
 func lower(name string) string { return strings.ToLower(name) }
 
-// places spreads names that outsiders choose. It is immutable.
-var places = maphash.MakeSeed()
+// slotSeed seeds the hash that spreads client-chosen strings over cache slots. It is immutable.
+var slotSeed = maphash.MakeSeed()
 
-// Credential implements auth.Directory. A credential whose record, identity or account does not
-// open authenticates nobody.
+// Credential implements auth.Directory. An access key is not found if its own record, or the record of its identity or
+// account, cannot be decrypted.
 func (v *View) Credential(accessKeyID string) (*auth.Credential, bool) {
-	place := &v.known[maphash.String(places, accessKeyID)%uint64(len(v.known))]
+	place := &v.recentCredentials[maphash.String(slotSeed, accessKeyID)%uint64(len(v.recentCredentials))]
 	if c := place.Load(); c != nil && c.AccessKeyID == accessKeyID {
 		return c, true
 	}
@@ -44,7 +44,7 @@ func (v *View) Credential(accessKeyID string) (*auth.Credential, bool) {
 	if t == nil || t.account == nil {
 		return nil, false
 	}
-	who, ok := t.people.identities.Get(c.Holder)
+	who, ok := t.iam.identities.Get(c.Holder)
 	if !ok || who.ID != c.Identity || who.Type != kms.TypeRoot && who.Type != kms.TypeUser {
 		return nil, false
 	}
@@ -66,8 +66,9 @@ func (v *View) describe(p *auth.Principal, t *tenant, who *Identity) {
 	p.Refs = append(p.Refs, who.ref(), auth.Ref{Kind: uint8(fsm.KindAccount), ID: string(t.account.Record), Revision: t.account.Revision})
 	v.addPolicies(p, t, who)
 	for _, name := range who.Groups {
-		group, ok := t.people.identities.Get(kms.IdentityKey(kms.TypeGroup, name))
-		if !ok { // its record does not open: it might deny
+		group, ok := t.iam.identities.Get(kms.IdentityKey(kms.TypeGroup, name))
+		// The group's record cannot be decrypted and might contain a deny, so add a policy that denies everything.
+		if !ok {
 			p.Identity = append(p.Identity, auth.Policy{ID: "group " + name})
 			continue
 		}
@@ -75,7 +76,7 @@ func (v *View) describe(p *auth.Principal, t *tenant, who *Identity) {
 		v.addPolicies(p, t, group)
 	}
 	if who.Boundary != "" {
-		boundary := v.managed(p, t, who.Boundary)
+		boundary := v.managedPolicyFor(p, t, who.Boundary)
 		p.Boundary = &boundary
 	}
 }
@@ -91,13 +92,14 @@ func (v *View) addPolicies(p *auth.Principal, t *tenant, of *Identity) {
 		p.Identity = append(p.Identity, auth.Policy{ID: of.ARN(v.session.partition) + " " + name, Document: of.inline[name].Policy()})
 	}
 	for _, arn := range of.Attached {
-		p.Identity = append(p.Identity, v.managed(p, t, arn))
+		p.Identity = append(p.Identity, v.managedPolicyFor(p, t, arn))
 	}
 }
 
-// managed returns a managed policy as a principal of the tenant has it; without a document when it is not there or
-// does not open: it might deny.
-func (v *View) managed(p *auth.Principal, t *tenant, arn string) auth.Policy {
+// managedPolicyFor returns the tenant's managed policy with the given ARN and adds its record to p.Refs. If the policy
+// is missing or cannot be decrypted, it might have contained a deny, so the result has no document and denies
+// everything.
+func (v *View) managedPolicyFor(p *auth.Principal, t *tenant, arn string) auth.Policy {
 	one, ok := v.policyOf(t, arn)
 	if !ok {
 		return auth.Policy{ID: arn}
@@ -108,15 +110,15 @@ func (v *View) managed(p *auth.Principal, t *tenant, arn string) auth.Policy {
 
 // policyOf finds a managed policy of a tenant by its ARN.
 func (v *View) policyOf(t *tenant, arn string) (*ManagedPolicy, bool) {
-	one, ok := t.people.policies.Get(lower(arn[strings.LastIndexByte(arn, '/')+1:]))
+	one, ok := t.iam.policies.Get(lower(arn[strings.LastIndexByte(arn, '/')+1:]))
 	if !ok || one.ARN(v.session.partition) != arn {
 		return nil, false
 	}
 	return one, true
 }
 
-// PrincipalOf returns the principal that an identity is, nil when it cannot act or its account is gone. It is for
-// simulation: the principal has proven nothing.
+// PrincipalOf returns the principal for an identity, or nil if the identity is a group or its account is gone. The
+// principal is not authenticated, so use it only for policy simulation.
 func (v *View) PrincipalOf(who *Identity) *auth.Principal {
 	t, _ := v.tenants.Get(who.Account)
 	if t == nil || t.account == nil || who.Type == kms.TypeGroup {
@@ -131,7 +133,7 @@ func (v *View) PrincipalOf(who *Identity) *auth.Principal {
 	return p
 }
 
-// assume makes the principal of a role that of one of its sessions.
+// assume turns p, the principal of a role, into the principal of the role's session s.
 func (v *View) assume(p *auth.Principal, role *Identity, s *auth.Session) {
 	p.Type, p.Session = auth.TypeAssumedRole, s
 	p.Role = p.ARN
@@ -141,7 +143,8 @@ func (v *View) assume(p *auth.Principal, role *Identity, s *auth.Session) {
 	if len(s.Tags) > 0 {
 		var names auth.Names
 		tags := maps.Clone(s.Tags)
-		for k, value := range role.Tags { // those of the session win, without regard to case
+		// Session tags override role tags, and tag names are compared case-insensitively.
+		for k, value := range role.Tags {
 			if _, given := names.Find(s.Tags, k); !given {
 				tags[k] = value
 			}
@@ -150,9 +153,9 @@ func (v *View) assume(p *auth.Principal, role *Identity, s *auth.Session) {
 	}
 }
 
-// Assumed implements auth.Directory. The principal is kept with the session, for as long as the state is the latest.
+// Assumed implements auth.Directory. The principal is cached in the session until the state changes.
 func (v *View) Assumed(s *auth.Session) (*auth.Principal, bool) {
-	if p := s.Kept(v.Epoch(), v.Index()); p != nil {
+	if p := s.CachedPrincipal(v.Epoch(), v.Index()); p != nil {
 		return p, true
 	}
 	if s.OfKey != "" {
@@ -167,14 +170,14 @@ func (v *View) Assumed(s *auth.Session) (*auth.Principal, bool) {
 	v.assume(p, role, s)
 	limits := s.Limits()
 	for _, arn := range s.PolicyARNs {
-		limits = append(limits, v.managed(p, t, arn))
+		limits = append(limits, v.managedPolicyFor(p, t, arn))
 	}
 	p.Complete(limits)
-	s.Keep(v.Epoch(), v.Index(), p)
+	s.CachePrincipal(v.Epoch(), v.Index(), p)
 	return p, true
 }
 
-// ownSession returns the user or root whose own session it is.
+// ownSession returns the principal of a session that a user or root created for itself, without assuming a role.
 func (v *View) ownSession(s *auth.Session) (*auth.Principal, bool) {
 	c, ok := v.Credential(s.OfKey)
 	if !ok || c.Disabled || c.Principal.Account != s.Account {
@@ -182,17 +185,17 @@ func (v *View) ownSession(s *auth.Session) (*auth.Principal, bool) {
 	}
 	p := c.Principal
 	p.AccessKeyID, p.Session = s.AccessKeyID, s
-	s.Keep(v.Epoch(), v.Index(), &p)
+	s.CachePrincipal(v.Epoch(), v.Index(), &p)
 	return &p, true
 }
 
-// roleOf returns a role of an account that is there and not disabled.
+// roleOf returns the named role and its tenant, provided that both the role and the account exist and are enabled.
 func (v *View) roleOf(account, name string) (*Identity, *tenant, bool) {
 	t, _ := v.tenants.Get(account)
 	if t == nil || t.account == nil || t.account.Disabled {
 		return nil, nil, false
 	}
-	role, ok := t.people.identities.Get(kms.IdentityKey(kms.TypeRole, name))
+	role, ok := t.iam.identities.Get(kms.IdentityKey(kms.TypeRole, name))
 	if !ok || role.Disabled {
 		return nil, nil, false
 	}
@@ -205,7 +208,7 @@ func (v *View) Anchors(account string) (all []*auth.Anchor) {
 	if t == nil {
 		return nil
 	}
-	t.people.providers.Ascend(kms.ProviderTrustAnchor, func(_ string, p *Provider) bool {
+	t.iam.providers.Ascend(kms.ProviderTrustAnchor, func(_ string, p *Provider) bool {
 		if p.anchor != nil {
 			all = append(all, p.anchor)
 		}
@@ -214,8 +217,8 @@ func (v *View) Anchors(account string) (all []*auth.Anchor) {
 	return all
 }
 
-// AssumedByCertificate implements auth.Directory. The session is one of this request only, named by the serial number
-// of the certificate.
+// AssumedByCertificate implements auth.Directory. The session lasts for this request only and is named after the
+// certificate's serial number.
 func (v *View) AssumedByCertificate(account string, a *auth.Anchor, name string, cert *x509.Certificate) (*auth.Principal, bool) {
 	role, t, ok := v.roleOf(account, name)
 	if !ok {
@@ -235,11 +238,11 @@ func (v *View) AssumedByCertificate(account string, a *auth.Anchor, name string,
 }
 
 // SigningKeys implements auth.Directory.
-func (v *View) SigningKeys() *sigv4.Keys { return v.session.keys }
+func (v *View) SigningKeys() *sigv4.Keys { return v.session.signingKeys }
 
 const sessionPurpose = "session"
 
-// SealSession returns the token of a session, in URL-safe base64. The caller wipes the session's secret.
+// SealSession encrypts a session and returns its token in URL-safe base64. The caller must wipe the session's secret.
 func (v *View) SealSession(s *auth.Session) (string, error) {
 	plain, err := s.Encode()
 	defer secret.Wipe(plain)
@@ -250,12 +253,13 @@ func (v *View) SealSession(s *auth.Session) (string, error) {
 	return base64.RawURLEncoding.EncodeToString(token), err
 }
 
-// longestSession is more than any session lasts, in ms: 36 hours and an hour for clocks that differ. It bounds tokens that somebody
-// with the cluster's keys has sealed, who can write any end into them.
+// longestSession is an upper bound on the duration of a session, in ms: 36 hours plus one hour for clock skew. It
+// limits tokens forged by someone who has the cluster's keys and so could write any expiry time.
 const longestSession = 37 * 3600 * 1000
 
-// issuedUntil returns the log time, in ms, until which sessions of a keyring term can have been issued: with the keys of one that a rekey has
-// replaced, which old key shares open, nobody makes another session.
+// issuedUntil returns the latest log time, in ms, at which a valid session can have been issued under a keyring term.
+// Old key shares can still recover the keys of a term that a rekey replaced, so this limit keeps those keys from being
+// used to issue new sessions.
 func (v *View) issuedUntil(term uint32) int64 {
 	for _, t := range v.termEnds() {
 		if t.Term == term {
@@ -265,7 +269,7 @@ func (v *View) issuedUntil(term uint32) int64 {
 	if term == v.session.barrier.Term() {
 		return math.MaxInt64
 	}
-	return 0 // its sessions have ended
+	return 0 // All sessions of this term have ended.
 }
 
 // Session implements auth.Directory.
@@ -290,12 +294,12 @@ func (v *View) Session(token string) (*auth.Session, bool) {
 	return s, true
 }
 
-// tokens remembers the sessions of tokens that were opened, so that a session opens its token once.
-type tokens struct {
-	places [1024]atomic.Pointer[openedToken]
+// tokenCache caches the sessions of decrypted tokens, so that a token is not decrypted on every request.
+type tokenCache struct {
+	slots [1024]atomic.Pointer[openedToken]
 
 	mu  sync.Mutex
-	all map[*openedToken]struct{} // guarded by mu: those in places, to be wiped
+	all map[*openedToken]struct{} // the tokens now in slots, for wiping; guarded by mu
 }
 
 type openedToken struct {
@@ -303,33 +307,33 @@ type openedToken struct {
 	session *auth.Session
 }
 
-func (t *tokens) get(token string) *auth.Session {
-	if one := t.place(token).Load(); one != nil && one.token == token {
+func (t *tokenCache) get(token string) *auth.Session {
+	if one := t.slot(token).Load(); one != nil && one.token == token {
 		return one.session
 	}
 	return nil
 }
 
-func (t *tokens) place(token string) *atomic.Pointer[openedToken] {
-	return &t.places[maphash.String(places, token)%uint64(len(t.places))]
+func (t *tokenCache) slot(token string) *atomic.Pointer[openedToken] {
+	return &t.slots[maphash.String(slotSeed, token)%uint64(len(t.slots))]
 }
 
-// put remembers a session in place of another. The secret of that one may be in use still: it is left to the
-// collector.
-func (t *tokens) put(token string, s *auth.Session) {
+// put caches a session and evicts the previous session in its slot. The evicted session's secret may still be in use,
+// so it is left to the garbage collector instead of being wiped.
+func (t *tokenCache) put(token string, s *auth.Session) {
 	one := &openedToken{token, s}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.all == nil {
 		t.all = map[*openedToken]struct{}{}
 	}
-	if old := t.place(token).Swap(one); old != nil {
+	if old := t.slot(token).Swap(one); old != nil {
 		delete(t.all, old)
 	}
 	t.all[one] = struct{}{}
 }
 
-func (t *tokens) wipe() {
+func (t *tokenCache) wipe() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for one := range t.all {
@@ -337,24 +341,25 @@ func (t *tokens) wipe() {
 	}
 }
 
-// Identities returns up to limit identities of an account and type whose kms.IdentityKey is above after, ascending.
+// Identities returns up to limit identities of the given account and type, in ascending order of kms.IdentityKey,
+// starting with the first key greater than after.
 func (v *View) Identities(account, kind, after string, limit int) []*Identity {
 	t, _ := v.tenants.Get(account)
 	if t == nil {
 		return nil
 	}
 	prefix := kms.IdentityKey(kind, "")
-	return pageOf(t.people.identities, prefix, after, limit)
+	return pageOf(t.iam.identities, prefix, after, limit)
 }
 
-// Everybody returns up to limit roots, users and roles of an account whose kms.IdentityKey is not below from, ascending:
-// the root, whose key is "", comes first.
-func (v *View) Everybody(account, from string, limit int) (all []*Identity) {
+// PrincipalIdentities returns up to limit of an account's identities other than groups, in ascending order of
+// kms.IdentityKey, starting at from (inclusive). The root comes first because its key is "".
+func (v *View) PrincipalIdentities(account, from string, limit int) (all []*Identity) {
 	t, _ := v.tenants.Get(account)
 	if t == nil {
 		return nil
 	}
-	t.people.identities.Ascend(from, func(_ string, i *Identity) bool {
+	t.iam.identities.Ascend(from, func(_ string, i *Identity) bool {
 		if i.Type != kms.TypeGroup {
 			all = append(all, i)
 		}
@@ -363,7 +368,7 @@ func (v *View) Everybody(account, from string, limit int) (all []*Identity) {
 	return all
 }
 
-// pageOf returns up to limit values whose key has the prefix and is above after.
+// pageOf returns up to limit values whose keys have the prefix and are greater than after.
 func pageOf[V any](all *btree.Map[string, V], prefix, after string, limit int) (page []V) {
 	all.Ascend(max(prefix, after), func(key string, value V) bool {
 		if !strings.HasPrefix(key, prefix) || len(page) >= limit {
@@ -377,69 +382,72 @@ func pageOf[V any](all *btree.Map[string, V], prefix, after string, limit int) (
 	return page
 }
 
-// Identity returns an identity of an account by its kms.IdentityKey. Errors: ErrNotFound, or CodeUnavailable when its
-// record does not open.
+// Identity returns the account's identity with the given kms.IdentityKey. It returns ErrNotFound if there is none, or
+// CodeUnavailable if the record cannot be decrypted.
 func (v *View) Identity(account, key string) (*Identity, error) {
 	if t, ok := v.tenants.Get(account); ok {
-		if i, ok := t.people.identities.Get(key); ok {
+		if i, ok := t.iam.identities.Get(key); ok {
 			return i, nil
 		}
 	}
-	return nil, v.missing(func() fsm.Ref { return v.IDs().Identity(account, key) })
+	return nil, v.missingError(func() fsm.Ref { return v.IDs().Identity(account, key) })
 }
 
-// Credentials returns the access keys of an identity, by their id.
+// Credentials returns the access keys of an identity, sorted by access key id.
 func (v *View) Credentials(account, identityID string) []*Credential {
 	t, _ := v.tenants.Get(account)
 	if t == nil {
 		return nil
 	}
-	return pageOf(t.people.credentials, identityID+"/", "", 100)
+	return pageOf(t.iam.credentials, identityID+"/", "", 100)
 }
 
-// AccessKey returns an access key. Errors: ErrNotFound, or CodeUnavailable when its record does not open.
+// AccessKey returns the access key with the given id. It returns ErrNotFound if there is none, or CodeUnavailable if
+// the record cannot be decrypted.
 func (v *View) AccessKey(accessKeyID string) (*Credential, error) {
 	if c, ok := v.credentials.Get(accessKeyID); ok {
 		return c, nil
 	}
-	return nil, v.missing(func() fsm.Ref { return v.IDs().Credential(accessKeyID) })
+	return nil, v.missingError(func() fsm.Ref { return v.IDs().Credential(accessKeyID) })
 }
 
-// ManagedPolicies returns up to limit managed policies of an account whose name in lower case is above after, ascending.
+// ManagedPolicies returns up to limit managed policies of an account, in ascending order of lower-case name, starting
+// with the first name greater than after.
 func (v *View) ManagedPolicies(account, after string, limit int) []*ManagedPolicy {
 	t, _ := v.tenants.Get(account)
 	if t == nil {
 		return nil
 	}
-	return pageOf(t.people.policies, "", after, limit)
+	return pageOf(t.iam.policies, "", after, limit)
 }
 
-// ManagedPolicy returns a managed policy of an account by its name. Errors: ErrNotFound, or CodeUnavailable when its
-// record does not open.
+// ManagedPolicy returns the account's managed policy with the given name. It returns ErrNotFound if there is none, or
+// CodeUnavailable if the record cannot be decrypted.
 func (v *View) ManagedPolicy(account, name string) (*ManagedPolicy, error) {
 	if t, ok := v.tenants.Get(account); ok {
-		if p, ok := t.people.policies.Get(lower(name)); ok {
+		if p, ok := t.iam.policies.Get(lower(name)); ok {
 			return p, nil
 		}
 	}
-	return nil, v.missing(func() fsm.Ref { return v.IDs().ManagedPolicy(account, name) })
+	return nil, v.missingError(func() fsm.Ref { return v.IDs().ManagedPolicy(account, name) })
 }
 
-// Providers returns the identity providers of an account and type, by name.
+// Providers returns the identity providers of the given account and type, sorted by name.
 func (v *View) Providers(account, kind string) []*Provider {
 	t, _ := v.tenants.Get(account)
 	if t == nil {
 		return nil
 	}
-	return pageOf(t.people.providers, providerKey(kind, ""), "", t.people.providers.Len())
+	return pageOf(t.iam.providers, providerKey(kind, ""), "", t.iam.providers.Len())
 }
 
-// Provider returns an identity provider. Errors: ErrNotFound, or CodeUnavailable when its record does not open.
+// Provider returns an identity provider. It returns ErrNotFound if there is none, or CodeUnavailable if the record
+// cannot be decrypted.
 func (v *View) Provider(account, kind, name string) (*Provider, error) {
 	if t, ok := v.tenants.Get(account); ok {
-		if p, ok := t.people.providers.Get(providerKey(kind, name)); ok {
+		if p, ok := t.iam.providers.Get(providerKey(kind, name)); ok {
 			return p, nil
 		}
 	}
-	return nil, v.missing(func() fsm.Ref { return v.IDs().Provider(account, kind, name) })
+	return nil, v.missingError(func() fsm.Ref { return v.IDs().Provider(account, kind, name) })
 }

@@ -9,26 +9,27 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// readAtOnce is how many records one goroutine opens.
-const readAtOnce = 256
+// decryptBatchSize is the number of records that one goroutine decrypts at a time.
+const decryptBatchSize = 256
 
-// found is a record as it was read.
-type found struct {
+// loadedRecord is a record read from the state, with the result of decrypting it.
+type loadedRecord struct {
 	ref    fsm.Ref
 	record fsm.Record
 	body   any
-	policy Policy // of a key
+	policy Policy // set only for key records
 	err    error
 }
 
-// everything yields the live records that a catalog begins with. Policies are read with their keys.
-func everything(state *fsm.View) iter.Seq[found] {
-	return func(yield func(found) bool) {
+// allRecords yields the live records that a catalog loads at the start. It skips key policies, which are read together
+// with their keys.
+func allRecords(state *fsm.View) iter.Seq[loadedRecord] {
+	return func(yield func(loadedRecord) bool) {
 		more := true
 		for _, kind := range indexed {
 			if more && kind != fsm.KindPolicy {
 				state.Ascend(kind, "", func(id fsm.ID, r fsm.Record) bool {
-					more = yield(found{ref: fsm.Ref{Kind: kind, ID: id}, record: r})
+					more = yield(loadedRecord{ref: fsm.Ref{Kind: kind, ID: id}, record: r})
 					return more
 				})
 			}
@@ -36,14 +37,14 @@ func everything(state *fsm.View) iter.Seq[found] {
 	}
 }
 
-// only yields some records, tombstones too.
-func only(state *fsm.View, refs []fsm.Ref) iter.Seq[found] {
-	return func(yield func(found) bool) {
+// selectedRecords yields the records named by refs, including tombstones.
+func selectedRecords(state *fsm.View, refs []fsm.Ref) iter.Seq[loadedRecord] {
+	return func(yield func(loadedRecord) bool) {
 		for _, ref := range refs {
 			r, ok := state.GetAny(ref.Kind, ref.ID)
-			f := found{ref: ref, record: r}
+			f := loadedRecord{ref: ref, record: r}
 			if !ok {
-				f.err = ErrNotFound // a tombstone that was dropped
+				f.err = ErrNotFound // The record's tombstone has been dropped.
 			}
 			if !yield(f) {
 				return
@@ -52,12 +53,13 @@ func only(state *fsm.View, refs []fsm.Ref) iter.Seq[found] {
 	}
 }
 
-// take opens records and puts them into the trees, in order. When they are many, other cores open the next ones meanwhile. The error is CodeSealed.
-func (b *builder) take(state *fsm.View, all iter.Seq[found]) error {
-	var part, spare []found
-	full := func(yield func([]found) bool) {
+// ingest decrypts records and inserts them into the trees in order. If there are many, other goroutines decrypt the
+// following batches in parallel. The only error is CodeSealed.
+func (b *builder) ingest(state *fsm.View, all iter.Seq[loadedRecord]) error {
+	var part, spare []loadedRecord
+	full := func(yield func([]loadedRecord) bool) {
 		for f := range all {
-			if part = append(part, f); len(part) == readAtOnce {
+			if part = append(part, f); len(part) == decryptBatchSize {
 				if !yield(part) {
 					return
 				}
@@ -65,7 +67,7 @@ func (b *builder) take(state *fsm.View, all iter.Seq[found]) error {
 			}
 		}
 	}
-	for opened := range parallel.Map(full, func(part []found) []found { return b.openAll(state, part) }) {
+	for opened := range parallel.Map(full, func(part []loadedRecord) []loadedRecord { return b.openAll(state, part) }) {
 		if err := b.putAll(opened); err != nil {
 			return err
 		}
@@ -74,7 +76,7 @@ func (b *builder) take(state *fsm.View, all iter.Seq[found]) error {
 	return b.putAll(b.openAll(state, part))
 }
 
-func (b *builder) putAll(part []found) error {
+func (b *builder) putAll(part []loadedRecord) error {
 	for i := range part {
 		f := &part[i]
 		if f.err != nil && kms.CodeOf(f.err) == kms.CodeSealed {
@@ -85,8 +87,8 @@ func (b *builder) putAll(part []found) error {
 	return nil
 }
 
-// openAll opens records, and a key's policy with it. It changes nothing of the builder.
-func (b *builder) openAll(state *fsm.View, part []found) []found {
+// openAll decrypts a batch of records, and also the policy of each key. It does not modify the builder.
+func (b *builder) openAll(state *fsm.View, part []loadedRecord) []loadedRecord {
 	for i := range part {
 		f := &part[i]
 		if f.err == nil {
@@ -99,7 +101,8 @@ func (b *builder) openAll(state *fsm.View, part []found) []found {
 	return part
 }
 
-// policy returns the policy of a record, without a document when there is none or it does not open.
+// policy reads a key policy from its record. The result has no document if the record is missing or cannot be
+// decrypted.
 func (b *builder) policy(state *fsm.View, ref fsm.Ref) Policy {
 	r, ok := state.Get(ref.Kind, ref.ID)
 	if !ok {
@@ -107,7 +110,7 @@ func (b *builder) policy(state *fsm.View, ref fsm.Ref) Policy {
 	}
 	body, err := records.open(b.session.barrier, ref, r)
 	if err != nil {
-		b.alarm(ref, err)
+		b.logUnreadable(ref, err)
 		return Policy{Record: ref.ID}
 	}
 	return Policy{Record: ref.ID, Revision: r.Revision, Document: newDocument(policy.KeyPolicy, body.(*kms.Policy).Document)}

@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// The plaintext of records that this release writes; every later one goes on reading it.
+// These are the record plaintexts that this release writes. All later releases must still read them.
 func TestGoldenRecords(t *testing.T) {
 	key := "00112233-4455-6677-8899-aabbccddeeff"
 	rows := []struct {
@@ -61,7 +61,7 @@ func TestGoldenRecords(t *testing.T) {
 	}
 }
 
-// Records of every kind have a body here, but those in clear text, which others read.
+// Every kind of record has a body type here, except the unencrypted kinds, which other packages read.
 func TestEveryKindHasABody(t *testing.T) {
 	for _, kind := range fsm.Kinds() {
 		if _, ok := newBody(kind); ok == kind.Clear() {

@@ -1,6 +1,6 @@
 package catalog
 
-// KeyRegions returns how many keys each region holds, of all accounts.
+// KeyRegions returns the number of keys in each region, summed over all accounts.
 func (v *View) KeyRegions() map[string]int {
 	all := map[string]int{}
 	v.tenants.Scan(func(_ string, t *tenant) bool {

@@ -8,17 +8,18 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
-// SealConfigID names the one record of kind seal config.
+// SealConfigID is the id of the only record of kind fsm.KindSealConfig.
 const SealConfigID fsm.ID = seal.RecordID
 
-// KeysLost sets the function that is called, on a goroutine of its own, when the cluster changes to keys that this node does not have, or to
-// another state (ErrRestored). The catalog then stops following and has to be sealed. Call KeysLost before the first Unseal.
-func (c *Catalog) KeysLost(f func(error)) { c.keysLost = f }
+// OnKeysLost sets a callback that runs on its own goroutine when the cluster switches to keys that this node does not
+// have, or is restored from a backup (ErrRestored). The catalog then stops following the state machine and must be
+// sealed. Call OnKeysLost before the first Unseal.
+func (c *Catalog) OnKeysLost(f func(error)) { c.keysLost = f }
 
-// followKeys makes the barrier change to the keys of the state's seal configuration, before anything of that state is opened. Only the
-// goroutine that opens it calls followKeys.
+// followKeys switches the barrier to the keys of the state's seal configuration. It must run before any record of that
+// state is decrypted, on the goroutine that loads the state.
 func (s *session) followKeys(state *fsm.View) error {
-	if revision, _ := state.Revision(fsm.KindSealConfig, SealConfigID); revision != s.keysOf {
+	if revision, _ := state.Revision(fsm.KindSealConfig, SealConfigID); revision != s.keysRevision {
 		c, err := sealConfig(state)
 		if err == nil {
 			err = s.barrier.Follow(c)
@@ -26,7 +27,7 @@ func (s *session) followKeys(state *fsm.View) error {
 		if err != nil {
 			return err
 		}
-		s.keysOf = revision
+		s.keysRevision = revision
 	}
 	ref := NewIDs(s.barrier).Rekey()
 	_, pending := state.Revision(ref.Kind, ref.ID)
@@ -48,18 +49,19 @@ func (v *View) SealConfig() (seal.Config, fsm.Guard, error) {
 	return c, v.Guard(fsm.Ref{Kind: fsm.KindSealConfig, ID: SealConfigID}), err
 }
 
-// PutSealConfig makes the write of an encoded seal configuration.
+// PutSealConfig returns the write that stores an encoded seal configuration.
 func (v *View) PutSealConfig(body []byte) fsm.Write {
 	return fsm.Write{Kind: fsm.KindSealConfig, ID: SealConfigID, Revision: v.state.NextRevision(fsm.KindSealConfig, SealConfigID), Body: body}
 }
 
-// StagedAt returns the log time of the last part of a backup that is being restored; 0: there is none.
+// StagedAt returns the log time at which the latest part of a backup was staged for restoring, or 0 if nothing is
+// staged.
 func (v *View) StagedAt() int64 { return v.state.StagedAt() }
 
-// Barrier is the one that opens the view's records. The catalog wipes it.
+// Barrier returns the barrier that decrypts the view's records. The catalog owns the barrier and wipes it.
 func (v *View) Barrier() *seal.Barrier { return v.session.barrier }
 
-// Rekey returns the set of key shares that is to take over, and nil when there is none.
+// Rekey returns the pending rekey, which describes the new set of key shares, or nil if no rekey is pending.
 func (v *View) Rekey() (*kms.Rekey, error) {
 	ref := v.IDs().Rekey()
 	r, ok := v.state.Get(ref.Kind, ref.ID)
@@ -73,11 +75,12 @@ func (v *View) Rekey() (*kms.Rekey, error) {
 	return body.(*kms.Rekey), nil
 }
 
-// A rekey that is finished takes this long, in ms, at most until no node issues sessions under the term before it.
+// termEndSlack is the longest time, in ms, for which a node may still issue sessions under the previous keyring term
+// after a rekey has finished.
 const termEndSlack = 60_000
 
-// termEnds returns when the replaced keyring terms end, as the record of the last rekey says. Once that record is gone, all their sessions have
-// ended, too.
+// termEnds returns the end times of the replaced keyring terms, from the record of the last rekey. By the time that
+// record is gone, all sessions of those terms have ended.
 func (v *View) termEnds() []kms.TermEnd {
 	body, err := v.Open(v.IDs().Rekey())
 	if err != nil {
@@ -86,13 +89,15 @@ func (v *View) termEnds() []kms.TermEnd {
 	return body.(*kms.Rekey).Terms
 }
 
-// ReplacingTerm is the terms in the record of a rekey that is to replace the active one.
+// ReplacingTerm returns the list of terms to store in the record of a new rekey: the terms replaced earlier, then the
+// active term with no end time yet.
 func (v *View) ReplacingTerm() []kms.TermEnd {
 	return append(v.EndedTerms(0), kms.TermEnd{Term: v.session.barrier.Term(), Until: math.MaxInt64})
 }
 
-// EndedTerms is the terms in the record of a rekey that has ended, at a log time in ms if it replaced the active one and else at 0. The last
-// one was replaced last. Terms of which nothing can be left are left out.
+// EndedTerms returns the list of terms to store in the record of a rekey that has ended, most recently replaced last.
+// replaced is the log time, in ms, at which the rekey replaced the active term, or 0 if it did not. Terms so old that
+// nothing encrypted under them can remain are omitted.
 func (v *View) EndedTerms(replaced int64) (all []kms.TermEnd) {
 	for _, t := range v.termEnds() {
 		if t.Until == math.MaxInt64 && replaced > 0 {

@@ -8,21 +8,23 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
-// Resealed is a part of the records that are still sealed under keyring terms which a rekey has replaced, sealed anew.
+// Resealed is a batch of records that Reseal has re-encrypted because a rekey replaced their keyring term.
 type Resealed struct {
 	Writes []fsm.Write
-	Guards []fsm.Guard // that nobody has written one of the records since the view
-	Broken []fsm.Ref   // these do not open, and stay as they are
-	Next   fsm.Ref     // what comes after the part; the zero Ref when nothing does
+	Guards []fsm.Guard // guards against changes to the records since the view
+	Broken []fsm.Ref   // records that cannot be decrypted and are left unchanged
+	Next   fsm.Ref     // start of the next batch; the zero Ref after the last batch
 }
 
-// Reseal seals records anew, beginning with one (the zero Ref is before all). It stops at a number of records or of bytes. Their contents stay
-// the same, with one exception: audit anchors lose a head from before a restore. Such a head is void, but only the date of the record shows
-// that, and the date changes. The error is CodeSealed.
-func (v *View) Reseal(from fsm.Ref, most, bytes int) (all Resealed, err error) {
+// Reseal re-encrypts records of replaced keyring terms under the active term. It starts at from (the zero Ref means the
+// beginning) and stops when it reaches maxRecords or maxBytes. The only error is CodeSealed.
+//
+// The records' contents stay the same, except that an audit anchor loses a trail head that predates a restore. Such a
+// head is invalid, but only the record's timestamp shows this, and rewriting the record changes the timestamp.
+func (v *View) Reseal(from fsm.Ref, maxRecords, maxBytes int) (all Resealed, err error) {
 	b, size := v.session.barrier, 0
 	v.state.AscendBefore(b.Term(), from, func(ref fsm.Ref, r fsm.Record) bool {
-		if len(all.Writes) == most || size >= bytes {
+		if len(all.Writes) == maxRecords || size >= maxBytes {
 			all.Next = ref
 			return false
 		}
@@ -55,19 +57,20 @@ func (v *View) reseal(ref fsm.Ref, r fsm.Record) (fsm.Write, error) {
 	if err != nil {
 		return fsm.Write{}, err
 	}
-	return sealed(b, ref, v.state.NextRevision(ref.Kind, ref.ID), plain, r.Scopes)
+	return encryptRecord(b, ref, v.state.NextRevision(ref.Kind, ref.ID), plain, r.Scopes)
 }
 
-// SealedRecords returns how many live records are sealed, and how many of them under keyring terms which a rekey has replaced.
+// SealedRecords returns the number of live encrypted records, and how many of them are encrypted under keyring terms
+// that a rekey has replaced.
 func (v *View) SealedRecords() (all, old uint64) {
 	all, _ = v.state.SealedBefore(math.MaxUint32)
 	old, _ = v.state.SealedBefore(v.session.barrier.Term())
 	return all, old
 }
 
-// TermsEnd returns the log time, in ms, at which keyring terms that a rekey has replaced can retire, if no live record is sealed under them by
-// then: sessions and tokens from before have ended, and tombstones are gone. It is 0 when there are no such terms. unused reports that nothing in the
-// state is sealed under them.
+// TermsEnd returns the log time, in ms, at which the keyring terms replaced by a rekey can be retired, provided that no
+// live record still uses them. By then their sessions and tokens have expired and their tombstones are gone. end is 0
+// if there are no replaced terms. unused reports that nothing in the state is encrypted under those terms.
 func (v *View) TermsEnd() (end int64, unused bool) {
 	b := v.session.barrier
 	if b.OldestTerm() == b.Term() {
@@ -85,8 +88,9 @@ func (v *View) TermsEnd() (end int64, unused bool) {
 	return replaced + longestSession, live == 0
 }
 
-// RetireTerms makes the writes that end all keyring terms but the active one. They are refused while anything is sealed under the others, and
-// while another set of key shares is to take over, whose keyring has them.
+// RetireTerms returns the writes and guards that retire every keyring term except the active term. The transaction
+// fails if any record is still encrypted under an old term, or if a rekey is pending, because the rekey's keyring
+// contains the old terms.
 func (v *View) RetireTerms() (writes []fsm.Write, guards []fsm.Guard, err error) {
 	present, guard, err := v.SealConfig()
 	if err != nil {
@@ -102,7 +106,8 @@ func (v *View) RetireTerms() (writes []fsm.Write, guards []fsm.Guard, err error)
 	return []fsm.Write{v.PutSealConfig(body), oldest}, []fsm.Guard{guard, Absent(v.IDs().Rekey())}, err
 }
 
-// Outlived reports whether a token was sealed under a keyring term that has retired, by what the token says.
-func (v *View) Outlived(token []byte) bool {
+// HasRetiredTerm reports whether a token claims to be encrypted under a keyring term that has been retired. It does not
+// verify the token.
+func (v *View) HasRetiredTerm(token []byte) bool {
 	return len(token) >= seal.TokenOverhead && seal.TokenTerm(token) < v.session.barrier.OldestTerm()
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Of secrets the catalog keeps the names, for listings. Their records are opened when somebody asks.
+// The catalog keeps only the names of secrets, for listings. Their records are decrypted on demand.
 
-// secretPlace is where a secret stands among all of the cluster.
-func secretPlace(s kms.Scope, name string) string { return s.Account + " " + s.Region + " " + name }
+// secretIndexKey returns a secret's key in the cluster-wide index of secrets.
+func secretIndexKey(s kms.Scope, name string) string { return s.Account + " " + s.Region + " " + name }
 
-func (b *builder) putSecret(f *found, body *kms.Secret) {
-	if place := secretPlace(body.Scope, body.Name); f.record.Deleted {
+func (b *builder) putSecret(f *loadedRecord, body *kms.Secret) {
+	if place := secretIndexKey(body.Scope, body.Name); f.record.Deleted {
 		b.secrets.Delete(place)
 	} else {
 		b.secrets.Set(place, f.ref.ID)
@@ -31,7 +31,8 @@ func (b *builder) dropSecret(record fsm.ID) {
 	}
 }
 
-// Secret returns a secret, the caller's own. Errors: ErrNotFound, or CodeUnavailable when its record does not open.
+// Secret returns a copy of a secret that the caller may modify. The error is ErrNotFound, or CodeUnavailable if the
+// record cannot be decrypted.
 func (v *View) Secret(s kms.Scope, name string) (*kms.Secret, error) {
 	ref := v.IDs().Secret(s, name)
 	if !v.Has(ref) {
@@ -44,7 +45,8 @@ func (v *View) Secret(s kms.Scope, name string) (*kms.Secret, error) {
 	return body.(*kms.Secret), nil
 }
 
-// SecretValue returns the ciphertext of a version that a secret has. The error is CodeUnavailable.
+// SecretValue returns the ciphertext of an existing version of a secret. It returns CodeUnavailable if the record
+// cannot be read.
 func (v *View) SecretValue(s *kms.Secret, version int) ([]byte, error) {
 	body, err := v.Open(v.IDs().SecretValue(s.Scope, s.Name, version))
 	if err != nil {
@@ -53,10 +55,12 @@ func (v *View) SecretValue(s *kms.Secret, version int) ([]byte, error) {
 	return body.(*kms.SecretValue).Ciphertext, nil
 }
 
-// SecretNames yields the names of a scope's secrets that begin with prefix and are above after, ascending. With folders, names that go on
-// with a slash after the prefix are cut behind it and yielded once.
+// SecretNames yields, in ascending order, the names of a scope's secrets that begin with prefix and sort later than
+// after. If folders is true, a name with a slash after the prefix is truncated after that slash, and each such folder
+// is yielded once.
 //
-// The error is CodeUnavailable when a secret of the account does not open: a database would take its absence to mean that it has no such key.
+// SecretNames returns CodeUnavailable if any secret of the account cannot be decrypted. Omitting the secret would be
+// unsafe, because a client such as a database would conclude that its key does not exist.
 func (v *View) SecretNames(s kms.Scope, prefix, after string, folders bool) (iter.Seq[string], error) {
 	for key := range v.unreadable.Scan {
 		if id, is := strings.CutPrefix(key, refKey(fsm.Ref{Kind: fsm.KindSecret})); is {
@@ -69,11 +73,11 @@ func (v *View) SecretNames(s kms.Scope, prefix, after string, folders bool) (ite
 		for name := after; ; {
 			from := name + "\x00"
 			if strings.HasSuffix(name, "/") {
-				from = name + "\xff" // past the folder: UTF-8 has no such byte
+				from = name + "\xff" // Skip the folder's contents; 0xff never occurs in UTF-8.
 			}
 			rest, found := "", false
-			v.secrets.Ascend(secretPlace(s, max(prefix, from)), func(place string, _ fsm.ID) bool {
-				rest, found = strings.CutPrefix(place, secretPlace(s, prefix))
+			v.secrets.Ascend(secretIndexKey(s, max(prefix, from)), func(place string, _ fsm.ID) bool {
+				rest, found = strings.CutPrefix(place, secretIndexKey(s, prefix))
 				return false
 			})
 			if slash := strings.IndexByte(rest, '/'); folders && slash >= 0 {

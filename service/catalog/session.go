@@ -17,47 +17,49 @@ import (
 	"github.com/lockstep-kms/lockstep/service/material"
 )
 
-// drainTime is how long sealing waits for those who hold the view.
+// drainTime is how long sealing waits for open Holds to be released.
 const drainTime = 5 * time.Second
 
-// session is the time between one Unseal and the next Seal.
+// session holds the decrypted state from one Unseal to the next Seal.
 type session struct {
 	barrier   *seal.Barrier
 	partition string
 	log       *slog.Logger
 	view      atomic.Pointer[View] // set before the session is published, never nil again
 
-	closed  atomic.Bool   // no new Hold
-	dropped atomic.Bool   // the time to drain is over: no answer may leave any more
-	held    atomic.Int64  // Holds
-	drained chan struct{} // capacity 1: told when held falls to 0 after closed
+	closed        atomic.Bool   // no new Holds are granted
+	drainTimedOut atomic.Bool   // the drain timed out, so no more responses may be sent
+	held          atomic.Int64  // number of open Holds
+	drained       chan struct{} // capacity 1; signalled when held reaches 0 after closed is set
 
 	mu     sync.Mutex            // serializes first uses of material
-	latest *fsm.View             // guarded by mu: material is opened as it is here, never older
-	opened map[fsm.ID][]*handles // guarded by mu: those to wipe, by the material's record
+	latest *fsm.View             // guarded by mu; material is decrypted from this state, never an older one
+	opened map[fsm.ID][]*handles // guarded by mu; handles to wipe, by material record ID
 
-	keysOf   uint64 // see followKeys: the revision of the seal configuration whose keys the barrier has
-	rekeying bool   // see followKeys: another one is to follow
+	keysRevision uint64 // revision of the seal configuration whose keys the barrier holds; see followKeys
+	rekeying     bool   // a new seal configuration is pending; see followKeys
 
-	used   used   // what DrainUse returns
-	tokens tokens // sessions that were opened
+	usedKeys usedKeyQueue // keys waiting for DrainUse
+	tokens   tokenCache   // decrypted session tokens
 
-	accessKeys sync.Map    // access key id -> *accessKeyUse: reading and noting take no lock
-	keys       *sigv4.Keys // signing keys that were derived
+	accessKeys  sync.Map    // access key ID -> *accessKeyUse; read and updated without a lock
+	signingKeys *sigv4.Keys // cache of derived SigV4 signing keys
 }
 
-// signingKeys is how many derived signing keys are remembered: one for each access key, day, region and service.
-const signingKeys = 4096
+// maxSigningKeys is the size of the signing key cache. Each combination of access key, day, region and service takes
+// one entry.
+const maxSigningKeys = 4096
 
 func newSession(b *seal.Barrier, partition string, log *slog.Logger) *session {
-	return &session{barrier: b, partition: partition, log: log, drained: make(chan struct{}, 1), opened: map[fsm.ID][]*handles{}, keys: sigv4.NewKeys(signingKeys)}
+	return &session{barrier: b, partition: partition, log: log, drained: make(chan struct{}, 1),
+		opened: map[fsm.ID][]*handles{}, signingKeys: sigv4.NewKeys(maxSigningKeys)}
 }
 
-// Hold keeps what a request reads from being wiped while the request runs. Release it soon: sealing
-// waits 5 s for all of them, and then tells them by Err to drop their answers.
+// Hold prevents the decrypted state from being wiped while a request reads it. Release a Hold promptly: sealing waits
+// up to 5 s for all Holds, after which Err tells the remaining requests to drop their responses.
 type Hold struct{ session *session }
 
-// Hold returns a hold on the opened state; CodeSealed or CodeNotInitialized when there is none.
+// Hold returns a Hold on the decrypted state. It returns CodeSealed or CodeNotInitialized if the node is not unsealed.
 func (c *Catalog) Hold() (Hold, error) {
 	s := c.session.Load()
 	if s == nil {
@@ -71,18 +73,18 @@ func (c *Catalog) Hold() (Hold, error) {
 	return Hold{s}, nil
 }
 
-// View returns the latest opened state.
+// View returns the latest view.
 func (h Hold) View() *View { return h.session.view.Load() }
 
-// Err returns CodeSealed once sealing stopped waiting for this hold: the answer must not leave.
+// Err returns CodeSealed once sealing has stopped waiting for this Hold. The caller must then not send its response.
 func (h Hold) Err() error {
-	if h.session.dropped.Load() {
+	if h.session.drainTimedOut.Load() {
 		return errSealed()
 	}
 	return nil
 }
 
-// Sealing returns CodeSealed once sealing has begun: from then on the view stands still.
+// Sealing returns CodeSealed once sealing has begun. The view is no longer updated after that point.
 func (h Hold) Sealing() error {
 	if h.session.closed.Load() {
 		return errSealed()
@@ -90,7 +92,7 @@ func (h Hold) Sealing() error {
 	return nil
 }
 
-// Release ends the hold. It is called once.
+// Release ends the Hold. It must be called exactly once.
 func (h Hold) Release() {
 	if h.session.held.Add(-1) == 0 && h.session.closed.Load() {
 		select {
@@ -100,20 +102,20 @@ func (h Hold) Release() {
 	}
 }
 
-// drain waits until nobody holds the session, which is closed, or the time is over.
+// drain waits until all Holds on the closed session are released, or until limit fires.
 func (s *session) drain(limit <-chan time.Time) {
 	for s.held.Load() > 0 {
 		select {
 		case <-s.drained:
 		case <-limit:
-			s.dropped.Store(true)
-			s.log.Warn("sealing waited for requests in vain: their answers are dropped", "requests", s.held.Load())
+			s.drainTimedOut.Store(true)
+			s.log.Warn("sealing timed out waiting for requests: their responses are dropped", "requests", s.held.Load())
 			return
 		}
 	}
 }
 
-// wipe overwrites everything that was opened. Material waits for the operation that is using it.
+// wipe overwrites all decrypted secrets. If key material is in use, wipe waits for that operation to finish.
 func (s *session) wipe() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -128,16 +130,16 @@ func (s *session) wipe() {
 		return true
 	})
 	s.tokens.wipe()
-	s.keys.Wipe()
+	s.signingKeys.Wipe()
 	s.barrier.Wipe()
 }
 
-// handle is the opened material of one key version, or what kept it from opening.
+// handle holds the decrypted material of one key version, or the error from trying to decrypt it.
 type handle struct {
 	version  uint32
-	merged   string // the id of merged material; "" for the key's own
-	record   fsm.ID // the material's
-	revision uint64 // of the record
+	merged   string // ID of merged material; "" for the key's own material
+	record   fsm.ID // ID of the material's record
+	revision uint64 // revision of that record
 	material *material.Key
 	err      error
 	next     *handle
@@ -155,7 +157,8 @@ func (one *handle) wipe() {
 	}
 }
 
-// find returns the handle of a version; of one that did not open, the newest.
+// find returns the handle for a version, or nil. If decryption was attempted more than once, it returns the latest
+// attempt.
 func (h *handles) find(version uint32, merged string) *handle {
 	for one := h.first.Load(); one != nil; one = one.next {
 		if one.version == version && one.merged == merged {
@@ -165,9 +168,11 @@ func (h *handles) find(version uint32, merged string) *handle {
 	return nil
 }
 
-// Material returns the opened material of a key version, which the key must have. It is opened at
-// its first use and stays open until its record is changed or deleted, or the node is sealed. Errors: CodeUnavailable when the record
-// does not open or is gone by now, CodeUnsupported in FIPS mode for a spec that it does not cover, CodeSealed.
+// Material returns the decrypted material of an existing key version. The material is decrypted on first use and cached
+// until its record is changed or deleted, or the node is sealed.
+//
+// The error is CodeUnavailable if the record cannot be decrypted or has since been deleted, CodeUnsupported if FIPS
+// mode does not cover the key spec, or CodeSealed.
 func (v *View) Material(k *Key, version uint32) (*material.Key, error) {
 	if one := k.handles.find(version, ""); one != nil && one.err == nil {
 		return one.material, nil
@@ -187,7 +192,7 @@ func (s *session) openMaterial(state *fsm.View, k *Key, m kms.Material, merged s
 	if _, was := state.Get(ref.Kind, ref.ID); was && !ok {
 		e := kms.Errorf(kms.CodeUnavailable, "The key material was deleted just now; try again.")
 		e.Reason, e.RetryAfter = "changing", time.Second
-		return nil, e // the view will follow
+		return nil, e // The next view will reflect the deletion.
 	}
 	one := k.handles.find(version, merged)
 	if one != nil && (one.err == nil || one.revision == record.Revision) {
@@ -200,7 +205,7 @@ func (s *session) openMaterial(state *fsm.View, k *Key, m kms.Material, merged s
 	}
 	if one.err != nil {
 		cause := one.err
-		if kms.CodeOf(cause) == kms.CodeUnsupported { // the mode of this process refuses it; nothing is wrong with the record
+		if kms.CodeOf(cause) == kms.CodeUnsupported { // FIPS mode rejects the key spec; the record itself is fine.
 			return nil, cause
 		}
 		if one.err = unavailable(cause); kms.CodeOf(one.err) == kms.CodeSealed {
@@ -215,7 +220,7 @@ func (s *session) openMaterial(state *fsm.View, k *Key, m kms.Material, merged s
 	return one.material, one.err
 }
 
-// readMaterial opens a material record that must be that of this key version.
+// readMaterial decrypts a material record and checks that it belongs to the given key and version.
 func (s *session) readMaterial(ref fsm.Ref, r fsm.Record, k *Key, version uint32) (*material.Key, error) {
 	body, err := records.open(s.barrier, ref, r)
 	if err != nil {

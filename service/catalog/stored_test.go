@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
-// fieldsOf lists the fields of what is stored, of a type and of those in it, each with its key.
+// fieldsOf lists the stored fields of a type and of its nested types, each with its key.
 func fieldsOf(t reflect.Type, all map[string]bool) {
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice:
@@ -32,15 +32,15 @@ func fieldsOf(t reflect.Type, all map[string]bool) {
 	}
 }
 
-// A node refuses a record, token or seal configuration with a field that it does not know, and cannot use a key spec or
-// heed a setting that it does not know. testdata has what each release knows; anything else needs a higher level.
+// A node rejects a record, token or seal configuration that has an unknown field, and cannot use an unknown key spec or
+// setting. testdata lists the fields that each release knows. Any other field needs a higher level.
 func TestWhatIsStoredHasALevel(t *testing.T) {
 	for release := uint32(1); release <= 2; release++ {
 		t.Run(fmt.Sprint("release", release), func(t *testing.T) { storedSince(t, release) })
 	}
 }
 
-// storedSince compares what is stored today with what a release knows.
+// storedSince compares the fields that are stored now with the fields that a release knows.
 func storedSince(t *testing.T, release uint32) {
 	later := func(has func(*level.Feature) bool) bool {
 		return slices.ContainsFunc(level.Table, func(f *level.Feature) bool { return f.Level > release && has(f) })

@@ -7,17 +7,20 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Glance is what a search reads of a key. It costs no allocation, where the Key of an idle one costs several.
+// KeySummary holds the fields of a key that a search reads. Producing a summary allocates nothing, whereas building the
+// Key of an idle key takes several allocations.
 type KeySummary struct {
 	KeyKind
-	Raw     [16]byte
-	Labels  string // the description, then " NAME=VALUE" for each tag: in one piece, since a search mostly waits for memory
+	Raw [16]byte
+	// Labels is the description followed by " NAME=VALUE" for each tag. It is a single string because memory access
+	// dominates the cost of a search.
+	Labels  string
 	Aliases []string
 
 	item keyItem
 }
 
-// Key returns all of the key.
+// Key returns the complete key.
 func (g *KeySummary) Key() *Key { return g.item.key() }
 
 // AppendID appends the key's id.
@@ -32,16 +35,18 @@ func (g *KeySummary) AppendID(text []byte) []byte {
 	return text
 }
 
-func (g *KeySummary) at(item keyItem, now int64) {
+func (g *KeySummary) fill(item keyItem, now int64) {
 	p := item.packed
 	g.item, g.Raw, g.KeyKind, g.Labels = item, item.raw(), p.class.KeyKind, p.labels
-	if k := p.whole.Load(); k != nil && p.class.origin == kms.OriginExternal { // only these have material that expires
+	// Only keys with imported material can expire.
+	if k := p.whole.Load(); k != nil && p.class.origin == kms.OriginExternal {
 		g.State = k.StateAt(now)
 	}
 }
 
-// Glances yields the keys after one, in the order of Keys, with their states at a time. It walks keys and aliases side by side, so
-// it looks nothing up. The Glance is used again for the next key.
+// KeySummaries yields a summary of each key whose id is greater than after, in the same order as Keys, with the key's
+// state at time now. It walks the key and alias trees side by side to avoid lookups. The yielded KeySummary is reused
+// for the next key.
 func (v *View) KeySummaries(s kms.Scope, after [16]byte, now int64) iter.Seq[*KeySummary] {
 	return func(yield func(*KeySummary) bool) {
 		r := v.region(s)
@@ -59,7 +64,7 @@ func (v *View) KeySummaries(s kms.Scope, after [16]byte, now int64) iter.Seq[*Ke
 					g.Aliases = append(g.Aliases, a.name)
 				}
 			}
-			g.at(item, now)
+			g.fill(item, now)
 			return !keyLess(pivot, item) || yield(&g)
 		})
 	}

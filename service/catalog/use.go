@@ -10,42 +10,46 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// maxNoted is how many callers of a key are kept in memory.
-const maxNoted = kms.MaxCallers * 4
+// maxTrackedCallers is the maximum number of callers per key that are kept in memory.
+const maxTrackedCallers = kms.MaxCallers * 4
 
-// useEvery is how exactly uses are noted, in milliseconds: within that time, a repeated use by the same caller changes nothing.
-const useEvery = 1000
+// useResolution is the precision of usage tracking, in milliseconds. A repeated use by the same caller within this time
+// is not recorded again.
+const useResolution = 1000
 
-// use is what this node knows of the use of one key, since it was unsealed. Entries are never changed in place.
-type use struct {
-	// recent has the latest uses by a hash of operation and caller. It is read and written without a lock, and
-	// only saves work: what is not found there is looked at below.
+// useTracker records how one key was used on this node since the node was unsealed. Entries are replaced, never
+// modified in place.
+type useTracker struct {
+	// recent is a lock-free cache of the latest uses, indexed by a hash of operation and caller. It only saves work: on
+	// a miss, the maps below are updated under mu.
 	recent [16]atomic.Pointer[kms.KeyUse]
 	days   dayCounts
 
 	mu         sync.Mutex
 	operations map[string]*kms.KeyUse // guarded by mu: the last use by operation
-	callers    map[string]*kms.KeyUse // guarded by mu: the last use by principal, at most maxNoted
-	dirty      bool                   // guarded by mu: used since it was drained
+	callers    map[string]*kms.KeyUse // guarded by mu: the last use by principal, at most maxTrackedCallers
+	dirty      bool                   // guarded by mu: the key was used since the last drain
 }
 
-// useSeed keeps callers from choosing names that meet in use.recent. It is immutable.
+// useSeed stops callers from choosing names that collide in useTracker.recent. It is never modified.
 var useSeed = maphash.MakeSeed()
 
-// NoteUse notes a successful use of the key. It costs next to nothing when the caller did the same within the
-// last second, and then is only counted.
+// NoteUse records a successful use of the key. If the same caller performed the same operation within the last second,
+// NoteUse only increments the day's count, which is very cheap.
 func (k *Key) NoteUse(operation string, at int64, principalARN, requestID string, eventID [16]byte) {
 	u := k.handles.use.Load()
 	if u == nil {
-		k.handles.use.CompareAndSwap(nil, &use{operations: map[string]*kms.KeyUse{}, callers: map[string]*kms.KeyUse{}})
+		k.handles.use.CompareAndSwap(nil, &useTracker{operations: map[string]*kms.KeyUse{},
+			callers: map[string]*kms.KeyUse{}})
 		u = k.handles.use.Load()
 	}
 	u.days.add(kms.DayOf(at))
 	place := (maphash.String(useSeed, principalARN) ^ maphash.String(useSeed, operation)) % uint64(len(u.recent))
-	for i := range uint64(2) { // two uses that meet do not drive each other out
+	for i := range uint64(2) { // Two slots keep a colliding pair of uses from evicting each other.
 		one := u.recent[place^i].Load()
-		// One that is later by more is of a clock that was set back since.
-		if one != nil && at-one.At < useEvery && one.At-at < useEvery && one.Operation == operation && one.Principal == principalARN {
+		// Ignore an entry that lies further in the future, because the clock must have been set back since.
+		if one != nil && at-one.At < useResolution && one.At-at < useResolution && one.Operation == operation &&
+			one.Principal == principalARN {
 			return
 		}
 	}
@@ -54,12 +58,12 @@ func (k *Key) NoteUse(operation string, at int64, principalARN, requestID string
 		place ^= 1
 	}
 	u.recent[place].Store(one)
-	if u.note(one) {
-		k.handles.session.used.add(k)
+	if u.record(one) {
+		k.handles.session.usedKeys.add(k)
 	}
 }
 
-// KeepUse makes DrainUse return a key again, after its use could not be written.
+// KeepUse queues the key for DrainUse again. Call it if the key's usage could not be written.
 func (k *Key) KeepUse() {
 	u := k.handles.use.Load()
 	u.mu.Lock()
@@ -67,12 +71,12 @@ func (k *Key) KeepUse() {
 	u.dirty = true
 	u.mu.Unlock()
 	if first {
-		k.handles.session.used.add(k)
+		k.handles.session.usedKeys.add(k)
 	}
 }
 
-// note reports whether this is the first use since the last drain.
-func (u *use) note(one *kms.KeyUse) bool {
+// record stores a use and reports whether it is the first since the last drain.
+func (u *useTracker) record(one *kms.KeyUse) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	put := func(all map[string]*kms.KeyUse, name string) {
@@ -82,7 +86,7 @@ func (u *use) note(one *kms.KeyUse) bool {
 	}
 	put(u.operations, one.Operation)
 	put(u.callers, one.Principal)
-	if len(u.callers) > maxNoted {
+	if len(u.callers) > maxTrackedCallers {
 		oldest := one
 		for _, other := range u.callers {
 			if compareUses(other, oldest) > 0 {
@@ -96,7 +100,7 @@ func (u *use) note(one *kms.KeyUse) bool {
 	return first
 }
 
-// Used returns what this node noted of the key's use since it was unsealed.
+// Used returns the key's usage on this node since the node was unsealed.
 func (k *Key) Used() kms.Usage {
 	all := kms.Usage{Schema: schema, Scope: k.Scope, KeyID: k.ID}
 	if u := k.handles.use.Load(); u != nil {
@@ -112,9 +116,9 @@ func (k *Key) Used() kms.Usage {
 	return MergeUsage(all, kms.Usage{})
 }
 
-// MergeUsage merges two reports of one key's use: the last use by each operation, by name,
-// and by each caller, latest first and at most kms.MaxCallers. It does not matter in which order, how often and
-// in what groups reports are merged.
+// MergeUsage merges two usage reports for one key. The result has the last use by each operation, sorted by name, and
+// the last use by each of up to kms.MaxCallers callers, latest first. Merging is commutative, associative and
+// idempotent.
 func MergeUsage(a, b kms.Usage) kms.Usage {
 	m := kms.Usage{Schema: max(a.Schema, b.Schema), Scope: a.Scope, KeyID: a.KeyID}
 	if m.KeyID == "" {
@@ -129,7 +133,7 @@ func MergeUsage(a, b kms.Usage) kms.Usage {
 	return m
 }
 
-// latest returns the last use of each name.
+// latest returns the last use for each distinct value of name.
 func latest(name func(*kms.KeyUse) string, lists ...[]kms.KeyUse) []kms.KeyUse {
 	var out []kms.KeyUse
 	at := map[string]int{}
@@ -147,42 +151,42 @@ func latest(name func(*kms.KeyUse) string, lists ...[]kms.KeyUse) []kms.KeyUse {
 	return out
 }
 
-// compareUses orders uses, the later first. No two different ones are equal.
+// compareUses orders uses from latest to earliest. Distinct uses never compare equal.
 func compareUses(a, b *kms.KeyUse) int {
 	return cmp.Or(-cmp.Compare(a.At, b.At), cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Operation, b.Operation),
 		cmp.Compare(a.EventID, b.EventID), cmp.Compare(a.RequestID, b.RequestID))
 }
 
-// used are the keys that were used since they were drained, in the order of their first use.
-type used struct {
+// usedKeyQueue holds the keys that were used since they were last drained, in order of first use.
+type usedKeyQueue struct {
 	mu   sync.Mutex
 	keys []*Key // guarded by mu
 }
 
-func (u *used) add(k *Key) {
+func (u *usedKeyQueue) add(k *Key) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.keys = append(u.keys, k)
 }
 
-// UsedKeys returns how many keys were used on this node since they were drained.
+// UsedKeys returns the number of keys that are waiting for DrainUse on this node.
 func (v *View) UsedKeys() int {
-	u := &v.session.used
+	u := &v.session.usedKeys
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return len(u.keys)
 }
 
-// DrainUse returns up to limit keys, as the view has them, that were used on this node since they were drained,
-// the longest waiting first. They count as drained then; what was noted stays. Keys that are gone are left out.
+// DrainUse removes up to limit keys from the queue of keys used on this node, oldest first, and returns them as they
+// are in this view. Their recorded usage stays in memory. Keys that have been deleted are skipped.
 func (v *View) DrainUse(limit int) []*Key {
-	u := &v.session.used
+	u := &v.session.usedKeys
 	u.mu.Lock()
 	n := max(0, min(limit, len(u.keys)))
 	drained := slices.Clone(u.keys[:n])
 	u.keys = slices.Delete(u.keys, 0, n)
 	u.mu.Unlock()
-	now := make([]*Key, 0, n)
+	current := make([]*Key, 0, n)
 	for _, k := range drained {
 		use := k.handles.use.Load()
 		use.mu.Lock()
@@ -190,27 +194,27 @@ func (v *View) DrainUse(limit int) []*Key {
 		use.mu.Unlock()
 		if r := v.region(k.Scope); r != nil {
 			if item, ok := r.keys.Get(keyPivot(k.Raw)); ok && item.packed.handles == k.handles {
-				now = append(now, item.key())
+				current = append(current, item.key())
 			}
 		}
 	}
-	return now
+	return current
 }
 
 // AccessKeyUse is the last successful use of an access key.
 type AccessKeyUse struct {
-	At      int64  `cbor:"1,keyasint"` // Unix milliseconds; 0: none
-	Service string `cbor:"2,keyasint"` // "kms"
+	At      int64  `cbor:"1,keyasint"` // Unix milliseconds; 0 if never used
+	Service string `cbor:"2,keyasint"` // for example "kms"
 	Region  string `cbor:"3,keyasint"`
 }
 
-// accessKeyUse is what this node knows of the use of an access key.
+// accessKeyUse tracks the use of one access key on this node.
 type accessKeyUse struct {
 	last    atomic.Pointer[AccessKeyUse]
-	written atomic.Int64 // up to when it is in the records
+	written atomic.Int64 // time of the latest use that is stored in the records
 }
 
-// NoteAccessKey notes a successful use of an access key. Within a second of the last one it changes nothing.
+// NoteAccessKey records a successful use of an access key, unless the last recorded use is less than a second old.
 func (v *View) NoteAccessKey(id string, at int64, service, region string) {
 	all := &v.session.accessKeys
 	known, ok := all.Load(id)
@@ -218,12 +222,12 @@ func (v *View) NoteAccessKey(id string, at int64, service, region string) {
 		known, _ = all.LoadOrStore(id, new(accessKeyUse))
 	}
 	last := &known.(*accessKeyUse).last
-	if old := last.Load(); old == nil || at-old.At >= useEvery {
+	if old := last.Load(); old == nil || at-old.At >= useResolution {
 		last.Store(&AccessKeyUse{at, service, region})
 	}
 }
 
-// AccessKeyUsed returns when an access key was last used on this node since it was unsealed.
+// AccessKeyUsed returns the last use of an access key on this node since the node was unsealed.
 func (v *View) AccessKeyUsed(id string) AccessKeyUse {
 	if known, ok := v.session.accessKeys.Load(id); ok {
 		if last := known.(*accessKeyUse).last.Load(); last != nil {
@@ -233,7 +237,7 @@ func (v *View) AccessKeyUsed(id string) AccessKeyUse {
 	return AccessKeyUse{}
 }
 
-// UsedAccessKeys returns the access keys whose use on this node is not noted as written.
+// UsedAccessKeys returns the IDs of the access keys whose last use on this node has not yet been marked as written.
 func (v *View) UsedAccessKeys() (ids []string) {
 	v.session.accessKeys.Range(func(id, known any) bool {
 		u := known.(*accessKeyUse)
@@ -245,15 +249,16 @@ func (v *View) UsedAccessKeys() (ids []string) {
 	return ids
 }
 
-// AccessKeyWritten notes that uses of an access key up to a time are in the records, or need not be.
+// AccessKeyWritten marks the uses of an access key up to time at as written, either because they are stored or because
+// they need not be.
 func (v *View) AccessKeyWritten(id string, at int64) {
 	if known, ok := v.session.accessKeys.Load(id); ok {
 		known.(*accessKeyUse).written.Store(at)
 	}
 }
 
-// AccessKeyUsage returns what the records tell of an access key's use; the zero value when there is none. The error is
-// CodeUnavailable when the record does not open, or CodeSealed.
+// AccessKeyUsage returns the stored last use of an access key, or the zero value if none is stored. The error is
+// CodeUnavailable if the record cannot be decrypted, or CodeSealed.
 func (v *View) AccessKeyUsage(c *Credential) (AccessKeyUse, error) {
 	ref := v.IDs().AccessKeyUsage(c.Account, c.AccessKeyID)
 	r, ok := v.state.Get(ref.Kind, ref.ID)
@@ -271,7 +276,7 @@ func (v *View) AccessKeyUsage(c *Credential) (AccessKeyUse, error) {
 	return AccessKeyUse{u.Operations[0].At, u.Operations[0].Operation, u.Scope.Region}, nil
 }
 
-// Usage returns the use as the body of its record: the service stands for the operation.
+// Usage converts u to the body of a usage record. The service name is stored in the Operation field.
 func (u AccessKeyUse) Usage(c *Credential) *kms.Usage {
 	return &kms.Usage{Schema: schema, Scope: kms.Scope{Account: c.Account, Region: u.Region}, KeyID: c.AccessKeyID,
 		Operations: []kms.KeyUse{{Operation: u.Service, At: u.At}}}

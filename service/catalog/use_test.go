@@ -14,7 +14,7 @@ import (
 
 const caller = "arn:aws:iam::111111111111:user/alice"
 
-// eventOf returns the id of an event that a test calls by a short name.
+// eventOf returns the event id for a short name used in a test.
 func eventOf(name string) (id [16]byte) {
 	copy(id[:], name)
 	return id
@@ -49,17 +49,17 @@ func TestNoteUse(t *testing.T) {
 		t.Errorf("never used: %+v", u)
 	}
 	k.NoteUse("Encrypt", 1000, caller, "r1", eventOf("e1"))
-	k.NoteUse("Encrypt", 1999, caller, "r2", eventOf("e2")) // within the second
+	k.NoteUse("Encrypt", 1999, caller, "r2", eventOf("e2")) // within the same second
 	k.NoteUse("Decrypt", 1500, caller, "r3", eventOf("e3"))
 	k.NoteUse("Encrypt", 1600, "bob", "r4", eventOf("e4"))
-	k.NoteUse("Encrypt", 900, "carol", "r5", eventOf("e5")) // late
+	k.NoteUse("Encrypt", 900, "carol", "r5", eventOf("e5")) // arrives out of order
 	want := kms.Usage{Schema: 1, Scope: k.Scope, KeyID: k.ID,
 		Operations: []kms.KeyUse{useOf("Decrypt", 1500, "e3", "r3", caller), useOf("Encrypt", 1600, "e4", "r4", "bob")},
 		Callers:    []kms.KeyUse{useOf("Encrypt", 1600, "e4", "r4", "bob"), useOf("Decrypt", 1500, "e3", "r3", caller), useOf("Encrypt", 900, "e5", "r5", "carol")}}
 	if got := k.Used(); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v\nwant %+v", got, want)
 	}
-	// The facts belong to the key, not to the entry.
+	// The usage belongs to the key, so it survives a new catalog entry.
 	changed := *keyNumber(scopeA, 1)
 	changed.State = kms.StateDisabled
 	l.commit(l.write(l.ids.Key(scopeA, k.ID), &changed))
@@ -138,19 +138,19 @@ func TestDrainUse(t *testing.T) {
 	l.commit(deleted(l.write(l.ids.Key(scopeA, keys[3].ID), keyNumber(scopeA, 4))))
 	want("none", drain(0))
 	want("two", drain(2), keys[2], keys[0])
-	keys[2].NoteUse("Encrypt", testStamp+useEvery, caller, "", eventOf(""))
+	keys[2].NoteUse("Encrypt", testStamp+useResolution, caller, "", eventOf(""))
 	want("the rest, without the key that is gone", drain(9), keys[1], keys[2])
 	want("drained", drain(9))
 	if u := keys[1].Used(); len(u.Callers) != 1 {
 		t.Errorf("draining forgot %+v", u)
 	}
-	keys[0].NoteUse("Encrypt", testStamp+2*useEvery, caller, "", eventOf(""))
+	keys[0].NoteUse("Encrypt", testStamp+2*useResolution, caller, "", eventOf(""))
 	if all := l.view().DrainUse(9); len(all) != 1 || all[0].State != kms.StateDisabled {
 		t.Errorf("%d keys, not as the view has them", len(all))
 	}
 }
 
-// Every use that is noted is told by what follows a drain, however many note and drain at once.
+// Every recorded use is returned by a later drain, even with concurrent uses and drains.
 func TestNoteUseRaces(t *testing.T) {
 	l := newLab(t)
 	defer l.close()
@@ -162,7 +162,8 @@ func TestNoteUseRaces(t *testing.T) {
 	for w := range workers {
 		noting.Go(func() {
 			for i := range uses {
-				keys[(w+i)%len(keys)].NoteUse(fmt.Sprint("Operation", w%3), int64(i)*useEvery, fmt.Sprint("caller ", w), "r", eventOf("e"))
+				keys[(w+i)%len(keys)].NoteUse(fmt.Sprint("Operation", w%3), int64(i)*useResolution,
+					fmt.Sprint("caller ", w), "r", eventOf("e"))
 			}
 		})
 	}
@@ -237,7 +238,7 @@ func TestMergeUsage(t *testing.T) {
 	})
 }
 
-// A clock that was ahead and is set back does not keep later uses from being noted.
+// Later uses are still recorded after a clock that was ahead is set back.
 func TestNoteUseAfterAClockWasSetBack(t *testing.T) {
 	l := newLab(t)
 	defer l.close()

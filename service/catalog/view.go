@@ -17,24 +17,25 @@ import (
 // ErrNotFound says that a view holds no such object.
 var ErrNotFound = errors.New("catalog: no such object")
 
-// View is the opened state after some command. It is immutable and safe for any number of readers,
-// but its materials and secrets are wiped after Catalog.Seal: requests read it through a Hold.
+// View is the decrypted state as of one Raft command. It is immutable and safe for concurrent readers. Catalog.Seal
+// wipes its key material and secrets, so requests must read it through a Hold.
 type View struct {
 	session     *session
 	state       *fsm.View
 	tenants     *btree.Map[string, *tenant]
 	credentials *btree.Map[string, *Credential]
 	settings    *btree.Map[string, *Setting]
-	secrets     *btree.Map[string, fsm.ID]   // their records, by secretPlace
-	unreadable  *btree.Map[string, struct{}] // live records that do not open, see refKey
-	due         *btree.BTreeG[dueItem]       // keys that the scheduler has to look at
-	kinds       map[KeyKind]int              // how many keys there are of each
+	secrets     *btree.Map[string, fsm.ID]   // record IDs, by secretIndexKey
+	unreadable  *btree.Map[string, struct{}] // live records that cannot be decrypted, by refKey
+	due         *btree.BTreeG[dueItem]       // keys on which the scheduler must act
+	kinds       map[KeyKind]int              // number of keys of each kind
 	bound       time.Duration
 
-	// recent are keys that were looked up in this view, by a hash of their name, so that a look-up costs the
-	// same whatever the number of keys.
+	// recent caches the keys that were looked up in this view, indexed by a hash of their ID and region. A repeated
+	// lookup therefore takes constant time regardless of the number of keys.
 	recent [256]atomic.Pointer[Key]
-	known  [256]atomic.Pointer[auth.Credential] // likewise access keys, with what their identity may
+	// a similar cache of access keys and their identities' permissions
+	recentCredentials [256]atomic.Pointer[auth.Credential]
 }
 
 var _ auth.Directory = (*View)(nil)
@@ -42,40 +43,41 @@ var _ auth.Directory = (*View)(nil)
 // Index returns the Raft index of the last command that the view holds.
 func (v *View) Index() uint64 { return v.state.Index() }
 
-// State returns the sealed records that the view was opened from.
+// State returns the encrypted records from which the view was built.
 func (v *View) State() *fsm.View { return v.state }
 
-// Epoch returns the number of the history that indexes count in.
+// Epoch identifies the log history that the view belongs to. Indexes are comparable only within one epoch.
 func (v *View) Epoch() uint64 { return v.state.Epoch() }
 
-// Held reports whether rotations and deletions wait, since the state was restored and not released yet.
+// Held reports whether rotations and deletions are on hold because the state was restored and has not been released
+// yet.
 func (v *View) Held() bool { return v.state.Held() }
 
 // LogTime returns log time at the view's index, in ms.
 func (v *View) LogTime() int64 { return v.state.LogTime() }
 
-// IDs gives records their ids.
+// IDs returns the helper that computes record IDs.
 func (v *View) IDs() IDs { return NewIDs(v.session.barrier) }
 
-// Members returns how many live records are in a scope.
+// Members returns the number of live records in a scope.
 func (v *View) Members(scope fsm.ScopeID) uint64 {
 	_, members := v.state.Scope(scope)
 	return members
 }
 
-// Txn returns how a transaction would be answered from memory, see fsm.View.
+// Txn returns the remembered outcome of a transaction, if there is one. See fsm.View.
 func (v *View) Txn(id fsm.TxnID, request [32]byte) (fsm.Outcome, bool) {
 	return v.state.Txn(id, request)
 }
 
-// RevocationBound returns the setting of that name, or its default.
+// RevocationBound returns the value of the revocation bound setting, or its default.
 func (v *View) RevocationBound() time.Duration { return v.bound }
 
-// LongestRevocationBound returns the longest bound that a lease may still have on a node that has not
-// heard of the present one: the present bound, and for as long as it lasts a longer earlier one. now is
-// log time in ms.
+// LongestRevocationBound returns the longest bound that may still apply to a lease on any node, including a node that
+// has not seen the latest change of the setting. That is the current bound, or an earlier and longer bound until leases
+// taken under it have expired. The argument now is log time in ms.
 func (v *View) LongestRevocationBound(now int64) time.Duration {
-	const slack = time.Minute // between the stamp of a change and its commit
+	const slack = time.Minute // time allowed between timestamping a change and committing it
 	s, err := v.Setting(kms.SettingRevocationBound)
 	if errors.Is(err, ErrNotFound) || err == nil && s.Longest == "" {
 		return v.bound
@@ -93,27 +95,29 @@ func (v *View) LongestRevocationBound(now int64) time.Duration {
 	return max(v.bound, longest)
 }
 
-// Unreadable returns how many live records do not open. Material is not counted before its first use.
+// Unreadable returns the number of live records that cannot be decrypted. Key material is not counted before its first
+// use.
 func (v *View) Unreadable() int { return v.unreadable.Len() }
 
-// KeyKind is what keys are counted by.
+// KeyKind is a combination of key spec and state. The catalog counts keys by kind.
 type KeyKind struct {
 	Spec  kms.KeySpec
 	State kms.KeyState
 }
 
-// KeyKinds returns how many keys there are of each spec in each state, of all accounts and regions. It is not to be changed.
+// KeyKinds returns the number of keys of each spec and state, across all accounts and regions. The caller must not
+// modify the map.
 func (v *View) KeyKinds() map[KeyKind]int { return v.kinds }
 
-// Account returns an account. Errors: ErrNotFound, or CodeUnavailable when its record does not open.
+// Account returns an account. The error is ErrNotFound, or CodeUnavailable if its record cannot be decrypted.
 func (v *View) Account(id string) (*Account, error) {
 	if t, ok := v.tenants.Get(id); ok && t.account != nil {
 		return t.account, nil
 	}
-	return nil, v.missing(func() fsm.Ref { return v.IDs().Account(id) })
+	return nil, v.missingError(func() fsm.Ref { return v.IDs().Account(id) })
 }
 
-// Accounts returns up to limit accounts whose id is above after, ascending.
+// Accounts returns up to limit accounts with an ID greater than after, in ascending order.
 func (v *View) Accounts(after string, limit int) []*Account {
 	page := make([]*Account, 0, min(limit, v.tenants.Len()))
 	v.tenants.Ascend(after, func(id string, t *tenant) bool {
@@ -125,10 +129,10 @@ func (v *View) Accounts(after string, limit int) []*Account {
 	return page
 }
 
-// Key returns a key by the bytes of its id. Errors: ErrNotFound, or CodeUnavailable when its record
-// or its policy's does not open.
+// Key returns the key with the given raw ID. The error is ErrNotFound, or CodeUnavailable if the record of the key or
+// of its policy cannot be decrypted.
 func (v *View) Key(s kms.Scope, raw [16]byte) (*Key, error) {
-	recent := &v.recent[recentPlace(s, raw)]
+	recent := &v.recent[recentSlot(s, raw)]
 	if k := recent.Load(); k != nil && k.Raw == raw && k.Scope == s {
 		return k, nil
 	}
@@ -142,12 +146,12 @@ func (v *View) Key(s kms.Scope, raw [16]byte) (*Key, error) {
 			return k, nil
 		}
 	}
-	return nil, v.missing(
+	return nil, v.missingError(
 		func() fsm.Ref { return v.IDs().Key(s, kms.KeyIDFromBytes(raw)) },
 		func() fsm.Ref { return v.IDs().Key(s, kms.MultiRegionIDFromBytes(raw)) })
 }
 
-// DefaultPolicy returns the default key policy of an account, nil of one that is not there.
+// DefaultPolicy returns the default key policy of an account, or nil if the account does not exist.
 func (v *View) DefaultPolicy(account string) *Document {
 	if t, ok := v.tenants.Get(account); ok {
 		return t.policy
@@ -155,7 +159,8 @@ func (v *View) DefaultPolicy(account string) *Document {
 	return nil
 }
 
-// KeyAnywhere returns the key of a region by the bytes of its id, in whatever account it is.
+// KeyAnywhere searches all accounts for the key with the given region and raw ID. It returns nil if there is no such
+// key.
 func (v *View) KeyAnywhere(region string, raw [16]byte) (found *Key) {
 	v.tenants.Scan(func(id string, _ *tenant) bool {
 		if k, err := v.Key(kms.Scope{Account: id, Region: region}, raw); err == nil {
@@ -166,9 +171,9 @@ func (v *View) KeyAnywhere(region string, raw [16]byte) (found *Key) {
 	return found
 }
 
-// recentPlace spreads keys over View.recent. Key ids are random; those of a multi-Region key differ in the
-// region.
-func recentPlace(s kms.Scope, raw [16]byte) uint8 {
+// recentSlot returns a key's index in View.recent. Key IDs are random, but related multi-Region keys share an ID, so
+// the region is mixed in.
+func recentSlot(s kms.Scope, raw [16]byte) uint8 {
 	place := raw[15] ^ raw[0]
 	if n := len(s.Region); n > 0 {
 		place += s.Region[0] + s.Region[n-1]<<4
@@ -176,8 +181,8 @@ func recentPlace(s kms.Scope, raw [16]byte) uint8 {
 	return place
 }
 
-// Keys returns up to limit keys of the scope whose id is above after (the zero id is below all),
-// ascending.
+// Keys returns up to limit keys of the scope with an ID greater than after, in ascending order. Pass the zero ID to
+// start at the beginning.
 func (v *View) Keys(s kms.Scope, after [16]byte, limit int) []*Key {
 	r := v.region(s)
 	if r == nil {
@@ -194,18 +199,18 @@ func (v *View) Keys(s kms.Scope, after [16]byte, limit int) []*Key {
 	return page
 }
 
-// Alias returns an alias by its name, "alias/" included. Errors: ErrNotFound, or CodeUnavailable
-// when its record does not open.
+// Alias returns the alias with the given name, which includes the "alias/" prefix. The error is ErrNotFound, or
+// CodeUnavailable if its record cannot be decrypted.
 func (v *View) Alias(s kms.Scope, name string) (*Alias, error) {
 	if r := v.region(s); r != nil {
 		if a, ok := r.aliases.Get(name); ok {
 			return a, nil
 		}
 	}
-	return nil, v.missing(func() fsm.Ref { return v.IDs().Alias(s, name) })
+	return nil, v.missingError(func() fsm.Ref { return v.IDs().Alias(s, name) })
 }
 
-// Aliases returns up to limit aliases of the scope whose name is above after, ascending.
+// Aliases returns up to limit aliases of the scope with a name greater than after, in ascending order.
 func (v *View) Aliases(s kms.Scope, after string, limit int) []*Alias {
 	r := v.region(s)
 	if r == nil {
@@ -221,7 +226,7 @@ func (v *View) Aliases(s kms.Scope, after string, limit int) []*Alias {
 	return page
 }
 
-// AliasesOf is Aliases of one key.
+// AliasesOf is like Aliases, but returns only the aliases of the target key.
 func (v *View) AliasesOf(s kms.Scope, target [16]byte, after string, limit int) []*Alias {
 	r := v.region(s)
 	if r == nil {
@@ -241,13 +246,13 @@ func (v *View) AliasesOf(s kms.Scope, target [16]byte, after string, limit int) 
 	return page
 }
 
-// Setting returns a setting that was written. Errors: ErrNotFound, or CodeUnavailable when its
-// record does not open.
+// Setting returns a stored setting. The error is ErrNotFound if the setting was never written, or CodeUnavailable if
+// its record cannot be decrypted.
 func (v *View) Setting(name string) (*Setting, error) {
 	if s, ok := v.settings.Get(name); ok {
 		return s, nil
 	}
-	return nil, v.missing(func() fsm.Ref { return v.IDs().Setting(name) })
+	return nil, v.missingError(func() fsm.Ref { return v.IDs().Setting(name) })
 }
 
 func (v *View) region(s kms.Scope) *region {
@@ -257,9 +262,9 @@ func (v *View) region(s kms.Scope) *region {
 	return nil
 }
 
-// missing returns the error for an object that was not found: it does not exist, or its record cannot be opened. It looks for the record only
-// on a node that has unreadable ones.
-func (v *View) missing(refs ...func() fsm.Ref) error {
+// missingError returns the error for an object that is not in the view: CodeUnavailable if its record cannot be
+// decrypted, and ErrNotFound otherwise. It calls refs only if the node has unreadable records.
+func (v *View) missingError(refs ...func() fsm.Ref) error {
 	if v.unreadable.Len() > 0 {
 		for _, ref := range refs {
 			if _, damaged := v.unreadable.Get(refKey(ref())); damaged {
@@ -272,8 +277,8 @@ func (v *View) missing(refs ...func() fsm.Ref) error {
 
 func refKey(r fsm.Ref) string { return string(rune(r.Kind)) + string(r.ID) }
 
-// Open returns the body of a record, that of a tombstone too: a pointer to the record type of the
-// kind, the caller's own. Errors: ErrNotFound, or CodeUnavailable when it does not open.
+// Open decrypts a record or a tombstone and returns its body, a pointer to the record type for ref's kind. The caller
+// may modify the body. The error is ErrNotFound, or CodeUnavailable if the record cannot be decrypted.
 func (v *View) Open(ref fsm.Ref) (body any, err error) {
 	r, ok := v.state.GetAny(ref.Kind, ref.ID)
 	if !ok {
@@ -285,13 +290,13 @@ func (v *View) Open(ref fsm.Ref) (body any, err error) {
 	return body, nil
 }
 
-// Has reports whether there is a live record.
+// Has reports whether ref names a live record.
 func (v *View) Has(ref fsm.Ref) bool {
 	_, live := v.state.Revision(ref.Kind, ref.ID)
 	return live
 }
 
-// Guard guards that a record is as the view has it, live or not there.
+// Guard returns a guard that requires a record to be as it is in this view: live at the same revision, or absent.
 func (v *View) Guard(ref fsm.Ref) fsm.Guard {
 	revision, live := v.state.Revision(ref.Kind, ref.ID)
 	if !live {
@@ -300,29 +305,29 @@ func (v *View) Guard(ref fsm.Ref) fsm.Guard {
 	return fsm.Guard{Kind: ref.Kind, ID: ref.ID, Revision: revision}
 }
 
-// Unchanged guards that no record came into a scope, went or was written since the view.
+// Unchanged returns a guard that requires that no record in the scope was added, removed or written since this view.
 func (v *View) Unchanged(scope fsm.ScopeID) fsm.ScopeGuard {
 	revision, _ := v.state.Scope(scope)
 	return fsm.ScopeGuard{Scope: scope, Exact: true, Revision: revision}
 }
 
-// Absent guards that there is no such live record.
+// Absent returns a guard that requires that ref names no live record.
 func Absent(ref fsm.Ref) fsm.Guard { return fsm.Guard{Kind: ref.Kind, ID: ref.ID} }
 
-// Put makes the write of a record, sealed at a revision above every one that the view can know of.
-// body is a pointer to the record type of ref's kind.
+// Put returns a write that stores body, encrypted for a revision higher than any that this view knows. The body must be
+// a pointer to the record type for ref's kind.
 func (v *View) Put(ref fsm.Ref, body any, scopes ...fsm.ScopeID) (fsm.Write, error) {
 	revision := v.state.NextRevision(ref.Kind, ref.ID)
 	if k, isKey := body.(*kms.Key); isKey && level.Taken(v.state, level.ShortKeys) {
 		if plain, fits := compact.Encode(k); fits {
-			return sealed(v.session.barrier, ref, revision, plain, scopes)
+			return encryptRecord(v.session.barrier, ref, revision, plain, scopes)
 		}
 	}
 	return Write(v.session.barrier, ref, revision, body, scopes...)
 }
 
-// Delete makes the write that leaves a tombstone. It holds the last body: that is how the catalog
-// knows what went, and how a retry is answered.
+// Delete returns a write that replaces a record with a tombstone. The tombstone holds the last body, so that the
+// catalog can tell which object was deleted and a retried request can get its response.
 func (v *View) Delete(ref fsm.Ref, body any) (fsm.Write, error) {
 	w, err := v.Put(ref, body)
 	w.Delete = true
@@ -333,8 +338,8 @@ func errUnavailable() error {
 	return kms.Errorf(kms.CodeUnavailable, "A record of this object cannot be read on this node.")
 }
 
-// unavailable is the caller's view of a record that does not open; the barrier's own refusal, that
-// the node is sealed, stays what it is.
+// unavailable converts a decryption failure to the CodeUnavailable error that callers see. A CodeSealed error from the
+// barrier is returned unchanged.
 func unavailable(err error) error {
 	var e *kms.Error
 	if errors.As(err, &e) && e.Code == kms.CodeSealed {

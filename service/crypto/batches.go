@@ -19,7 +19,9 @@ import (
 )
 
 func batchHandlers(all map[*kms.Operation]*gate.Handler) {
-	symmetric := gate.Conditions(func(_ *gate.Facts, name string) (policy.Values, bool) { return ofAlgorithm(name, "") })
+	symmetric := gate.Conditions(func(_ *gate.Facts, name string) (policy.Values, bool) {
+		return algorithmCondition(name, "")
+	})
 	all[kms.OpEncrypt].Or(gate.Read(nil, encryptBatch, gate.Itemized, symmetric))
 	all[kms.OpDecrypt].Or(gate.Read(nil, decryptBatch, gate.Itemized, symmetric))
 	all[kms.OpGenerateDataKey].Or(gate.Read(nil, dataKeyBatch, gate.Itemized, symmetric))
@@ -28,25 +30,25 @@ func batchHandlers(all map[*kms.Operation]*gate.Handler) {
 
 func encryptBatch(r *gate.Request, q *kms.EncryptBatchRequest) (any, error) {
 	length := validate.Shape{Least: 1, Most: maxPlaintext(r)}
-	return serveBatch(r, q.Items, func(b *batch, item *kms.EncryptItem, out *kms.BatchResult) (*pairing, error) {
-		p := b.underKey(item.EncryptionContext, length.Length("plaintext", len(item.Plaintext)))
+	return serveBatch(r, q.Items, func(b *batch, item *kms.EncryptItem, out *kms.BatchResult) (*itemGroup, error) {
+		p := b.groupForRequestKey(item.EncryptionContext, length.Length("plaintext", len(item.Plaintext)))
 		err := p.refusal
 		if err == nil {
-			out.CiphertextBlob, err = seal(r, p.key, kms.AlgorithmSymmetricDefault, p.context, item.Plaintext)
+			out.CiphertextBlob, err = encryptWithKey(r, p.key, kms.AlgorithmSymmetricDefault, p.context, item.Plaintext)
 		}
 		return p, err
 	})
 }
 
 func dataKeyBatch(r *gate.Request, q *kms.GenerateDataKeyBatchRequest) (any, error) {
-	return serveBatch(r, q.Items, func(b *batch, item *kms.DataKeyItem, out *kms.BatchResult) (*pairing, error) {
-		p := b.underKey(item.EncryptionContext, checkDataKeyItem(item))
+	return serveBatch(r, q.Items, func(b *batch, item *kms.DataKeyItem, out *kms.BatchResult) (*itemGroup, error) {
+		p := b.groupForRequestKey(item.EncryptionContext, checkDataKeyItem(item))
 		if p.refusal != nil {
 			return p, p.refusal
 		}
 		plaintext := make([]byte, dataKeyLength(item.KeySpec, item.NumberOfBytes))
-		rand.Read(plaintext) // never fails: the runtime ends the process first
-		ciphertext, err := seal(r, p.key, kms.AlgorithmSymmetricDefault, p.context, plaintext)
+		rand.Read(plaintext) // rand.Read never returns an error; it crashes the process instead.
+		ciphertext, err := encryptWithKey(r, p.key, kms.AlgorithmSymmetricDefault, p.context, plaintext)
 		if err != nil || r.Op == kms.OpGenerateDataKeyWithoutPlaintext {
 			secret.Wipe(plaintext)
 			plaintext = nil
@@ -56,65 +58,71 @@ func dataKeyBatch(r *gate.Request, q *kms.GenerateDataKeyBatchRequest) (any, err
 	})
 }
 
-var dataKeySpecs = validate.Shape{Words: validate.Words(reflect.TypeFor[kms.DataKeySpec]())}
+var dataKeySpecs = validate.Shape{Words: validate.EnumValues(reflect.TypeFor[kms.DataKeySpec]())}
 
 func checkDataKeyItem(item *kms.DataKeyItem) error {
 	switch {
 	case item.KeySpec == "":
 		return validate.Named("NumberOfBytes").Number("numberOfBytes", dataKeyLength("", item.NumberOfBytes))
 	case item.NumberOfBytes != nil:
-		return errTwoSizes()
+		return errSpecOrSizeRequired()
 	}
 	return dataKeySpecs.Refuse("keySpec", string(item.KeySpec))
 }
 
 func decryptBatch(r *gate.Request, q *kms.DecryptBatchRequest) (any, error) {
-	return serveBatch(r, q.Items, func(b *batch, item *kms.DecryptItem, out *kms.BatchResult) (*pairing, error) {
+	return serveBatch(r, q.Items, func(b *batch, item *kms.DecryptItem, out *kms.BatchResult) (*itemGroup, error) {
 		s := decryptSource(&kms.DecryptRequest{CiphertextBlob: item.CiphertextBlob, EncryptionContext: item.EncryptionContext})
-		header, _ := material.ParseHeader(s.ciphertext) // checkSource refuses what has none
-		p := b.pair(header.KeyID, s.context, checkSource(r, s), func() (*catalog.Key, error) { return sourceKey(r, s) })
-		p.keyless = p.resource.ARN == ""
+		header, _ := material.ParseHeader(s.ciphertext) // checkSource rejects a ciphertext without a header.
+		p := b.group(header.KeyID, s.context, checkSource(r, s), func() (*catalog.Key, error) {
+			return sourceKey(r, s)
+		})
+		p.keyUnknown = p.resource.ARN == ""
 		err := p.refusal
 		if err == nil {
-			out.Plaintext, _, err = open(r, p.key, s)
+			out.Plaintext, _, err = decryptWithKey(r, p.key, s)
 		}
 		return p, err
 	})
 }
 
-// batch is one decision on the items of a request.
+// batch holds the authorization decisions for the items of one batch request.
 type batch struct {
 	r       *gate.Request
-	decided map[pairID]*pairing
-	allowed map[[16]byte]*pairing // by key: decisions that never asked for the context, and so hold for every one
-	all     []*pairing            // in the order of their first items
-	context []byte                // canonical, of the item at hand
+	decided map[groupID]*itemGroup
+	// allowed holds, by key id, the allow decisions that never read the encryption context and so apply to every
+	// context.
+	allowed map[[16]byte]*itemGroup
+	groups  []*itemGroup // all groups, ordered by their first item
+	context []byte       // canonical encryption context of the current item
 }
 
-type pairID struct {
-	key     [16]byte // zero: the request's
-	context string   // canonical
+type groupID struct {
+	key     [16]byte // key id; zero for the key named in the request
+	context string   // encryption context in canonical form
 }
 
-// pairing is the decision on one key with one context, and what became of its items.
-type pairing struct {
-	context   map[string]string
-	key       *catalog.Key
-	resource  audit.Resource
-	refusal   error
-	malformed bool // the refusal holds whatever the state
-	keyless   bool // no key was found for its ciphertexts that the caller may know of
+// itemGroup holds the authorization decision for one key and encryption context, and the outcome of the items that
+// share them.
+type itemGroup struct {
+	context    map[string]string
+	key        *catalog.Key
+	resource   audit.Resource
+	refusal    error
+	malformed  bool // The item is invalid, so the refusal does not depend on the state.
+	keyUnknown bool // The ciphertexts name no key that the caller may know about.
 
 	items, served int
-	failure       error // of the first item that failed
+	failure       error // error of the first item that failed
 	failures      map[kms.Code]int
 }
 
-// serveBatch serves each item, and leaves the call's audit records with the request.
-func serveBatch[Item any](r *gate.Request, items []Item, serve func(*batch, *Item, *kms.BatchResult) (*pairing, error)) (any, error) {
-	b := &batch{r: r, decided: make(map[pairID]*pairing, len(items)), allowed: map[[16]byte]*pairing{}}
+// serveBatch serves each item and stores the call's audit records in r.Parts.
+func serveBatch[Item any](r *gate.Request, items []Item, serve func(*batch, *Item, *kms.BatchResult) (
+	*itemGroup, error)) (any, error) {
+	b := &batch{r: r, decided: make(map[groupID]*itemGroup, len(items)), allowed: map[[16]byte]*itemGroup{}}
 	answer := &kms.BatchAnswer{Results: make([]kms.BatchResult, len(items))}
-	defer func() { r.SetParts(b.parts()) }() // also of a call that fails halfway
+	defer func() { r.SetParts(b.parts()) }() // A call that fails halfway is audited too.
 	for i := range items {
 		out := &answer.Results[i]
 		p, err := serve(b, &items[i], out)
@@ -125,9 +133,9 @@ func serveBatch[Item any](r *gate.Request, items []Item, serve func(*batch, *Ite
 		}
 		if !p.malformed {
 			var end error
-			if err, end = r.OfItem(err); end != nil {
+			if err, end = r.ItemOutcome(err); end != nil {
 				gate.WipeAnswer(answer)
-				for _, p := range b.all {
+				for _, p := range b.groups {
 					p.served = 0
 				}
 				return nil, end
@@ -143,28 +151,30 @@ func serveBatch[Item any](r *gate.Request, items []Item, serve func(*batch, *Ite
 	return answer, nil
 }
 
-// underKey is pair for the key that the request names.
-func (b *batch) underKey(context map[string]string, malformed error) *pairing {
-	return b.pair([16]byte{}, context, malformed, func() (*catalog.Key, error) {
-		return keyToSeal(b.r, b.r.Op.Action, kms.AlgorithmSymmetricDefault, context)
+// groupForRequestKey returns the item group for the key named in the request and the given context.
+func (b *batch) groupForRequestKey(context map[string]string, malformed error) *itemGroup {
+	return b.group([16]byte{}, context, malformed, func() (*catalog.Key, error) {
+		return keyForEncryption(b.r, b.r.Op.Action, kms.AlgorithmSymmetricDefault, context)
 	})
 }
 
-// pair returns the decision on a key and a context, which decide makes the first time. A malformed item gets none.
-func (b *batch) pair(key [16]byte, context map[string]string, malformed error, decide func() (*catalog.Key, error)) *pairing {
+// group returns the item group for a key and an encryption context. It calls decide the first time that it sees the
+// pair. A malformed item gets its own group, without an authorization decision.
+func (b *batch) group(key [16]byte, context map[string]string, malformed error,
+	decide func() (*catalog.Key, error)) *itemGroup {
 	canonical, err := material.AppendContext(b.context[:0], context)
 	if b.context = canonical; err != nil {
-		context = nil // too long for a record
+		context = nil // The context is too long for an audit record.
 	}
 	malformed = cmp.Or(malformed, err)
-	if p := b.decided[pairID{key, string(canonical)}]; p != nil && malformed == nil {
+	if p := b.decided[groupID{key, string(canonical)}]; p != nil && malformed == nil {
 		return p
 	}
-	p := &pairing{context: context, refusal: malformed, malformed: malformed != nil}
-	if b.all = append(b.all, p); p.malformed {
+	p := &itemGroup{context: context, refusal: malformed, malformed: malformed != nil}
+	if b.groups = append(b.groups, p); p.malformed {
 		return p
 	}
-	b.decided[pairID{key, string(canonical)}] = p
+	b.decided[groupID{key, string(canonical)}] = p
 	if more, err := b.r.NextItem(); !more {
 		p.refusal = cmp.Or(err, error(kms.Errorf(kms.CodeLimitExceeded, "The policies take too much work for so many keys and contexts in one batch: send this item in another.")))
 		return p
@@ -181,20 +191,23 @@ func (b *batch) pair(key [16]byte, context map[string]string, malformed error, d
 	return p
 }
 
-// parts makes one record for each key, and more where its contexts do not fit into one. Denied items have a record of their own, or a search
-// for denials would miss them. Other items without a key stand with the first key of the caller's account.
+// parts builds one audit record per key, or several if the key's contexts do not fit in one. Denied items get a
+// separate record so that a search for denials finds them. Other items without a key are recorded with the first key of
+// the caller's account.
 func (b *batch) parts() (parts []gate.Part) {
 	type subject struct {
 		audit.Resource
 		denied bool
 	}
 	var own audit.Resource
-	if i := slices.IndexFunc(b.all, func(p *pairing) bool { return p.resource.AccountID == b.r.Scope.Account }); i >= 0 {
-		own = b.all[i].resource
+	if i := slices.IndexFunc(b.groups, func(p *itemGroup) bool {
+		return p.resource.AccountID == b.r.Scope.Account
+	}); i >= 0 {
+		own = b.groups[i].resource
 	}
 	var subjects []subject
-	of := map[subject][]*pairing{}
-	for _, p := range b.all {
+	of := map[subject][]*itemGroup{}
+	for _, p := range b.groups {
 		s := subject{p.resource, kms.CodeOf(p.failure) == kms.CodeAccessDenied}
 		if s.ARN == "" && !s.denied {
 			s.Resource = own
@@ -206,16 +219,16 @@ func (b *batch) parts() (parts []gate.Part) {
 	}
 	for _, s := range subjects {
 		pairings := of[s]
-		for entries := paging.Each(pairings, (*pairing).entry); len(entries) > 0; {
+		for entries := paging.Each(pairings, (*itemGroup).entry); len(entries) > 0; {
 			contexts, n := audit.FirstEntries("contexts", entries)
-			parts = append(parts, partOf(s.Resource, pairings[:n], contexts))
+			parts = append(parts, newAuditPart(s.Resource, pairings[:n], contexts))
 			entries, pairings = entries[n:], pairings[n:]
 		}
 	}
 	return parts
 }
 
-func partOf(resource audit.Resource, pairings []*pairing, contexts audit.Pair) gate.Part {
+func newAuditPart(resource audit.Resource, pairings []*itemGroup, contexts audit.Pair) gate.Part {
 	part, items := gate.Part{Resource: resource}, 0
 	for _, p := range pairings {
 		items += p.items
@@ -230,8 +243,8 @@ func partOf(resource audit.Resource, pairings []*pairing, contexts audit.Pair) g
 	return part
 }
 
-// entry is what a record shows of a pairing.
-func (p *pairing) entry() audit.Pair {
+// entry returns the group's entry in an audit record.
+func (p *itemGroup) entry() audit.Pair {
 	members := append(make([]audit.Pair, 0, 2), audit.Int("items", int64(p.items)))
 	if p.failure != nil {
 		var counts []audit.Pair
@@ -240,7 +253,7 @@ func (p *pairing) entry() audit.Pair {
 		}
 		members = append(members, audit.Members("errors", counts...))
 	}
-	if p.keyless {
+	if p.keyUnknown {
 		members = append(members, audit.Bool("keyUnknown", true))
 	}
 	if len(p.context) > 0 {

@@ -12,20 +12,22 @@ import (
 
 func TestBatchThatFailsWipesWhatItOpened(t *testing.T) {
 	opened := []byte("plaintext")
-	_, err := serveBatch(&gate.Request{}, []error{nil, kms.Errorf(kms.CodeSealed, "sealed")}, func(_ *batch, item *error, out *kms.BatchResult) (*pairing, error) {
-		if *item == nil {
-			out.Plaintext = opened
-		}
-		return &pairing{key: &catalog.Key{}}, *item
-	})
+	_, err := serveBatch(&gate.Request{}, []error{nil, kms.Errorf(kms.CodeSealed, "sealed")},
+		func(_ *batch, item *error, out *kms.BatchResult) (*itemGroup, error) {
+			if *item == nil {
+				out.Plaintext = opened
+			}
+			return &itemGroup{key: &catalog.Key{}}, *item
+		})
 	if err == nil || !bytes.Equal(opened, make([]byte, len(opened))) {
 		t.Errorf("%q is left (%v)", opened, err)
 	}
 }
 
-// The owner of a key reads its records, so contexts that are not about it must not stand there.
+// The owner of a key can read its audit records, so they must not contain contexts that do not concern that key.
 func TestBatchKeepsKeylessItemsFromOtherAccounts(t *testing.T) {
-	b := &batch{r: &gate.Request{}, all: []*pairing{{resource: audit.Resource{ARN: "key", AccountID: "other"}}, {keyless: true}}}
+	b := &batch{r: &gate.Request{}, groups: []*itemGroup{{resource: audit.Resource{ARN: "key", AccountID: "other"}},
+		{keyUnknown: true}}}
 	b.r.Scope.Account = "caller"
 	if parts := b.parts(); len(parts) != 2 || parts[1].Resource.ARN != "" {
 		t.Errorf("%+v", parts)

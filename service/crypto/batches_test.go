@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// batchOn returns the results of a batch, whose items must end with these codes.
+// batchOn runs a batch, checks that its items end with the given codes, and returns the results.
 func batchOn(t *testing.T, n *servicetest.Node, who servicetest.Credentials, op *kms.Operation, request any, codes ...kms.Code) []kms.BatchResult {
 	t.Helper()
 	answer, err := n.Do(who, op, request)
@@ -46,7 +46,8 @@ func textOfRecord(v any) string {
 func TestBatchItemsAreDecidedByTheirContexts(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
-	shop := w.NewUser(t, "shop", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["kms:Encrypt","kms:Decrypt"],"Resource":"*",
+	shop := w.NewUser(t, "shop", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["kms:Encrypt",`+
+		`"kms:Decrypt"],"Resource":"*",
 		"Condition":{"StringEquals":{"kms:EncryptionContext:tenant":"a","kms:EncryptionAlgorithm":"SYMMETRIC_DEFAULT"}}}]}`)
 	a, b := map[string]string{"tenant": "a"}, map[string]string{"tenant": "b"}
 	item := func(text string, context map[string]string) kms.EncryptItem {
@@ -62,7 +63,8 @@ func TestBatchItemsAreDecidedByTheirContexts(t *testing.T) {
 	if len(records) != 2 || records[1]["errorCode"] != "access_denied" || textOfRecord(records[0]["requestParameters"]) != shown || records[0]["eventName"] != "Encrypt" {
 		t.Errorf("records: %s", textOfRecord(records))
 	}
-	if last := textOfRecord(w.Must(t, w.Alice, kms.OpGetKeyLastUsage, &kms.KeyRequest{KeyID: key})); !strings.Contains(last, records[0]["eventID"].(string)) {
+	if last := textOfRecord(w.Must(t, w.Alice, kms.OpGetKeyLastUsage, &kms.KeyRequest{KeyID: key})); !strings.Contains(
+		last, records[0]["eventID"].(string)) {
 		t.Errorf("the last use is not the batch: %s", last)
 	}
 	opened := batchOn(t, w.Node, shop, kms.OpDecrypt, &kms.DecryptBatchRequest{Items: []kms.DecryptItem{
@@ -80,7 +82,7 @@ func TestBatchItemsAreDecidedByTheirContexts(t *testing.T) {
 	}
 }
 
-// A decision stands for other contexts only if nothing in it asked for the context, by whatever way.
+// A decision is reused for other contexts only if it did not read the context in any way.
 func TestBatchLendsNoDecisionThatSawTheContext(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -98,8 +100,9 @@ func TestBatchLendsNoDecisionThatSawTheContext(t *testing.T) {
 	} {
 		user := w.NewUser(t, name+"-111", kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[`+statements+`]}`))
 		if name == "grant" {
-			w.Must(t, w.Alice, kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: servicetest.IAMARN(servicetest.AliceID, "user/grant-111"),
-				Operations: []kms.GrantOperation{"Encrypt", "Decrypt", "GenerateDataKey"}, Constraints: &kms.GrantConstraints{EncryptionContextSubset: good}})
+			w.Must(t, w.Alice, kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: key,
+				GranteePrincipal: servicetest.IAMARN(servicetest.AliceID, "user/grant-111"),
+				Operations:       []kms.GrantOperation{"Encrypt", "Decrypt", "GenerateDataKey"}, Constraints: &kms.GrantConstraints{EncryptionContextSubset: good}})
 		}
 		t.Run(name, func(t *testing.T) {
 			batchOn(t, w.Node, user, kms.OpEncrypt, &kms.EncryptBatchRequest{KeyID: key, Items: []kms.EncryptItem{
@@ -108,7 +111,8 @@ func TestBatchLendsNoDecisionThatSawTheContext(t *testing.T) {
 				{KeySpec: "AES_256", EncryptionContext: good}, {KeySpec: "AES_256", EncryptionContext: bad}}}, "", kms.CodeAccessDenied)
 			batchOn(t, w.Node, user, kms.OpDecrypt, &kms.DecryptBatchRequest{Items: []kms.DecryptItem{
 				{CiphertextBlob: w.Encrypt(t, w.Alice, key, "p", good), EncryptionContext: good},
-				{CiphertextBlob: w.Encrypt(t, w.Alice, key, "p", bad), EncryptionContext: bad}}}, "", kms.CodeAccessDenied)
+				{CiphertextBlob: w.Encrypt(t, w.Alice, key, "p", bad), EncryptionContext: bad}}}, "",
+				kms.CodeAccessDenied)
 		})
 	}
 }
@@ -120,10 +124,12 @@ func TestBatchHasARecordForEachKey(t *testing.T) {
 	for _, key := range keys {
 		q.Items = append(q.Items, kms.DecryptItem{CiphertextBlob: w.Encrypt(t, w.Alice, key, "p", nil)})
 	}
-	q.Items = append(q.Items, kms.DecryptItem{CiphertextBlob: w.Encrypt(t, w.Bob, foreign, "p", nil)}, kms.DecryptItem{CiphertextBlob: []byte("nonsense")})
+	q.Items = append(q.Items, kms.DecryptItem{CiphertextBlob: w.Encrypt(t, w.Bob, foreign, "p", nil)},
+		kms.DecryptItem{CiphertextBlob: []byte("nonsense")})
 	w.Must(t, w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: keys[2]})
 	before := w.Recorded()
-	batchOn(t, w.Node, w.Alice, kms.OpDecrypt, &q, "", "", kms.CodeKeyDisabled, kms.CodeAccessDenied, kms.CodeInvalidCiphertext)
+	batchOn(t, w.Node, w.Alice, kms.OpDecrypt, &q, "", "", kms.CodeKeyDisabled, kms.CodeAccessDenied,
+		kms.CodeInvalidCiphertext)
 	records := w.Records()[before:]
 	if all := textOfRecord(records); len(records) != 4 || strings.Contains(all, foreign) || strings.Count(all, "keyUnknown") != 2 {
 		t.Fatal(all)
@@ -135,7 +141,7 @@ func TestBatchHasARecordForEachKey(t *testing.T) {
 	}
 }
 
-// Long contexts push no other out of the trail.
+// Long contexts do not displace other contexts from the audit trail.
 func TestBatchRecordsEveryContext(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	q := kms.EncryptBatchRequest{KeyID: w.CreateKey(w.Alice)}
@@ -150,7 +156,8 @@ func TestBatchRecordsEveryContext(t *testing.T) {
 
 func TestBatchOnANodeThatIsBehind(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	q := kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: w.Encrypt(t, w.Alice, w.CreateKey(w.Alice), "old", nil)}}}
+	q := kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: w.Encrypt(t, w.Alice, w.CreateKey(w.Alice),
+		"old", nil)}}}
 	n := w.LaggingNode(t)
 	q.Items = append(q.Items, kms.DecryptItem{CiphertextBlob: w.Encrypt(t, w.Alice, w.CreateKey(w.Alice), "new", nil)})
 	n.Break(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "no leader") }})
@@ -170,7 +177,7 @@ func TestBatchOnANodeThatIsBehind(t *testing.T) {
 	servicetest.Want(t, "without a record", err, kms.CodeAuditBlocked)
 }
 
-// A revocation that arrives while a batch waits in vain for the leader counts for all its items.
+// A revocation that arrives while a batch waits unsuccessfully for the leader applies to all of its items.
 func TestBatchSeesWhatCameWhileItWaited(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -180,17 +187,19 @@ func TestBatchSeesWhatCameWhileItWaited(t *testing.T) {
 	n.Break(servicetest.Faults{Confirm: func() error {
 		return cmp.Or(n.CatchUp(t.Context()), error(kms.Errorf(kms.CodeCannotConfirm, "no leader")))
 	}})
-	batchOn(t, n, w.Alice, kms.OpDecrypt, &kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: ciphertext}, {CiphertextBlob: servicetest.FlipBit(ciphertext, 60)}}},
+	batchOn(t, n, w.Alice, kms.OpDecrypt,
+		&kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: ciphertext},
+			{CiphertextBlob: servicetest.FlipBit(ciphertext, 60)}}},
 		kms.CodeCannotConfirm, kms.CodeCannotConfirm)
 }
 
-// leaving is the context of a caller who goes away after it was asked for so many times.
-type leaving struct {
+// expiringContext is a context that ends after Err has been called a given number of times.
+type expiringContext struct {
 	context.Context
 	stays int
 }
 
-func (l *leaving) Err() error {
+func (l *expiringContext) Err() error {
 	if l.stays--; l.stays < 0 {
 		return context.Canceled
 	}
@@ -203,7 +212,7 @@ func TestBatchThatEndsHalfwayServesNothing(t *testing.T) {
 	for i := range 20 {
 		q.Items = append(q.Items, kms.EncryptItem{Plaintext: []byte("p"), EncryptionContext: map[string]string{"row": fmt.Sprint(i)}})
 	}
-	_, err := w.Service.Do(&leaving{t.Context(), 10}, servicetest.Call(w.Alice, kms.OpEncrypt, &q))
+	_, err := w.Service.Do(&expiringContext{t.Context(), 10}, servicetest.Call(w.Alice, kms.OpEncrypt, &q))
 	servicetest.Want(t, "a caller who went away", err, kms.CodeUnavailable)
 	records := w.Records()
 	if shown := records[len(records)-1]["requestParameters"].(map[string]any); shown["failed"] != shown["items"] || len(shown["contexts"].([]any)) < 2 {
@@ -216,7 +225,10 @@ func TestBatchHasABudgetForItsDecisions(t *testing.T) {
 	q, dora := kms.EncryptBatchRequest{KeyID: w.CreateKey(w.Alice)}, w.NewUser(t, "dora", "")
 	w.FillGroups(t, "dora", servicetest.FullPolicy(servicetest.HostileValue))
 	for i := range 6 {
-		q.Items = append(q.Items, kms.EncryptItem{Plaintext: []byte("p"), EncryptionContext: map[string]string{"x": servicetest.LongContext["x"][i:], "d": servicetest.LongContext["d"]}})
+		q.Items = append(q.Items,
+			kms.EncryptItem{Plaintext: []byte("p"),
+				EncryptionContext: map[string]string{"x": servicetest.LongContext["x"][i:],
+					"d": servicetest.LongContext["d"]}})
 	}
 	results := batchOn(t, w.Node, dora, kms.OpEncrypt, &q, slices.Repeat([]kms.Code{kms.CodeLimitExceeded}, 6)...)
 	if last := results[5].Error.Message; !strings.Contains(last, "in one batch") {
@@ -227,14 +239,18 @@ func TestBatchHasABudgetForItsDecisions(t *testing.T) {
 func TestBatchOfDataKeys(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	q := kms.GenerateDataKeyBatchRequest{KeyID: w.CreateKey(w.Alice), Items: []kms.DataKeyItem{
-		{}, {KeySpec: kms.DataKeyAES128}, {NumberOfBytes: new(7)}, {NumberOfBytes: new(-1)}, {KeySpec: "DES"}, {KeySpec: kms.DataKeyAES128, NumberOfBytes: new(7)}}}
-	results := batchOn(t, w.Node, w.Alice, kms.OpGenerateDataKey, &q, "", "", "", kms.CodeValidation, kms.CodeValidation, kms.CodeValidation)
+		{}, {KeySpec: kms.DataKeyAES128}, {NumberOfBytes: new(7)}, {NumberOfBytes: new(-1)}, {KeySpec: "DES"},
+		{KeySpec: kms.DataKeyAES128, NumberOfBytes: new(7)}}}
+	results := batchOn(t, w.Node, w.Alice, kms.OpGenerateDataKey, &q, "", "", "", kms.CodeValidation,
+		kms.CodeValidation, kms.CodeValidation)
 	for i, length := range []int{32, 16, 7} {
 		if w.Decrypts(t, results[i].CiphertextBlob, string(results[i].Plaintext)); len(results[i].Plaintext) != length {
 			t.Errorf("data key %d has %d bytes", i, len(results[i].Plaintext))
 		}
 	}
-	blind := w.NewUser(t, "blind", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"kms:GenerateDataKeyWithoutPlaintext","Resource":"*"}]}`)
+	blind := w.NewUser(t, "blind",
+		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"kms:GenerateDataKeyWithoutPlaintext",`+
+			`"Resource":"*"}]}`)
 	q.Items = q.Items[:1]
 	batchOn(t, w.Node, blind, kms.OpGenerateDataKey, &q, kms.CodeAccessDenied)
 	q.WithoutPlaintext = true
@@ -243,13 +259,14 @@ func TestBatchOfDataKeys(t *testing.T) {
 	}
 }
 
-// meanwhile is a context that does something when it is asked whether it has ended, as a batch does before it waits for its turn.
-type meanwhile struct {
+// hookContext is a context that calls a function whenever Err is called. A batch calls Err before it waits for its
+// turn.
+type hookContext struct {
 	context.Context
 	do func()
 }
 
-func (m meanwhile) Err() error { m.do(); return nil }
+func (m hookContext) Err() error { m.do(); return nil }
 
 func TestRevocationReachesWhoWaitsForATurn(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
@@ -257,7 +274,8 @@ func TestRevocationReachesWhoWaitsForATurn(t *testing.T) {
 	q := &kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: w.Encrypt(t, w.Alice, key, "p", nil)}}}
 	n := w.LaggingNode(t)
 	w.Must(t, w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
-	result, err := n.Service.Do(meanwhile{t.Context(), func() { _ = n.CatchUp(t.Context()) }}, servicetest.Call(w.Alice, kms.OpDecrypt, q))
+	result, err := n.Service.Do(hookContext{t.Context(), func() { _ = n.CatchUp(t.Context()) }},
+		servicetest.Call(w.Alice, kms.OpDecrypt, q))
 	servicetest.Want(t, "the batch", err, "")
 	if e := result.Answer.(*kms.BatchAnswer).Results[0].Error; e == nil || e.Code != kms.CodeKeyDisabled {
 		t.Errorf("the item: %v", e)

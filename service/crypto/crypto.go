@@ -1,4 +1,5 @@
-// Package crypto has the operations that use keys: to encrypt, sign, verify, agree on secrets and make data keys.
+// Package crypto implements the operations that use keys: encryption, signing, verification, key agreement and data key
+// generation.
 package crypto
 
 import (
@@ -20,19 +21,21 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// reEncryptFrom is the action on the source key. The action on the destination key is the operation's.
+// reEncryptFrom is the action that ReEncrypt needs on the source key. The destination key is checked against the
+// operation's own action.
 const reEncryptFrom = "kms:ReEncryptFrom"
 
-// Bind binds the operations that use keys. The other subjects are bound before, since external key stores add to some of theirs.
+// Bind registers the handlers of the operations that use keys. Call it after the other packages' Bind functions,
+// because the external key store handlers extend some of their operations.
 func Bind(t *gate.Table) {
 	maps.Copy(t.Parsers, map[string]gate.FieldParser{
-		"Encryption":     takeAlgorithm,
-		"DestinationKey": takeDestination,
-		"SourceKey":      takeSource,
-		"Context":        takeContext,
-		"Plaintext":      takePlaintext,
-		"MessageType":    takeMessageType,
-		"DataKeySize":    takeDataKeySize,
+		"Encryption":     parseAlgorithm,
+		"DestinationKey": parseDestinationKey,
+		"SourceKey":      parseSourceKey,
+		"Context":        parseContext,
+		"Plaintext":      parsePlaintext,
+		"MessageType":    parseMessageType,
+		"DataKeySize":    parseDataKeySize,
 	})
 	cryptoHandlers(t.Handlers)
 	dataKeyHandlers(t.Handlers)
@@ -43,36 +46,38 @@ func Bind(t *gate.Table) {
 }
 
 func cryptoHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpEncrypt] = gate.Read(nil, encrypt, keys.Makes("kms:Encrypt"), gate.RequestConditions(ofEncrypt))
-	all[kms.OpDecrypt] = gate.Read(checkDecrypt, decrypt, gate.RequestConditions(ofDecrypt))
-	all[kms.OpReEncrypt] = gate.Read(checkReEncrypt, reEncrypt, keys.Makes("kms:ReEncryptTo"), gate.RequestConditions(ofReEncrypt))
-	all[kms.OpGenerateRandom] = gate.Read(checkRandom, random)
+	all[kms.OpEncrypt] = gate.Read(nil, encrypt, keys.CreatesManagedKey("kms:Encrypt"),
+		gate.RequestConditions(encryptConditions))
+	all[kms.OpDecrypt] = gate.Read(checkDecrypt, decrypt, gate.RequestConditions(decryptConditions))
+	all[kms.OpReEncrypt] = gate.Read(checkReEncrypt, reEncrypt, keys.CreatesManagedKey("kms:ReEncryptTo"),
+		gate.RequestConditions(reEncryptConditions))
+	all[kms.OpGenerateRandom] = gate.Read(checkRandom, generateRandom)
 }
 
-func ofEncrypt(_ *gate.Facts, q *kms.EncryptRequest, name string) (policy.Values, bool) {
-	return ofAlgorithm(name, q.EncryptionAlgorithm)
+func encryptConditions(_ *gate.Facts, q *kms.EncryptRequest, name string) (policy.Values, bool) {
+	return algorithmCondition(name, q.EncryptionAlgorithm)
 }
 
-func ofDecrypt(_ *gate.Facts, q *kms.DecryptRequest, name string) (policy.Values, bool) {
-	return ofAlgorithm(name, q.EncryptionAlgorithm)
+func decryptConditions(_ *gate.Facts, q *kms.DecryptRequest, name string) (policy.Values, bool) {
+	return algorithmCondition(name, q.EncryptionAlgorithm)
 }
 
-// ofReEncrypt are the condition keys of either side.
-func ofReEncrypt(f *gate.Facts, q *kms.ReEncryptRequest, name string) (policy.Values, bool) {
+// reEncryptConditions resolves the condition keys for the source key or the destination key of a ReEncrypt.
+func reEncryptConditions(f *gate.Facts, q *kms.ReEncryptRequest, name string) (policy.Values, bool) {
 	switch {
 	case name == "kms:reencryptonsamekey" && f.Key != nil:
 		return f.Keep(name, policy.One(strconv.FormatBool(onSameKey(f.Request, q))), true)
 	case f.Action == reEncryptFrom:
-		return ofAlgorithm(name, q.SourceEncryptionAlgorithm)
+		return algorithmCondition(name, q.SourceEncryptionAlgorithm)
 	}
-	return ofAlgorithm(name, q.DestinationEncryptionAlgorithm)
+	return algorithmCondition(name, q.DestinationEncryptionAlgorithm)
 }
 
-func ofAlgorithm(name string, a kms.EncryptionAlgorithm) (policy.Values, bool) {
-	return gate.When(name, "kms:encryptionalgorithm", string(algorithm(a)))
+func algorithmCondition(name string, a kms.EncryptionAlgorithm) (policy.Values, bool) {
+	return gate.When(name, "kms:encryptionalgorithm", string(algorithmOrDefault(a)))
 }
 
-// onSameKey reports whether a ReEncrypt is from a key to itself.
+// onSameKey reports whether a ReEncrypt has the same source and destination key.
 func onSameKey(r *gate.Request, q *kms.ReEncryptRequest) bool {
 	find := func(ref kms.KeyRef) *catalog.Key {
 		s := r.Scope
@@ -90,7 +95,7 @@ func onSameKey(r *gate.Request, q *kms.ReEncryptRequest) bool {
 		return false
 	}
 	if q.SourceKeyID != "" {
-		ref, _ := r.ParseKey(q.SourceKeyID) // checked
+		ref, _ := r.ParseKey(q.SourceKeyID) // already validated
 		from := find(ref)
 		return from != nil && from.ARN == to.ARN
 	}
@@ -98,10 +103,10 @@ func onSameKey(r *gate.Request, q *kms.ReEncryptRequest) bool {
 	return err == nil && to.Raw == header.KeyID
 }
 
-// ready returns nil when the key's state and usage allow the operation, and notes the key as used.
-func ready(r *gate.Request, k *catalog.Key) error {
+// checkUsable returns nil if the key's state and usage allow the operation. It also records the key as used.
+func checkUsable(r *gate.Request, k *catalog.Key) error {
 	state := k.State
-	if k.Origin == kms.OriginExternal { // only imported material expires, and log time costs a system call
+	if k.Origin == kms.OriginExternal { // Only imported material expires, and reading the log time costs a system call.
 		state = k.StateAt(r.LogNow())
 	}
 	if err := kms.CheckState(r.Op.States, state, k.ARN); err != nil {
@@ -122,29 +127,31 @@ func ready(r *gate.Request, k *catalog.Key) error {
 	return nil
 }
 
-// current returns the opened material that a ready key works with now. Only keys that are symmetric
-// have more than one.
-func current(r *gate.Request, k *catalog.Key) (*material.Key, error) {
+// currentMaterial returns the decrypted current material of a key that passed checkUsable. Only symmetric keys have
+// more than one version.
+func currentMaterial(r *gate.Request, k *catalog.Key) (*material.Key, error) {
 	return r.View.Material(k, k.Current().Version)
 }
 
-// openedMaterial returns the opened material of one version, which an invalid ciphertext may have named.
-func openedMaterial(r *gate.Request, k *catalog.Key, version uint32) (*material.Key, error) {
+// materialOfVersion returns the decrypted material of a version. The version may come from an invalid ciphertext, so it
+// need not exist.
+func materialOfVersion(r *gate.Request, k *catalog.Key, version uint32) (*material.Key, error) {
 	if _, ok := k.MaterialVersion(version); !ok {
 		return nil, invalidCiphertext()
 	}
 	if int(version) < k.MinDecryption {
-		return nil, errTooOld(k)
+		return nil, errVersionTooOld(k)
 	}
 	return r.View.Material(k, version)
 }
 
-// decryptVersion decrypts with the material of a version, which an invalid ciphertext may have named.
+// decryptVersion decrypts with the material of a version. The version may come from an invalid ciphertext, so it need
+// not exist.
 func decryptVersion(r *gate.Request, k *catalog.Key, version uint32, open func(*material.Key) ([]byte, error)) (
 	[]byte, kms.Material, error) {
 	if int(version) < k.MinDecryption {
 		if m, has := k.DecryptingMaterial(version); has {
-			return nil, m, errTooOld(k)
+			return nil, m, errVersionTooOld(k)
 		}
 	}
 	plaintext, m, err := r.View.Decrypt(k, version, open)
@@ -154,43 +161,45 @@ func decryptVersion(r *gate.Request, k *catalog.Key, version uint32, open func(*
 	return plaintext, m, err
 }
 
-func errTooOld(k *catalog.Key) error {
+func errVersionTooOld(k *catalog.Key) error {
 	return kms.Errorf(kms.CodeKeyDisabled, "The ciphertext or signature version is disallowed by policy (too old): "+
 		"the key's min_decryption_version is %d.", k.MinDecryption).WithCause(ErrTooOld)
 }
 
-// invalidCiphertext returns the one error of every ciphertext that does not open.
+// invalidCiphertext returns the error that is used for every ciphertext that fails to decrypt.
 func invalidCiphertext() error {
 	_, err := material.ParseHeader(nil)
 	return err
 }
 
-// incompatible is the refusal of an algorithm that keys of the spec do not have.
-func incompatible[A ~string](a A, s kms.KeySpec) error {
+// errIncompatibleAlgorithm returns the error for an algorithm that the key spec does not support.
+func errIncompatibleAlgorithm[A ~string](a A, s kms.KeySpec) error {
 	return kms.Errorf(kms.CodeInvalidKeyUsage, "Algorithm %s is incompatible with key spec %s.", a, s)
 }
 
-// fits refuses an encryption algorithm and a context that the key does not have.
-func fits(k *catalog.Key, a kms.EncryptionAlgorithm, context map[string]string) error {
+// checkAlgorithm returns an error if the key does not support the encryption algorithm, or if the algorithm does not
+// accept an encryption context.
+func checkAlgorithm(k *catalog.Key, a kms.EncryptionAlgorithm, context map[string]string) error {
 	spec, known := k.Spec.Spec()
 	switch {
 	case !known || !slices.Contains(spec.Encryption, a):
-		return incompatible(a, k.Spec)
+		return errIncompatibleAlgorithm(a, k.Spec)
 	case a != kms.AlgorithmSymmetricDefault && len(context) > 0:
 		return kms.Errorf(kms.CodeValidation, "An encryption context can be used with symmetric encryption keys only.")
 	}
 	return nil
 }
 
-// seal encrypts under the current material of a ready key.
-func seal(r *gate.Request, k *catalog.Key, a kms.EncryptionAlgorithm, context map[string]string, plaintext []byte) ([]byte, error) {
-	if err := fits(k, a, context); err != nil {
+// encryptWithKey encrypts with the current material of a key that passed checkUsable.
+func encryptWithKey(r *gate.Request, k *catalog.Key, a kms.EncryptionAlgorithm, context map[string]string,
+	plaintext []byte) ([]byte, error) {
+	if err := checkAlgorithm(k, a, context); err != nil {
 		return nil, err
 	}
 	if a != kms.AlgorithmSymmetricDefault && len(plaintext) > material.MaxOAEP(k.Spec, a) {
 		return nil, kms.Errorf(kms.CodeValidation, "Algorithm %s and key spec %s cannot encrypt data larger than %d bytes.", a, k.Spec, material.MaxOAEP(k.Spec, a))
 	}
-	m, err := current(r, k)
+	m, err := currentMaterial(r, k)
 	if err != nil {
 		return nil, err
 	}
@@ -200,21 +209,21 @@ func seal(r *gate.Request, k *catalog.Key, a kms.EncryptionAlgorithm, context ma
 	return m.EncryptOAEP(a, plaintext)
 }
 
-// open decrypts what a ready key encrypted. A ciphertext of a symmetric key names one of its versions.
-func open(r *gate.Request, k *catalog.Key, s source) ([]byte, kms.Material, error) {
-	if err := fits(k, s.a, s.context); err != nil {
+// decryptWithKey decrypts with a key that passed checkUsable. A symmetric ciphertext names the key version to use.
+func decryptWithKey(r *gate.Request, k *catalog.Key, s source) ([]byte, kms.Material, error) {
+	if err := checkAlgorithm(k, s.algorithm, s.context); err != nil {
 		return nil, kms.Material{}, err
 	}
-	if s.a != kms.AlgorithmSymmetricDefault {
-		m, err := current(r, k)
+	if s.algorithm != kms.AlgorithmSymmetricDefault {
+		m, err := currentMaterial(r, k)
 		if err != nil {
 			return nil, kms.Material{}, err
 		}
-		plaintext, err := m.DecryptOAEP(s.a, s.ciphertext)
+		plaintext, err := m.DecryptOAEP(s.algorithm, s.ciphertext)
 		return plaintext, kms.Material{}, err
 	}
 	if s.isVaultText() {
-		return openVaultText(r, k, s)
+		return decryptVaultText(r, k, s)
 	}
 	header, err := material.ParseHeader(s.ciphertext)
 	if err != nil {
@@ -233,42 +242,44 @@ func materialID(k *catalog.Key, m kms.Material) string {
 	return ""
 }
 
-// keyToSeal returns the key that is encrypted under. A managed one is made for the one algorithm that it has.
-func keyToSeal(r *gate.Request, action string, a kms.EncryptionAlgorithm, context map[string]string) (*catalog.Key, error) {
+// keyForEncryption returns the request's key, authorized and usable for encryption. A missing managed key is created
+// only for the symmetric algorithm, because managed keys support no other.
+func keyForEncryption(r *gate.Request, action string, a kms.EncryptionAlgorithm, context map[string]string) (
+	*catalog.Key, error) {
 	k, err := r.UseKey(r.Key, action, context)
 	if a != kms.AlgorithmSymmetricDefault {
 		err = gate.WithoutCreate(err)
 	}
 	if err == nil {
-		err = ready(r, k)
+		err = checkUsable(r, k)
 	}
 	return k, err
 }
 
-var mostPlaintext = validate.Named("Plaintext").Most
+var defaultMaxPlaintext = validate.Named("Plaintext").Most
 
-// maxPlaintext is how many bytes Encrypt takes from the door.
-func maxPlaintext(r *gate.Request) int { return cmp.Or(r.Call.MaxPlaintext, mostPlaintext) }
+// maxPlaintext returns the plaintext size limit in bytes for the request's door.
+func maxPlaintext(r *gate.Request) int { return cmp.Or(r.Call.MaxPlaintext, defaultMaxPlaintext) }
 
-func takePlaintext(r *gate.Request, m *validate.Field, v reflect.Value) error {
+func parsePlaintext(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	return (&validate.Shape{Least: 1, Most: maxPlaintext(r)}).Length(m.Name, v.Len())
 }
 
-func takeContext(r *gate.Request, m *validate.Field, v reflect.Value) error {
+func parseContext(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	context := v.Interface().(map[string]string)
 	if err := material.CheckContext(context); err != nil {
-		return err // and no record: what is too long is no parameter
+		return err // An oversized context is left out of the audit record.
 	}
 	r.NoteMap(m.Name, context)
 	return nil
 }
 
-// algorithm is the one that a request names, or the default.
-func algorithm(a kms.EncryptionAlgorithm) kms.EncryptionAlgorithm {
+// algorithmOrDefault returns a, or the symmetric default if a is empty.
+func algorithmOrDefault(a kms.EncryptionAlgorithm) kms.EncryptionAlgorithm {
 	return cmp.Or(a, kms.AlgorithmSymmetricDefault)
 }
 
-func takeAlgorithm(r *gate.Request, m *validate.Field, v reflect.Value) error {
+func parseAlgorithm(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	if v.IsZero() {
 		r.Note(m.Name, string(kms.AlgorithmSymmetricDefault))
 		return nil
@@ -278,12 +289,12 @@ func takeAlgorithm(r *gate.Request, m *validate.Field, v reflect.Value) error {
 }
 
 func encrypt(r *gate.Request, q *kms.EncryptRequest) (any, error) {
-	a := algorithm(q.EncryptionAlgorithm)
-	k, err := keyToSeal(r, r.Op.Action, a, q.EncryptionContext)
+	a := algorithmOrDefault(q.EncryptionAlgorithm)
+	k, err := keyForEncryption(r, r.Op.Action, a, q.EncryptionContext)
 	if err != nil {
 		return nil, err
 	}
-	ciphertext, err := seal(r, k, a, q.EncryptionContext, q.Plaintext)
+	ciphertext, err := encryptWithKey(r, k, a, q.EncryptionContext, q.Plaintext)
 	if err != nil {
 		return nil, err
 	}
@@ -293,32 +304,35 @@ func encrypt(r *gate.Request, q *kms.EncryptRequest) (any, error) {
 	return &kms.EncryptAnswer{CiphertextBlob: ciphertext, KeyID: k.ARN, EncryptionAlgorithm: a}, nil
 }
 
-// source is a ciphertext, with what a request says of it.
+// source is a ciphertext together with the request's parameters for decrypting it.
 type source struct {
-	ciphertext []byte
-	key        string // "": the request does not name it
-	a          kms.EncryptionAlgorithm
-	context    map[string]string
-	action     string // on the key
-	ignore     bool   // a dry run leaves the ciphertext unread
+	ciphertext       []byte
+	key              string // empty if the request names no key
+	algorithm        kms.EncryptionAlgorithm
+	context          map[string]string
+	action           string // action to authorize on the key
+	ignoreCiphertext bool   // set if a dry run ignores the ciphertext
 }
 
 func decryptSource(q *kms.DecryptRequest) source {
-	return source{q.CiphertextBlob, q.KeyID, algorithm(q.EncryptionAlgorithm), q.EncryptionContext, kms.OpDecrypt.Action, len(q.DryRunModifiers) > 0}
+	return source{q.CiphertextBlob, q.KeyID, algorithmOrDefault(q.EncryptionAlgorithm), q.EncryptionContext,
+		kms.OpDecrypt.Action, len(q.DryRunModifiers) > 0}
 }
 
 func reEncryptSource(q *kms.ReEncryptRequest) source {
-	return source{q.CiphertextBlob, q.SourceKeyID, algorithm(q.SourceEncryptionAlgorithm), q.SourceEncryptionContext, reEncryptFrom, len(q.DryRunModifiers) > 0}
+	return source{q.CiphertextBlob, q.SourceKeyID, algorithmOrDefault(q.SourceEncryptionAlgorithm),
+		q.SourceEncryptionContext, reEncryptFrom, len(q.DryRunModifiers) > 0}
 }
 
-// checkSource refuses data that is not a ciphertext. Ciphertexts of symmetric keys name their key; for others the request has to.
+// checkSource rejects data that is not a ciphertext. A symmetric ciphertext names its key. For any other ciphertext,
+// the request must name the key.
 func checkSource(r *gate.Request, s source) error {
 	switch {
-	case s.ignore && !r.DryRun:
+	case s.ignoreCiphertext && !r.DryRun:
 		return kms.Errorf(kms.CodeValidation, "DryRunModifiers go with DryRun only.")
-	case s.ignore && s.key == "":
+	case s.ignoreCiphertext && s.key == "":
 		return kms.Errorf(kms.CodeValidation, "A key is required: with IGNORE_CIPHERTEXT the ciphertext does not name it.")
-	case s.ignore && len(s.ciphertext) == 0:
+	case s.ignoreCiphertext && len(s.ciphertext) == 0:
 		return nil
 	}
 	highest := max(validate.Named("Blob").Most, maxPlaintext(r)+material.Overhead)
@@ -329,22 +343,23 @@ func checkSource(r *gate.Request, s source) error {
 		return err
 	}
 	switch {
-	case s.a != kms.AlgorithmSymmetricDefault && s.key == "":
-		return kms.Errorf(kms.CodeValidation, "A key is required: ciphertexts of algorithm %s do not name theirs.", s.a)
-	case s.a != kms.AlgorithmSymmetricDefault, s.ignore:
+	case s.algorithm != kms.AlgorithmSymmetricDefault && s.key == "":
+		return kms.Errorf(kms.CodeValidation, "A key is required: ciphertexts of algorithm %s do not name theirs.",
+			s.algorithm)
+	case s.algorithm != kms.AlgorithmSymmetricDefault, s.ignoreCiphertext:
 		return nil
 	}
 	_, err := material.ParseHeader(s.ciphertext)
 	return err
 }
 
-// sourceKey returns the key to open a ciphertext with: the one that the request names. A ciphertext of a symmetric key names its key, too.
-// Then both must be the same, and the request may leave it out. If it does, the answer is the same for a key that does not exist and for
-// somebody else's key.
+// sourceKey returns the authorized key that decrypts a ciphertext. A symmetric ciphertext names its key, so the request
+// may omit the key; if the request names a key, the two must match. If the request omits the key, the error is the same
+// for a key that does not exist and for a key that the caller may not use.
 func sourceKey(r *gate.Request, s source) (*catalog.Key, error) {
 	var header material.Header
-	if s.a == kms.AlgorithmSymmetricDefault && !s.ignore {
-		header, _ = material.ParseHeader(s.ciphertext) // checked
+	if s.algorithm == kms.AlgorithmSymmetricDefault && !s.ignoreCiphertext {
+		header, _ = material.ParseHeader(s.ciphertext) // already validated
 	}
 	if s.key != "" {
 		ref, err := r.ParseKey(s.key)
@@ -352,21 +367,23 @@ func sourceKey(r *gate.Request, s source) (*catalog.Key, error) {
 			return nil, err
 		}
 		k, err := r.UseKey(ref, s.action, s.context)
-		err = gate.WithoutCreate(err) // a key that is only made now has encrypted nothing
+		err = gate.WithoutCreate(err) // A key created now cannot have encrypted the ciphertext.
 		if err == nil && header != (material.Header{}) && k.Raw != header.KeyID {
 			err = kms.Errorf(kms.CodeIncorrectKey, "The key ID in the request does not identify a CMK that can perform this operation.")
 		}
 		if err == nil {
-			err = ready(r, k)
+			err = checkUsable(r, k)
 		}
 		return k, err
 	}
-	if err := r.OpenTokens(); err != nil { // before the key is looked up, so the refusal does not depend on it
+	// Check the grant tokens before the key lookup, so that this error does not depend on the key.
+	if err := r.OpenTokens(); err != nil {
 		return nil, err
 	}
 	k, err := r.View.Key(r.Scope, header.KeyID)
 	if errors.Is(err, catalog.ErrNotFound) {
-		if foreign := r.View.KeyAnywhere(r.Scope.Region, header.KeyID); foreign != nil && r.Standing(foreign.Scope.Account) == nil {
+		if foreign := r.View.KeyAnywhere(r.Scope.Region, header.KeyID); foreign != nil &&
+			r.RequireEnabledAccount(foreign.Scope.Account) == nil {
 			k, err = foreign, nil
 		}
 	}
@@ -383,7 +400,7 @@ func sourceKey(r *gate.Request, s source) (*catalog.Key, error) {
 		err = kms.Errorf(kms.CodeAccessDenied, "The ciphertext refers to a customer master key that does not exist, does not exist in this region, or you are not allowed to access.")
 	}
 	if err == nil {
-		err = ready(r, k)
+		err = checkUsable(r, k)
 	}
 	return k, err
 }
@@ -398,10 +415,10 @@ func decrypt(r *gate.Request, q *kms.DecryptRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.ignore {
-		return nil, gate.OrDryRun(fits(k, s.a, s.context))
+	if s.ignoreCiphertext {
+		return nil, gate.OrDryRun(checkAlgorithm(k, s.algorithm, s.context))
 	}
-	plaintext, m, err := open(r, k, s)
+	plaintext, m, err := decryptWithKey(r, k, s)
 	if err != nil {
 		return nil, err
 	}
@@ -409,7 +426,8 @@ func decrypt(r *gate.Request, q *kms.DecryptRequest) (any, error) {
 		secret.Wipe(plaintext)
 		return nil, gate.ErrDryRun()
 	}
-	return &kms.DecryptAnswer{Plaintext: plaintext, KeyID: k.ARN, EncryptionAlgorithm: s.a, KeyMaterialID: materialID(k, m)}, nil
+	return &kms.DecryptAnswer{Plaintext: plaintext, KeyID: k.ARN, EncryptionAlgorithm: s.algorithm,
+		KeyMaterialID: materialID(k, m)}, nil
 }
 
 func checkReEncrypt(r *gate.Request, q *kms.ReEncryptRequest) error {
@@ -417,31 +435,31 @@ func checkReEncrypt(r *gate.Request, q *kms.ReEncryptRequest) error {
 }
 
 func reEncrypt(r *gate.Request, q *kms.ReEncryptRequest) (any, error) {
-	s, a := reEncryptSource(q), algorithm(q.DestinationEncryptionAlgorithm)
+	s, a := reEncryptSource(q), algorithmOrDefault(q.DestinationEncryptionAlgorithm)
 	from, err := sourceKey(r, s)
 	if err != nil {
 		return nil, err
 	}
-	// The ciphertext is opened first: for one that does not open no managed key is made.
+	// Decrypt first, so that an invalid ciphertext does not cause a managed key to be created.
 	var plaintext []byte
 	var m kms.Material
-	if s.ignore {
-		err = fits(from, s.a, s.context)
+	if s.ignoreCiphertext {
+		err = checkAlgorithm(from, s.algorithm, s.context)
 	} else {
-		plaintext, m, err = open(r, from, s)
+		plaintext, m, err = decryptWithKey(r, from, s)
 		defer secret.Wipe(plaintext)
 	}
 	if err != nil {
 		return nil, err
 	}
-	to, err := keyToSeal(r, r.Op.Action, a, q.DestinationEncryptionContext)
+	to, err := keyForEncryption(r, r.Op.Action, a, q.DestinationEncryptionContext)
 	if err != nil {
 		return nil, err
 	}
-	if s.ignore {
-		return nil, gate.OrDryRun(fits(to, a, q.DestinationEncryptionContext))
+	if s.ignoreCiphertext {
+		return nil, gate.OrDryRun(checkAlgorithm(to, a, q.DestinationEncryptionContext))
 	}
-	ciphertext, err := seal(r, to, a, q.DestinationEncryptionContext, plaintext)
+	ciphertext, err := encryptWithKey(r, to, a, q.DestinationEncryptionContext, plaintext)
 	if err != nil {
 		return nil, err
 	}
@@ -450,7 +468,7 @@ func reEncrypt(r *gate.Request, q *kms.ReEncryptRequest) (any, error) {
 	}
 	return &kms.ReEncryptAnswer{
 		CiphertextBlob: ciphertext, KeyID: to.ARN, SourceKeyID: from.ARN,
-		SourceEncryptionAlgorithm: s.a, DestinationEncryptionAlgorithm: a,
+		SourceEncryptionAlgorithm: s.algorithm, DestinationEncryptionAlgorithm: a,
 		SourceKeyMaterialID: materialID(from, m), DestinationKeyMaterialID: materialID(to, to.Current()),
 	}, nil
 }
@@ -460,29 +478,31 @@ func checkRandom(r *gate.Request, q *kms.GenerateRandomRequest) error {
 		return kms.Errorf(kms.CodeValidation, "NumberOfBytes is required.")
 	}
 	if id := q.CustomKeyStoreID; id != "" {
-		return cmp.Or(validate.Named("StoreText").Refuse("customKeyStoreId", id), keys.ErrStores("leave CustomKeyStoreId out"))
+		return cmp.Or(validate.Named("StoreText").Refuse("customKeyStoreId", id),
+			keys.ErrStores("leave CustomKeyStoreId out"))
 	}
 	r.NoteInt("numberOfBytes", *q.NumberOfBytes)
 	return validate.Named("NumberOfBytes").Number("numberOfBytes", *q.NumberOfBytes)
 }
 
-func random(r *gate.Request, q *kms.GenerateRandomRequest) (any, error) {
+func generateRandom(r *gate.Request, q *kms.GenerateRandomRequest) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
 	plaintext := make([]byte, *q.NumberOfBytes)
-	rand.Read(plaintext) // never fails: the runtime ends the process first
+	rand.Read(plaintext) // rand.Read never returns an error; it crashes the process instead.
 	return &kms.GenerateRandomAnswer{Plaintext: plaintext}, nil
 }
 
-// takeDestination and takeSource take the two keys of a request.
-func takeDestination(r *gate.Request, _ *validate.Field, v reflect.Value) (err error) {
+// parseDestinationKey parses the destination key of a ReEncrypt request. parseSourceKey does the same for the source
+// key.
+func parseDestinationKey(r *gate.Request, _ *validate.Field, v reflect.Value) (err error) {
 	r.Note("destinationKeyId", v.String())
 	r.Key, err = r.ParseKey(v.String())
 	return err
 }
 
-func takeSource(r *gate.Request, m *validate.Field, v reflect.Value) (err error) {
+func parseSourceKey(r *gate.Request, m *validate.Field, v reflect.Value) (err error) {
 	r.Note(m.Name, v.String())
 	_, err = r.ParseKey(v.String())
 	return err

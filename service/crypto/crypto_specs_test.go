@@ -22,8 +22,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// specsOf lists the specs of one usage; of RSA only the smallest, since making larger ones takes long: package
-// material has tests of all.
+// specsOf lists the key specs for one usage. It includes only the smallest RSA spec, because larger keys are slow to
+// generate and package material tests them all.
 func specsOf(u kms.KeyUsage) (all []kms.KeySpec) {
 	for _, name := range kms.KeySpecs {
 		if s, ok := name.Spec(); ok && s.Serves(u) && name != kms.RSA3072 && name != kms.RSA4096 {
@@ -33,7 +33,7 @@ func specsOf(u kms.KeyUsage) (all []kms.KeySpec) {
 	return all
 }
 
-// What one node signs another verifies, by every algorithm of every spec, and what was changed is an error.
+// A signature from one node verifies on another, for every algorithm of every spec. Tampered input is an error.
 func TestSignaturesOfEverySpec(t *testing.T) {
 	p := servicetest.NewPair(t)
 	for _, spec := range specsOf(kms.SignVerify) {
@@ -45,7 +45,8 @@ func TestSignaturesOfEverySpec(t *testing.T) {
 		for _, a := range kms.SigningAlgorithms {
 			t.Run(fmt.Sprintf("%s/%s", spec, a), func(t *testing.T) {
 				signature := func(mt kms.MessageType, message []byte) ([]byte, error) {
-					answer, err := p.Do(p.Alice, kms.OpSign, &kms.SignRequest{KeyID: key.KeyID, Message: message, MessageType: mt, SigningAlgorithm: a})
+					answer, err := p.Do(p.Alice, kms.OpSign, &kms.SignRequest{KeyID: key.KeyID, Message: message,
+						MessageType: mt, SigningAlgorithm: a})
 					if err != nil {
 						return nil, err
 					}
@@ -58,7 +59,8 @@ func TestSignaturesOfEverySpec(t *testing.T) {
 					text := fmt.Sprintf("Algorithm %s is incompatible with key spec %s.", a, spec)
 					_, err := signature(kms.MessageRaw, []byte("m"))
 					servicetest.Want(t, "sign", err, kms.CodeInvalidKeyUsage)
-					_, verr := p.Do(p.Alice, kms.OpVerify, &kms.VerifyRequest{KeyID: key.KeyID, Message: []byte("m"), Signature: []byte("s"), SigningAlgorithm: a})
+					_, verr := p.Do(p.Alice, kms.OpVerify, &kms.VerifyRequest{KeyID: key.KeyID, Message: []byte("m"),
+						Signature: []byte("s"), SigningAlgorithm: a})
 					servicetest.Want(t, "verify", verr, kms.CodeInvalidKeyUsage)
 					if !strings.HasSuffix(err.Error(), text) || !strings.HasSuffix(verr.Error(), text) {
 						t.Errorf("%v, %v", err, verr)
@@ -71,10 +73,12 @@ func TestSignaturesOfEverySpec(t *testing.T) {
 	}
 }
 
-func signsAndVerifies(t *testing.T, p *servicetest.Pair, key kms.KeyMetadata, a kms.SigningAlgorithm, signature func(kms.MessageType, []byte) ([]byte, error)) {
+func signsAndVerifies(t *testing.T, p *servicetest.Pair, key kms.KeyMetadata, a kms.SigningAlgorithm,
+	signature func(kms.MessageType, []byte) ([]byte, error)) {
 	t.Helper()
 	verify := func(mt kms.MessageType, message, signature []byte) error {
-		answer, err := p.Second.Do(p.Alice, kms.OpVerify, &kms.VerifyRequest{KeyID: key.ARN, Message: message, MessageType: mt, Signature: signature, SigningAlgorithm: a})
+		answer, err := p.Second.Do(p.Alice, kms.OpVerify, &kms.VerifyRequest{KeyID: key.ARN, Message: message,
+			MessageType: mt, Signature: signature, SigningAlgorithm: a})
 		if err == nil && (!answer.(*kms.VerifyAnswer).SignatureValid || answer.(*kms.VerifyAnswer).KeyID != key.ARN) {
 			t.Errorf("verified with %+v", answer)
 		}
@@ -86,7 +90,7 @@ func signsAndVerifies(t *testing.T, p *servicetest.Pair, key kms.KeyMetadata, a 
 	type form struct {
 		t       kms.MessageType
 		message []byte
-		code    kms.Code // of Sign and Verify
+		code    kms.Code // expected from both Sign and Verify
 	}
 	forms := []form{{kms.MessageRaw, largest, ""}, {"", largest, ""}, {kms.MessageDigest, digest, ""}, {kms.MessageExternalMu, mu, kms.CodeValidation}}
 	switch a {
@@ -111,8 +115,9 @@ func signsAndVerifies(t *testing.T, p *servicetest.Pair, key kms.KeyMetadata, a 
 		}
 		servicetest.Want(t, "verify "+string(f.t), verify(f.t, f.message, made), "")
 		for what, err := range map[string]error{
-			"another message": verify(f.t, servicetest.FlipBit(f.message, 0), made), "another signature": verify(f.t, f.message, servicetest.FlipBit(made, len(made)/2)),
-			"a byte more": verify(f.t, f.message, append(bytes.Clone(made), 0)), "garbage": verify(f.t, f.message, []byte("garbage")),
+			"another message":   verify(f.t, servicetest.FlipBit(f.message, 0), made),
+			"another signature": verify(f.t, f.message, servicetest.FlipBit(made, len(made)/2)),
+			"a byte more":       verify(f.t, f.message, append(bytes.Clone(made), 0)), "garbage": verify(f.t, f.message, []byte("garbage")),
 		} {
 			servicetest.Want(t, what, err, kms.CodeInvalidSignature)
 			if invalid == "" {
@@ -123,7 +128,7 @@ func signsAndVerifies(t *testing.T, p *servicetest.Pair, key kms.KeyMetadata, a 
 			}
 		}
 	}
-	if digest != nil && a != kms.Ed25519PHSHA512 { // nothing is hashed twice
+	if digest != nil && a != kms.Ed25519PHSHA512 { // The digest must not be hashed again.
 		made, err := signature(kms.MessageDigest, digest)
 		servicetest.Want(t, "sign the digest", err, "")
 		servicetest.Want(t, "verify the message", verify(kms.MessageRaw, largest, made), "")
@@ -152,9 +157,11 @@ func TestMacsOfEverySpec(t *testing.T) {
 		key := p.NewKey(t, p.Alice, &kms.CreateKeyRequest{KeySpec: spec, KeyUsage: kms.GenerateVerifyMac})
 		for _, a := range kms.MacAlgorithms {
 			largest := bytes.Repeat([]byte("x"), 4096)
-			answer, err := p.Do(p.Alice, kms.OpGenerateMac, &kms.GenerateMacRequest{KeyID: key.KeyID, Message: largest, MacAlgorithm: a})
+			answer, err := p.Do(p.Alice, kms.OpGenerateMac, &kms.GenerateMacRequest{KeyID: key.KeyID, Message: largest,
+				MacAlgorithm: a})
 			verify := func(message, mac []byte) error {
-				answer, err := p.Second.Do(p.Alice, kms.OpVerifyMac, &kms.VerifyMacRequest{KeyID: key.KeyID, Message: message, Mac: mac, MacAlgorithm: a})
+				answer, err := p.Second.Do(p.Alice, kms.OpVerifyMac,
+					&kms.VerifyMacRequest{KeyID: key.KeyID, Message: message, Mac: mac, MacAlgorithm: a})
 				if err == nil && !answer.(*kms.VerifyMacAnswer).MacValid {
 					t.Error("an answer says that a MAC is wrong")
 				}
@@ -173,8 +180,9 @@ func TestMacsOfEverySpec(t *testing.T) {
 			servicetest.Want(t, "verify", verify(largest, mac), "")
 			messages := map[string]bool{}
 			for what, err := range map[string]error{
-				"another message": verify(servicetest.FlipBit(largest, 9), mac), "another mac": verify(largest, servicetest.FlipBit(mac, 0)),
-				"truncated": verify(largest, mac[:len(mac)-1]), "one byte": verify(largest, mac[:1]), "garbage": verify(largest, []byte("garbage")),
+				"another message": verify(servicetest.FlipBit(largest, 9), mac),
+				"another mac":     verify(largest, servicetest.FlipBit(mac, 0)),
+				"truncated":       verify(largest, mac[:len(mac)-1]), "one byte": verify(largest, mac[:1]), "garbage": verify(largest, []byte("garbage")),
 			} {
 				servicetest.Want(t, what, err, kms.CodeInvalidMac)
 				messages[err.Error()] = true
@@ -185,7 +193,8 @@ func TestMacsOfEverySpec(t *testing.T) {
 			for _, err := range []error{verify(append(largest, 'x'), mac), verify(nil, mac), verify(largest, nil), verify(largest, make([]byte, 6145))} {
 				servicetest.Want(t, "a length outside the limits", err, kms.CodeValidation)
 			}
-			_, err = p.Do(p.Alice, kms.OpGenerateMac, &kms.GenerateMacRequest{KeyID: key.KeyID, Message: append(largest, 'x'), MacAlgorithm: a})
+			_, err = p.Do(p.Alice, kms.OpGenerateMac,
+				&kms.GenerateMacRequest{KeyID: key.KeyID, Message: append(largest, 'x'), MacAlgorithm: a})
 			servicetest.Want(t, "a message that is too long", err, kms.CodeValidation)
 		}
 	}
@@ -212,8 +221,10 @@ func TestSharedSecretsOfEverySpec(t *testing.T) {
 		if spec == other {
 			other = kms.ECCNISTP256
 		}
-		stranger := public(p.NewKey(t, p.Alice, &kms.CreateKeyRequest{KeySpec: other, KeyUsage: kms.KeyAgreement}).KeyID)
-		for what, bad := range map[string][]byte{"of another curve": stranger, "garbage": []byte("garbage"), "changed": servicetest.FlipBit(public(a), len(public(a))-1), "none": nil, "too long": make([]byte, 8193)} {
+		stranger := public(p.NewKey(t, p.Alice,
+			&kms.CreateKeyRequest{KeySpec: other, KeyUsage: kms.KeyAgreement}).KeyID)
+		for what, bad := range map[string][]byte{"of another curve": stranger, "garbage": []byte("garbage"),
+			"changed": servicetest.FlipBit(public(a), len(public(a))-1), "none": nil, "too long": make([]byte, 8193)} {
 			_, err := p.Do(p.Alice, kms.OpDeriveSharedSecret, request(a, bad))
 			servicetest.Want(t, fmt.Sprintf("%s: a public key that is %s", spec, what), err, kms.CodeValidation)
 		}
@@ -224,7 +235,8 @@ func TestEncapsulationOfEverySpec(t *testing.T) {
 	p := servicetest.NewPair(t)
 	for _, spec := range specsOf(kms.EncapsulateDecapsulate) {
 		key := p.NewKey(t, p.Alice, &kms.CreateKeyRequest{KeySpec: spec, KeyUsage: kms.EncapsulateDecapsulate})
-		e := p.Must(t, p.Alice, kms.OpEncapsulate, &kms.EncapsulateRequest{KeyID: key.KeyID, EncapsulationAlgorithm: kms.MLKEM}).(*kms.EncapsulateAnswer)
+		e := p.Must(t, p.Alice, kms.OpEncapsulate,
+			&kms.EncapsulateRequest{KeyID: key.KeyID, EncapsulationAlgorithm: kms.MLKEM}).(*kms.EncapsulateAnswer)
 		request := func(ciphertext []byte) *kms.DecapsulateRequest {
 			return &kms.DecapsulateRequest{KeyID: key.KeyID, SharedSecretCiphertextBlob: ciphertext, EncapsulationAlgorithm: kms.MLKEM}
 		}
@@ -233,8 +245,10 @@ func TestEncapsulationOfEverySpec(t *testing.T) {
 		if !bytes.Equal(e.SharedSecret, d.SharedSecret) || len(d.SharedSecret) != 32 || len(e.SharedSecretCiphertextBlob) != length || d.KeyID != key.ARN {
 			t.Errorf("%s: secrets of %d and %d bytes, ciphertext of %d", spec, len(e.SharedSecret), len(d.SharedSecret), len(e.SharedSecretCiphertextBlob))
 		}
-		// A ciphertext that was changed gives another secret, as FIPS 203 has it; one of another length none.
-		wrong := p.On(t, kms.OpDecapsulate, request(servicetest.FlipBit(e.SharedSecretCiphertextBlob, 3))).(*kms.DecapsulateAnswer)
+		// A modified ciphertext yields a different secret, as FIPS 203 specifies. A ciphertext of the wrong length
+		// yields no secret.
+		wrong := p.On(t, kms.OpDecapsulate,
+			request(servicetest.FlipBit(e.SharedSecretCiphertextBlob, 3))).(*kms.DecapsulateAnswer)
 		if bytes.Equal(wrong.SharedSecret, e.SharedSecret) || len(wrong.SharedSecret) != 32 {
 			t.Errorf("%s: a changed ciphertext gives the secret", spec)
 		}
@@ -249,20 +263,23 @@ func TestEncapsulationOfEverySpec(t *testing.T) {
 	}
 }
 
-// Encryption under RSA: exactly as much as fits, by each algorithm, and by everybody who has the public key.
+// RSA encryption accepts exactly the maximum plaintext size of each algorithm, and works for anyone who has the public
+// key.
 func TestRSAEncryption(t *testing.T) {
 	p := servicetest.NewPair(t)
 	rsaKey := p.NewKey(t, p.Alice, &kms.CreateKeyRequest{KeySpec: kms.RSA2048, KeyUsage: kms.EncryptDecrypt})
 	symmetric, other := p.CreateKey(p.Alice), p.CreateKey(p.Alice)
 	encrypt := func(key string, a kms.EncryptionAlgorithm, plaintext []byte, context map[string]string) ([]byte, error) {
-		answer, err := p.Do(p.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: plaintext, EncryptionAlgorithm: a, EncryptionContext: context})
+		answer, err := p.Do(p.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: plaintext,
+			EncryptionAlgorithm: a, EncryptionContext: context})
 		if err != nil {
 			return nil, err
 		}
 		return answer.(*kms.EncryptAnswer).CiphertextBlob, nil
 	}
 	decrypt := func(key string, a kms.EncryptionAlgorithm, ciphertext []byte, context map[string]string) (*kms.DecryptAnswer, error) {
-		answer, err := p.Second.Do(p.Alice, kms.OpDecrypt, &kms.DecryptRequest{KeyID: key, CiphertextBlob: ciphertext, EncryptionAlgorithm: a, EncryptionContext: context})
+		answer, err := p.Second.Do(p.Alice, kms.OpDecrypt, &kms.DecryptRequest{KeyID: key, CiphertextBlob: ciphertext,
+			EncryptionAlgorithm: a, EncryptionContext: context})
 		if err != nil {
 			return nil, err
 		}
@@ -271,7 +288,8 @@ func TestRSAEncryption(t *testing.T) {
 	context := map[string]string{"a": "b"}
 	symmetricBlob, err := encrypt(symmetric, "", []byte("of the symmetric key"), context)
 	servicetest.Want(t, "encrypt", err, "")
-	publicDER := p.On(t, kms.OpGetPublicKey, &kms.GetPublicKeyRequest{KeyID: rsaKey.KeyID}).(*kms.GetPublicKeyAnswer).PublicKey
+	publicDER := p.On(t, kms.OpGetPublicKey,
+		&kms.GetPublicKeyRequest{KeyID: rsaKey.KeyID}).(*kms.GetPublicKeyAnswer).PublicKey
 	public, err := x509.ParsePKIXPublicKey(publicDER)
 	servicetest.Want(t, "public key", err, "")
 	outside, err := rsa.EncryptOAEP(sha256.New(), rand.Reader, public.(*rsa.PublicKey), []byte("offline"), nil)
@@ -308,7 +326,7 @@ func TestRSAEncryption(t *testing.T) {
 			t.Errorf("%v, want %s", err, text)
 		}
 
-		// Every ciphertext that does not open is refused as one of a symmetric key is.
+		// An invalid ciphertext gets the same error as it would for a symmetric key.
 		_, reference := decrypt(symmetric, "", servicetest.FlipBit(symmetricBlob, len(symmetricBlob)-1), context)
 		otherAlgorithm := kms.RSAESOAEPSHA1
 		if a == otherAlgorithm {
@@ -316,7 +334,8 @@ func TestRSAEncryption(t *testing.T) {
 		}
 		byOther, err := encrypt(rsaKey.KeyID, otherAlgorithm, []byte("p"), nil)
 		servicetest.Want(t, "encrypt", err, "")
-		for what, bad := range map[string][]byte{"changed": servicetest.FlipBit(blob, 100), "truncated": blob[1:], "longer": append(bytes.Clone(blob), 0), "garbage": []byte("garbage"),
+		for what, bad := range map[string][]byte{"changed": servicetest.FlipBit(blob, 100), "truncated": blob[1:],
+			"longer": append(bytes.Clone(blob), 0), "garbage": []byte("garbage"),
 			"zeros": make([]byte, 256), "all ones": bytes.Repeat([]byte{0xff}, 256), "by another algorithm": byOther, "of a symmetric key": symmetricBlob} {
 			_, err := decrypt(rsaKey.KeyID, a, bad, nil)
 			servicetest.Want(t, what, err, kms.CodeInvalidCiphertext)
@@ -325,7 +344,7 @@ func TestRSAEncryption(t *testing.T) {
 			}
 		}
 
-		// Between the kinds of key, and between contexts.
+		// Re-encrypt between kinds of keys and between contexts.
 		re := func(q kms.ReEncryptRequest) *kms.ReEncryptAnswer {
 			return p.On(t, kms.OpReEncrypt, &q).(*kms.ReEncryptAnswer)
 		}
@@ -345,10 +364,12 @@ func TestRSAEncryption(t *testing.T) {
 			q    kms.ReEncryptRequest
 			code kms.Code
 		}{
-			"without a source key":        {kms.ReEncryptRequest{KeyID: other, CiphertextBlob: blob, SourceEncryptionAlgorithm: a}, kms.CodeValidation},
-			"context at the source":       {kms.ReEncryptRequest{KeyID: other, SourceKeyID: rsaKey.KeyID, CiphertextBlob: blob, SourceEncryptionAlgorithm: a, SourceEncryptionContext: context}, kms.CodeValidation},
-			"context at the destination":  {kms.ReEncryptRequest{KeyID: rsaKey.KeyID, CiphertextBlob: symmetricBlob, SourceEncryptionContext: context, DestinationEncryptionAlgorithm: a, DestinationEncryptionContext: context}, kms.CodeValidation},
-			"more than fits":              {kms.ReEncryptRequest{KeyID: rsaKey.KeyID, CiphertextBlob: p.Encrypt(t, p.Alice, symmetric, strings.Repeat("x", most+1), nil), DestinationEncryptionAlgorithm: a}, kms.CodeValidation},
+			"without a source key":       {kms.ReEncryptRequest{KeyID: other, CiphertextBlob: blob, SourceEncryptionAlgorithm: a}, kms.CodeValidation},
+			"context at the source":      {kms.ReEncryptRequest{KeyID: other, SourceKeyID: rsaKey.KeyID, CiphertextBlob: blob, SourceEncryptionAlgorithm: a, SourceEncryptionContext: context}, kms.CodeValidation},
+			"context at the destination": {kms.ReEncryptRequest{KeyID: rsaKey.KeyID, CiphertextBlob: symmetricBlob, SourceEncryptionContext: context, DestinationEncryptionAlgorithm: a, DestinationEncryptionContext: context}, kms.CodeValidation},
+			"more than fits": {kms.ReEncryptRequest{KeyID: rsaKey.KeyID,
+				CiphertextBlob:                 p.Encrypt(t, p.Alice, symmetric, strings.Repeat("x", most+1), nil),
+				DestinationEncryptionAlgorithm: a}, kms.CodeValidation},
 			"destination algorithm":       {kms.ReEncryptRequest{KeyID: rsaKey.KeyID, CiphertextBlob: symmetricBlob, SourceEncryptionContext: context}, kms.CodeInvalidKeyUsage},
 			"source algorithm":            {kms.ReEncryptRequest{KeyID: other, SourceKeyID: rsaKey.KeyID, CiphertextBlob: symmetricBlob}, kms.CodeIncorrectKey},
 			"garbage":                     {kms.ReEncryptRequest{KeyID: other, SourceKeyID: rsaKey.KeyID, CiphertextBlob: []byte("garbage"), SourceEncryptionAlgorithm: a}, kms.CodeInvalidCiphertext},
@@ -363,7 +384,7 @@ func TestRSAEncryption(t *testing.T) {
 	servicetest.Want(t, "the default algorithm", err, kms.CodeInvalidKeyUsage)
 }
 
-// Every way in which a ciphertext can be wrong is one error, told the same way.
+// Every kind of invalid ciphertext gets the same error and message.
 func TestInvalidCiphertextsAreOneError(t *testing.T) {
 	p := servicetest.NewPair(t)
 	key, other := p.CreateKey(p.Alice), p.CreateKey(p.Alice)
@@ -371,21 +392,27 @@ func TestInvalidCiphertextsAreOneError(t *testing.T) {
 	blob := p.Encrypt(t, p.Alice, key, "plaintext", context)
 	ofOther := p.Encrypt(t, p.Alice, other, "plaintext", context)
 	const version, algorithm, keyID, keyVersion, salt, commitment, iv = 0, 1, 2, 18, 22, 54, 86
-	moved := bytes.Clone(ofOther) // another key's, under this key's name
+	moved := bytes.Clone(ofOther) // another key's ciphertext, with this key's ID
 	copy(moved[keyID:keyVersion], blob[keyID:keyVersion])
 	bad := map[string][]byte{
-		"version": servicetest.FlipBit(blob, version), "algorithm": servicetest.FlipBit(blob, algorithm), "key version": servicetest.FlipBit(blob, keyVersion+3), "high key version": servicetest.FlipBit(blob, keyVersion),
-		"salt": servicetest.FlipBit(blob, salt), "commitment": servicetest.FlipBit(blob, commitment), "iv": servicetest.FlipBit(blob, iv), "ciphertext": servicetest.FlipBit(blob, 98), "tag": servicetest.FlipBit(blob, len(blob)-1),
+		"version": servicetest.FlipBit(blob, version), "algorithm": servicetest.FlipBit(blob, algorithm),
+		"key version": servicetest.FlipBit(blob, keyVersion+3), "high key version": servicetest.FlipBit(blob,
+			keyVersion),
+		"salt": servicetest.FlipBit(blob, salt), "commitment": servicetest.FlipBit(blob, commitment),
+		"iv": servicetest.FlipBit(blob, iv), "ciphertext": servicetest.FlipBit(blob, 98),
+		"tag":       servicetest.FlipBit(blob, len(blob)-1),
 		"truncated": blob[:len(blob)-1], "cut to its header": blob[:salt], "longer": append(bytes.Clone(blob), 0), "garbage": []byte("garbage"), "one byte": {1},
 		"zeros": make([]byte, len(blob)), "moved": moved,
 	}
 	messages := map[string]bool{}
 	for what, ciphertext := range bad {
 		for _, name := range []string{"", key} {
-			_, err := p.Second.Do(p.Alice, kms.OpDecrypt, &kms.DecryptRequest{KeyID: name, CiphertextBlob: ciphertext, EncryptionContext: context})
+			_, err := p.Second.Do(p.Alice, kms.OpDecrypt, &kms.DecryptRequest{KeyID: name, CiphertextBlob: ciphertext,
+				EncryptionContext: context})
 			servicetest.Want(t, what, err, kms.CodeInvalidCiphertext)
 			messages[err.Error()] = true
-			_, err = p.Do(p.Alice, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: other, SourceKeyID: name, CiphertextBlob: ciphertext, SourceEncryptionContext: context})
+			_, err = p.Do(p.Alice, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: other, SourceKeyID: name,
+				CiphertextBlob: ciphertext, SourceEncryptionContext: context})
 			servicetest.Want(t, "re-encrypt: "+what, err, kms.CodeInvalidCiphertext)
 			messages[err.Error()] = true
 		}
@@ -399,16 +426,19 @@ func TestInvalidCiphertextsAreOneError(t *testing.T) {
 		t.Errorf("invalid ciphertexts are told apart: %v", messages)
 	}
 
-	// A key that the account does not have, and one of another account, are told in other, but equal, words.
+	// An unknown key and another account's key get a different message, which is the same for both.
 	own := p.CreateKey(p.Bob)
 	foreign := p.Encrypt(t, p.Bob, own, "plaintext", context)
 	var told []string
 	for _, ciphertext := range [][]byte{foreign, servicetest.FlipBit(blob, keyID)} {
-		_, err := p.Do(p.Alice, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext, EncryptionContext: context})
+		_, err := p.Do(p.Alice, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext,
+			EncryptionContext: context})
 		servicetest.Want(t, "of a key that is not the account's", err, kms.CodeAccessDenied)
-		_, rerr := p.Do(p.Alice, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: key, CiphertextBlob: ciphertext, SourceEncryptionContext: context})
+		_, rerr := p.Do(p.Alice, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: key, CiphertextBlob: ciphertext,
+			SourceEncryptionContext: context})
 		servicetest.Want(t, "of a key that is not the account's", rerr, kms.CodeAccessDenied)
-		_, named := p.Do(p.Alice, kms.OpDecrypt, &kms.DecryptRequest{KeyID: key, CiphertextBlob: ciphertext, EncryptionContext: context})
+		_, named := p.Do(p.Alice, kms.OpDecrypt, &kms.DecryptRequest{KeyID: key, CiphertextBlob: ciphertext,
+			EncryptionContext: context})
 		servicetest.Want(t, "with an own key", named, kms.CodeIncorrectKey)
 		told = append(told, err.Error()+rerr.Error()+named.Error())
 	}
@@ -417,8 +447,8 @@ func TestInvalidCiphertextsAreOneError(t *testing.T) {
 	}
 }
 
-// A ciphertext decrypts without its key's name, whichever name it was made with and whatever happened to name and
-// key since; and not under the name of another key.
+// A ciphertext decrypts without a key ID, whichever name was used to encrypt it and however the alias and key have
+// changed since. It does not decrypt if another key is named.
 func TestDecryptFindsItsKey(t *testing.T) {
 	p := servicetest.NewPair(t)
 	key, other := p.CreateKey(p.Alice), p.CreateKey(p.Alice)
@@ -462,12 +492,14 @@ func TestDecryptFindsItsKey(t *testing.T) {
 	}
 }
 
-// Each operation refuses keys of every other usage, in words that name it.
+// Each operation rejects keys of any other usage, with a message that names the usage.
 func TestUsages(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	keys := map[kms.KeyUsage]kms.KeyMetadata{
-		kms.EncryptDecrypt: w.NewKey(t, w.Alice, servicetest.SymmetricKey), kms.SignVerify: w.NewKey(t, w.Alice, servicetest.SigningKey), kms.GenerateVerifyMac: w.NewKey(t, w.Alice, servicetest.MACKey),
-		kms.KeyAgreement: w.NewKey(t, w.Alice, servicetest.AgreementKey), kms.EncapsulateDecapsulate: w.NewKey(t, w.Alice, servicetest.KEMKey),
+		kms.EncryptDecrypt: w.NewKey(t, w.Alice, servicetest.SymmetricKey), kms.SignVerify: w.NewKey(t, w.Alice,
+			servicetest.SigningKey), kms.GenerateVerifyMac: w.NewKey(t, w.Alice, servicetest.MACKey),
+		kms.KeyAgreement:           w.NewKey(t, w.Alice, servicetest.AgreementKey),
+		kms.EncapsulateDecapsulate: w.NewKey(t, w.Alice, servicetest.KEMKey),
 	}
 	blob := w.Encrypt(t, w.Alice, keys[kms.EncryptDecrypt].KeyID, "p", nil)
 	for _, op := range kms.Operations {
@@ -479,7 +511,7 @@ func TestUsages(t *testing.T) {
 				continue
 			}
 			request := servicetest.Requests(key.KeyID, "", blob)[op]
-			if q, ok := request.(*kms.DecryptRequest); ok { // what names another key comes before what that key is for
+			if q, ok := request.(*kms.DecryptRequest); ok { // A key mismatch is reported before a wrong key usage.
 				q.KeyID = key.KeyID
 				_, err := w.Do(w.Alice, op, request)
 				servicetest.Want(t, op.Name, err, kms.CodeIncorrectKey)
@@ -499,7 +531,7 @@ func TestUsages(t *testing.T) {
 	}
 }
 
-// The public key of every asymmetric spec is SPKI of its kind, the same on every node.
+// The public key of every asymmetric spec is an SPKI of the right type, and is the same on every node.
 func TestPublicKeys(t *testing.T) {
 	p := servicetest.NewPair(t)
 	for _, spec := range kms.KeySpecs {
@@ -542,7 +574,7 @@ func TestPublicKeys(t *testing.T) {
 			if _, ok := public.(ed25519.PublicKey); !ok {
 				t.Errorf("%s: %T, %v", spec, public, err)
 			}
-		default: // what the standard library does not parse
+		default: // specs that the standard library cannot parse
 			if !bytes.HasPrefix(got.PublicKey, []byte{0x30}) {
 				t.Errorf("%s: no DER", spec)
 			}
@@ -550,7 +582,7 @@ func TestPublicKeys(t *testing.T) {
 	}
 }
 
-// A data key pair: the ciphertext holds the private key that was answered, and the public key is that one's.
+// The ciphertext of a data key pair holds the returned private key, and the public key matches that private key.
 func TestDataKeyPairs(t *testing.T) {
 	p := servicetest.NewPair(t)
 	key := p.CreateKey(p.Alice)
@@ -559,14 +591,16 @@ func TestDataKeyPairs(t *testing.T) {
 		if spec == kms.RSA3072 || spec == kms.RSA4096 {
 			continue
 		}
-		answer, err := p.Do(p.Alice, kms.OpGenerateDataKeyPair, &kms.GenerateDataKeyPairRequest{KeyID: key, KeyPairSpec: spec, EncryptionContext: context})
+		answer, err := p.Do(p.Alice, kms.OpGenerateDataKeyPair, &kms.GenerateDataKeyPairRequest{KeyID: key,
+			KeyPairSpec: spec, EncryptionContext: context})
 		if spec == kms.SM2 {
 			servicetest.Want(t, "SM2", err, kms.CodeUnsupported)
 			continue
 		}
 		servicetest.Want(t, string(spec), err, "")
 		a := answer.(*kms.GenerateDataKeyPairAnswer)
-		d := p.On(t, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: a.PrivateKeyCiphertextBlob, EncryptionContext: context}).(*kms.DecryptAnswer)
+		d := p.On(t, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: a.PrivateKeyCiphertextBlob,
+			EncryptionContext: context}).(*kms.DecryptAnswer)
 		if !bytes.Equal(d.Plaintext, a.PrivateKeyPlaintext) || len(d.Plaintext) == 0 || a.KeyPairSpec != spec || a.KeyMaterialID != d.KeyMaterialID {
 			t.Errorf("%s: the ciphertext does not hold the private key", spec)
 		}
@@ -575,18 +609,20 @@ func TestDataKeyPairs(t *testing.T) {
 			if spec != kms.ECCSECGP256K1 && !strings.HasPrefix(string(spec), "ML_KEM") {
 				t.Errorf("%s: %v", spec, err)
 			}
-			continue // package material has tests of what the standard library does not parse
+			continue // Package material tests the specs that the standard library cannot parse.
 		}
 		public, err := x509.ParsePKIXPublicKey(a.PublicKey)
 		servicetest.Want(t, "public key", err, "")
 		if !equalKeys(private, public) {
 			t.Errorf("%s: the public key is not that of the private key", spec)
 		}
-		w := p.Must(t, p.Alice, kms.OpGenerateDataKeyPair, &kms.GenerateDataKeyPairRequest{KeyID: key, KeyPairSpec: spec, EncryptionContext: context, WithoutPlaintext: true}).(*kms.GenerateDataKeyPairAnswer)
+		w := p.Must(t, p.Alice, kms.OpGenerateDataKeyPair, &kms.GenerateDataKeyPairRequest{KeyID: key,
+			KeyPairSpec: spec, EncryptionContext: context, WithoutPlaintext: true}).(*kms.GenerateDataKeyPairAnswer)
 		if w.PrivateKeyPlaintext != nil || len(w.PublicKey) == 0 {
 			t.Errorf("%s without plaintext: %+v", spec, w)
 		}
-		d = p.On(t, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: w.PrivateKeyCiphertextBlob, EncryptionContext: context}).(*kms.DecryptAnswer)
+		d = p.On(t, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: w.PrivateKeyCiphertextBlob,
+			EncryptionContext: context}).(*kms.DecryptAnswer)
 		private, err = x509.ParsePKCS8PrivateKey(d.Plaintext)
 		servicetest.Want(t, "private key", err, "")
 		public, err = x509.ParsePKIXPublicKey(w.PublicKey)
@@ -597,7 +633,7 @@ func TestDataKeyPairs(t *testing.T) {
 	}
 }
 
-// equalKeys reports whether a private key belongs to a public one.
+// equalKeys reports whether a private key matches a public key.
 func equalKeys(private, public any) bool {
 	switch k := private.(type) {
 	case *rsa.PrivateKey:
@@ -612,7 +648,7 @@ func equalKeys(private, public any) bool {
 	return false
 }
 
-// A word that AWS KMS does not know is answered with those it knows, everywhere.
+// Every operation rejects an enum value that AWS KMS does not define, and lists the valid values.
 func TestUnknownWords(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	key := w.CreateKey(w.Alice)
@@ -648,7 +684,8 @@ func TestUnknownWords(t *testing.T) {
 		{"encapsulationAlgorithm", kms.OpDecapsulate, &kms.DecapsulateRequest{KeyID: key, SharedSecretCiphertextBlob: []byte("m")}, kms.EncapsulationAlgorithms},
 		{"wrappingAlgorithm", kms.OpGetParametersForImport, &kms.GetParametersForImportRequest{KeyID: key, WrappingAlgorithm: "X", WrappingKeySpec: kms.RSA2048}, kms.WrappingAlgorithms},
 		{"wrappingKeySpec", kms.OpGetParametersForImport, &kms.GetParametersForImportRequest{KeyID: key, WrappingAlgorithm: kms.WrapRSAAESSHA256, WrappingKeySpec: "X"}, kms.WrappingKeySpecs},
-		{"operations", kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: "arn:aws:iam::" + servicetest.BobID + ":root", Operations: []kms.GrantOperation{"X"}}, kms.GrantOperations},
+		{"operations", kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: "arn:aws:iam::" +
+			servicetest.BobID + ":root", Operations: []kms.GrantOperation{"X"}}, kms.GrantOperations},
 		{"includeKeyMaterial", kms.OpListKeyRotations, &kms.ListKeyRotationsRequest{KeyID: key, IncludeKeyMaterial: "X"}, []string{"ALL_KEY_MATERIAL", "ROTATIONS_ONLY"}},
 	} {
 		_, err := w.Do(w.Alice, row.op, row.request)
@@ -659,7 +696,7 @@ func TestUnknownWords(t *testing.T) {
 	}
 }
 
-// Delivery to an enclave is refused by each operation that AWS KMS has it for, whatever it says.
+// Every operation that has the Recipient parameter (delivery to an enclave) at AWS rejects it, whatever its value.
 func TestRecipientIsRefused(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -683,8 +720,8 @@ func TestRecipientIsRefused(t *testing.T) {
 	}
 }
 
-// A door may let plaintexts be longer than AWS KMS does; what it made decrypts, through that door, and so does what is
-// shorter through every other.
+// A door may allow longer plaintexts than AWS KMS does. The resulting ciphertexts decrypt through that door, and
+// shorter ciphertexts decrypt through every door.
 func TestLongPlaintexts(t *testing.T) {
 	p := servicetest.NewPair(t)
 	key, other := p.CreateKey(p.Alice), p.CreateKey(p.Alice)
@@ -743,7 +780,7 @@ func TestLongPlaintexts(t *testing.T) {
 	servicetest.Want(t, "longer than what the door makes", err, kms.CodeValidation)
 }
 
-// A signature of format raw is what JSON Web Tokens have, and verifies here in no other format.
+// A signature in raw format is valid in a JSON Web Token, and does not verify under any other format.
 func TestSignaturesOfWebTokens(t *testing.T) {
 	p := servicetest.NewPair(t)
 	for spec, algorithm := range map[kms.KeySpec]jose.SignatureAlgorithm{
@@ -754,21 +791,25 @@ func TestSignaturesOfWebTokens(t *testing.T) {
 		message := []byte(base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, `{"alg":"%s"}`, algorithm)) + ".e30")
 		a := key.SigningAlgorithms[0]
 		ecdsa := strings.HasPrefix(string(a), "ECDSA")
-		signature := p.Must(t, p.Alice, kms.OpSign, &kms.SignRequest{KeyID: key.KeyID, Message: message, SigningAlgorithm: a, SignatureFormat: kms.SignatureRaw}).(*kms.SignAnswer).Signature
+		signature := p.Must(t, p.Alice, kms.OpSign, &kms.SignRequest{KeyID: key.KeyID, Message: message,
+			SigningAlgorithm: a, SignatureFormat: kms.SignatureRaw}).(*kms.SignAnswer).Signature
 		verify := func(signature []byte, format kms.SignatureFormat) error {
-			_, err := p.Second.Do(p.Alice, kms.OpVerify, &kms.VerifyRequest{KeyID: key.ARN, Message: message, Signature: signature, SigningAlgorithm: a, SignatureFormat: format})
+			_, err := p.Second.Do(p.Alice, kms.OpVerify, &kms.VerifyRequest{KeyID: key.ARN, Message: message,
+				Signature: signature, SigningAlgorithm: a, SignatureFormat: format})
 			return err
 		}
 		servicetest.Want(t, "verify raw", verify(signature, kms.SignatureRaw), "")
 		servicetest.Want(t, "verify a byte less", verify(signature[1:], kms.SignatureRaw), kms.CodeInvalidSignature)
-		servicetest.Want(t, "verify another", verify(servicetest.FlipBit(signature, 3), kms.SignatureRaw), kms.CodeInvalidSignature)
+		servicetest.Want(t, "verify another", verify(servicetest.FlipBit(signature, 3), kms.SignatureRaw),
+			kms.CodeInvalidSignature)
 		if err := verify(signature, ""); (kms.CodeOf(err) == kms.CodeInvalidSignature) != ecdsa {
 			t.Errorf("%s: verify raw as der: %v", spec, err)
 		}
 		if algorithm == "" {
-			continue // the library lacks the curve
+			continue // The JOSE library lacks this curve.
 		}
-		public, err := x509.ParsePKIXPublicKey(p.On(t, kms.OpGetPublicKey, &kms.GetPublicKeyRequest{KeyID: key.ARN}).(*kms.GetPublicKeyAnswer).PublicKey)
+		public, err := x509.ParsePKIXPublicKey(p.On(t, kms.OpGetPublicKey,
+			&kms.GetPublicKeyRequest{KeyID: key.ARN}).(*kms.GetPublicKeyAnswer).PublicKey)
 		if err != nil {
 			t.Fatal(err)
 		}

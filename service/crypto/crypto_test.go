@@ -47,10 +47,13 @@ func TestCryptoDecisions(t *testing.T) {
 		{"no uuid", kms.OpEncrypt, enc("nonsense", "p"), kms.CodeInvalidKeyID, "Invalid keyId 'nonsense'"},
 		{"upper case", kms.OpEncrypt, enc(strings.ToUpper(key), "p"), kms.CodeInvalidKeyID, "Invalid keyId"},
 		{"missing key", kms.OpEncrypt, enc(nowhere, "p"), kms.CodeNotFound, "Key '" + arn + nowhere + "' does not exist"},
-		{"missing alias", kms.OpEncrypt, enc("alias/none", "p"), kms.CodeNotFound, "Alias arn:aws:kms:us-east-1:" + servicetest.AliceID + ":alias/none is not found."},
+		{"missing alias", kms.OpEncrypt, enc("alias/none", "p"), kms.CodeNotFound, "Alias arn:aws:kms:us-east-1:" +
+			servicetest.AliceID + ":alias/none is not found."},
 		{"other region", kms.OpEncrypt, enc(strings.Replace(arn, "us-east-1", "eu-west-1", 1)+key, "p"), kms.CodeNotFound, "Invalid arn eu-west-1"},
 		{"other partition", kms.OpEncrypt, enc(strings.Replace(arn, "arn:aws:", "arn:aws-cn:", 1)+key, "p"), kms.CodeInvalidARN, "Invalid arn"},
-		{"foreign account", kms.OpEncrypt, enc(strings.Replace(arn, servicetest.AliceID, servicetest.BobID, 1)+key, "p"), kms.CodeAccessDenied, "is not authorized to perform: kms:Encrypt on resource: arn:aws:kms:us-east-1:" + servicetest.BobID},
+		{"foreign account", kms.OpEncrypt, enc(strings.Replace(arn, servicetest.AliceID, servicetest.BobID, 1)+key,
+			"p"), kms.CodeAccessDenied,
+			"is not authorized to perform: kms:Encrypt on resource: arn:aws:kms:us-east-1:" + servicetest.BobID},
 		{"disabled by id", kms.OpEncrypt, enc(disabled, "p"), kms.CodeKeyDisabled, arn + disabled + " is disabled."},
 		{"disabled by arn", kms.OpEncrypt, enc(arn+disabled, "p"), kms.CodeKeyDisabled, "is disabled."},
 		{"disabled by alias", kms.OpEncrypt, enc("alias/off", "p"), kms.CodeKeyDisabled, "is disabled."},
@@ -66,13 +69,16 @@ func TestCryptoDecisions(t *testing.T) {
 		{"with key", kms.OpDecrypt, dec(key, ciphertext, context), "", ""},
 		{"with alias", kms.OpDecrypt, dec("alias/on", ciphertext, context), "", ""},
 		{"no context", kms.OpDecrypt, dec("", ciphertext, nil), kms.CodeInvalidCiphertext, ""},
-		{"changed tag", kms.OpDecrypt, dec("", servicetest.FlipBit(ciphertext, len(ciphertext)-1), context), kms.CodeInvalidCiphertext, ""},
-		{"changed format", kms.OpDecrypt, dec("", servicetest.FlipBit(ciphertext, 0), context), kms.CodeInvalidCiphertext, ""},
+		{"changed tag", kms.OpDecrypt, dec("", servicetest.FlipBit(ciphertext, len(ciphertext)-1), context),
+			kms.CodeInvalidCiphertext, ""},
+		{"changed format", kms.OpDecrypt, dec("", servicetest.FlipBit(ciphertext, 0), context),
+			kms.CodeInvalidCiphertext, ""},
 		{"short", kms.OpDecrypt, dec("", ciphertext[:20], context), kms.CodeInvalidCiphertext, ""},
 		{"empty", kms.OpDecrypt, dec("", nil, nil), kms.CodeValidation, "ciphertextBlob"},
 		{"too long", kms.OpDecrypt, dec("", make([]byte, 6145), nil), kms.CodeValidation, "6144"},
 		{"unknown version", kms.OpDecrypt, dec("", otherVersion, context), kms.CodeInvalidCiphertext, ""},
-		{"unknown key", kms.OpDecrypt, dec("", servicetest.FlipBit(ciphertext, 5), context), kms.CodeAccessDenied, "The ciphertext refers to a customer master key that does not exist"},
+		{"unknown key", kms.OpDecrypt, dec("", servicetest.FlipBit(ciphertext, 5), context), kms.CodeAccessDenied,
+			"The ciphertext refers to a customer master key that does not exist"},
 		{"another key", kms.OpDecrypt, dec(disabled, ciphertext, context), kms.CodeIncorrectKey, ""},
 		{"disabled", kms.OpDecrypt, dec("", ofDisabled, nil), kms.CodeKeyDisabled, arn + disabled + " is disabled."},
 		{"disabled, named", kms.OpDecrypt, dec("alias/off", ofDisabled, nil), kms.CodeKeyDisabled, ""},
@@ -83,11 +89,14 @@ func TestCryptoDecisions(t *testing.T) {
 		{"to disabled", kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: disabled, CiphertextBlob: ciphertext, SourceEncryptionContext: context}, kms.CodeKeyDisabled, arn + disabled},
 		{"source context", kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: key, CiphertextBlob: ciphertext}, kms.CodeInvalidCiphertext, ""},
 
-		{"spec and number", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key, KeySpec: "AES_256", NumberOfBytes: new(1)}, kms.CodeValidation, "either"},
+		{"spec and number", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key, KeySpec: "AES_256",
+			NumberOfBytes: new(1)}, kms.CodeValidation, "either"},
 		{"neither", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key}, kms.CodeValidation, "either"},
 		{"unknown spec", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key, KeySpec: "AES_512"}, kms.CodeValidation, "keySpec"},
-		{"0 bytes", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key, NumberOfBytes: new(0)}, kms.CodeValidation, "numberOfBytes"},
-		{"1025 bytes", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key, NumberOfBytes: new(1025)}, kms.CodeValidation, "numberOfBytes"},
+		{"0 bytes", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key, NumberOfBytes: new(0)},
+			kms.CodeValidation, "numberOfBytes"},
+		{"1025 bytes", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key, NumberOfBytes: new(1025)},
+			kms.CodeValidation, "numberOfBytes"},
 		{"disabled", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: disabled, KeySpec: "AES_128"}, kms.CodeKeyDisabled, ""},
 		{"missing", kms.OpGenerateRandom, &kms.GenerateRandomRequest{}, kms.CodeValidation, "NumberOfBytes is required."},
 		{"0", kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: new(0)}, kms.CodeValidation, ""},
@@ -124,7 +133,8 @@ func TestCryptoAnswers(t *testing.T) {
 		t.Errorf("re-encrypted to %q with %s", []byte(d.Plaintext), d.KeyID)
 	}
 	for _, q := range []kms.GenerateDataKeyRequest{
-		{KeyID: key, KeySpec: kms.DataKeyAES128}, {KeyID: key, KeySpec: kms.DataKeyAES256}, {KeyID: key, NumberOfBytes: new(1024)},
+		{KeyID: key, KeySpec: kms.DataKeyAES128}, {KeyID: key, KeySpec: kms.DataKeyAES256},
+		{KeyID: key, NumberOfBytes: new(1024)},
 	} {
 		a := do(kms.OpGenerateDataKey, &q).(*kms.GenerateDataKeyAnswer)
 		if d := decrypt(a.CiphertextBlob, nil); !bytes.Equal(d.Plaintext, a.Plaintext) || bytes.Equal(a.Plaintext, make([]byte, len(a.Plaintext))) {

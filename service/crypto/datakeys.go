@@ -14,29 +14,34 @@ import (
 )
 
 func dataKeyHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpGenerateDataKey] = gate.Read(nil, dataKey, keys.Makes("kms:GenerateDataKey"), gate.RequestConditions(ofDataKey))
-	all[kms.OpGenerateDataKeyWithoutPlaintext] = gate.Read(nil, dataKey, keys.Makes("kms:GenerateDataKeyWithoutPlaintext"), gate.RequestConditions(ofDataKey))
-	all[kms.OpGenerateDataKeyPair] = gate.Read(nil, dataKeyPair, keys.Makes("kms:GenerateDataKeyPair"), gate.RequestConditions(ofDataKeyPair))
-	all[kms.OpGenerateDataKeyPairWithoutPlaintext] = gate.Read(nil, dataKeyPair, keys.Makes("kms:GenerateDataKeyPairWithoutPlaintext"), gate.RequestConditions(ofDataKeyPair))
+	all[kms.OpGenerateDataKey] = gate.Read(nil, generateDataKey, keys.CreatesManagedKey("kms:GenerateDataKey"),
+		gate.RequestConditions(dataKeyConditions))
+	all[kms.OpGenerateDataKeyWithoutPlaintext] = gate.Read(nil, generateDataKey,
+		keys.CreatesManagedKey("kms:GenerateDataKeyWithoutPlaintext"), gate.RequestConditions(dataKeyConditions))
+	all[kms.OpGenerateDataKeyPair] = gate.Read(nil, generateDataKeyPair,
+		keys.CreatesManagedKey("kms:GenerateDataKeyPair"), gate.RequestConditions(dataKeyPairConditions))
+	all[kms.OpGenerateDataKeyPairWithoutPlaintext] = gate.Read(nil, generateDataKeyPair,
+		keys.CreatesManagedKey("kms:GenerateDataKeyPairWithoutPlaintext"),
+		gate.RequestConditions(dataKeyPairConditions))
 }
 
-func ofDataKey(_ *gate.Facts, _ *kms.GenerateDataKeyRequest, name string) (policy.Values, bool) {
-	return ofAlgorithm(name, "")
+func dataKeyConditions(_ *gate.Facts, _ *kms.GenerateDataKeyRequest, name string) (policy.Values, bool) {
+	return algorithmCondition(name, "")
 }
 
-func ofDataKeyPair(_ *gate.Facts, q *kms.GenerateDataKeyPairRequest, name string) (policy.Values, bool) {
+func dataKeyPairConditions(_ *gate.Facts, q *kms.GenerateDataKeyPairRequest, name string) (policy.Values, bool) {
 	if name == "kms:datakeypairspec" {
 		return gate.One(string(q.KeyPairSpec))
 	}
-	return ofAlgorithm(name, "")
+	return algorithmCondition(name, "")
 }
 
-// takeDataKeySize takes the two members of which a request has one.
-func takeDataKeySize(r *gate.Request, m *validate.Field, _ reflect.Value) error {
+// parseDataKeySize validates KeySpec and NumberOfBytes. A request must set exactly one of the two fields.
+func parseDataKeySize(r *gate.Request, m *validate.Field, _ reflect.Value) error {
 	q := r.Call.Request.(*kms.GenerateDataKeyRequest)
 	r.Note(m.Name, kms.Printable(string(q.KeySpec)))
 	if (q.KeySpec == "") == (q.NumberOfBytes == nil) {
-		return errTwoSizes()
+		return errSpecOrSizeRequired()
 	}
 	if q.NumberOfBytes == nil {
 		return m.Shape.Refuse(m.Name, string(q.KeySpec))
@@ -45,11 +50,11 @@ func takeDataKeySize(r *gate.Request, m *validate.Field, _ reflect.Value) error 
 	return validate.Named("NumberOfBytes").Number("numberOfBytes", *q.NumberOfBytes)
 }
 
-func errTwoSizes() error {
+func errSpecOrSizeRequired() error {
 	return kms.Errorf(kms.CodeValidation, "Please specify either number of bytes or key spec.")
 }
 
-// dataKeyLength returns how many bytes a request asks for.
+// dataKeyLength returns the requested length of a data key in bytes.
 func dataKeyLength(spec kms.DataKeySpec, bytes *int) int {
 	if spec == kms.DataKeyAES128 {
 		return 16
@@ -57,17 +62,17 @@ func dataKeyLength(spec kms.DataKeySpec, bytes *int) int {
 	return gate.OrElse(bytes, 32)
 }
 
-func dataKey(r *gate.Request, q *kms.GenerateDataKeyRequest) (any, error) {
+func generateDataKey(r *gate.Request, q *kms.GenerateDataKeyRequest) (any, error) {
 	k, err := r.UseKey(r.Key, r.Op.Action, q.EncryptionContext)
 	if err == nil {
-		err = ready(r, k)
+		err = checkUsable(r, k)
 	}
 	if err != nil {
 		return nil, err
 	}
 	plaintext := make([]byte, dataKeyLength(q.KeySpec, q.NumberOfBytes))
-	rand.Read(plaintext) // never fails: the runtime ends the process first
-	ciphertext, err := seal(r, k, kms.AlgorithmSymmetricDefault, q.EncryptionContext, plaintext)
+	rand.Read(plaintext) // rand.Read never returns an error; it crashes the process instead.
+	ciphertext, err := encryptWithKey(r, k, kms.AlgorithmSymmetricDefault, q.EncryptionContext, plaintext)
 	if err == nil && q.DryRun {
 		err = gate.ErrDryRun()
 	}
@@ -81,25 +86,25 @@ func dataKey(r *gate.Request, q *kms.GenerateDataKeyRequest) (any, error) {
 	return &kms.GenerateDataKeyAnswer{Plaintext: plaintext, CiphertextBlob: ciphertext, KeyID: k.ARN, KeyMaterialID: k.Current().ID}, nil
 }
 
-func dataKeyPair(r *gate.Request, q *kms.GenerateDataKeyPairRequest) (any, error) {
+func generateDataKeyPair(r *gate.Request, q *kms.GenerateDataKeyPairRequest) (any, error) {
 	k, err := r.UseKey(r.Key, r.Op.Action, q.EncryptionContext)
 	if err == nil {
-		err = ready(r, k)
+		err = checkUsable(r, k)
 	}
 	if err == nil {
-		err = fits(k, kms.AlgorithmSymmetricDefault, q.EncryptionContext)
+		err = checkAlgorithm(k, kms.AlgorithmSymmetricDefault, q.EncryptionContext)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if q.DryRun {
-		return nil, gate.OrDryRun(material.Served(q.KeyPairSpec))
+		return nil, gate.OrDryRun(material.CheckSupported(q.KeyPairSpec))
 	}
-	pair, err := pair(r, q.KeyPairSpec)
+	pair, err := generatePair(r, q.KeyPairSpec)
 	if err != nil {
 		return nil, err
 	}
-	sealed, err := seal(r, k, kms.AlgorithmSymmetricDefault, q.EncryptionContext, pair.Private)
+	sealed, err := encryptWithKey(r, k, kms.AlgorithmSymmetricDefault, q.EncryptionContext, pair.Private)
 	if err != nil || r.Op == kms.OpGenerateDataKeyPairWithoutPlaintext {
 		pair.Private.Wipe()
 		pair.Private = nil
@@ -111,8 +116,8 @@ func dataKeyPair(r *gate.Request, q *kms.GenerateDataKeyPairRequest) (any, error
 		PublicKey: pair.Public, KeyPairSpec: q.KeyPairSpec, KeyID: k.ARN, KeyMaterialID: k.Current().ID}, nil
 }
 
-// pair makes a key pair, a few at a time: RSA takes seconds of a core.
-func pair(r *gate.Request, spec kms.KeySpec) (material.Pair, error) {
+// generatePair generates a key pair. Only a few generations run at once, because an RSA key takes seconds of CPU time.
+func generatePair(r *gate.Request, spec kms.KeySpec) (material.Pair, error) {
 	leave, err := r.EnterHeavy(spec)
 	if err != nil {
 		return material.Pair{}, err

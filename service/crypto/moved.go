@@ -12,14 +12,15 @@ import (
 	"github.com/lockstep-kms/lockstep/service/material"
 )
 
-// A ciphertext of a symmetric key may come as the text that Vault's clients keep, vault:vN:BASE64. Inside is a ciphertext of ours, or one that
-// Vault made before the key was moved. The key's id tells them apart: where ours has it, Vault's has random bytes.
+// vaultPrefix marks a symmetric ciphertext in Vault's text format, vault:vN:BASE64. The payload is either a Lockstep
+// ciphertext or a ciphertext that Vault produced before the key was moved. The key id tells them apart: a Lockstep
+// ciphertext has the id where a Vault ciphertext has random bytes.
 
 var vaultPrefix = []byte(kms.VaultPrefix)
 
-// isVaultText reports whether the ciphertext is such a text.
+// isVaultText reports whether the ciphertext is in Vault's text format.
 func (s source) isVaultText() bool {
-	return s.a == kms.AlgorithmSymmetricDefault && bytes.HasPrefix(s.ciphertext, vaultPrefix)
+	return s.algorithm == kms.AlgorithmSymmetricDefault && bytes.HasPrefix(s.ciphertext, vaultPrefix)
 }
 
 func parseVaultText(text []byte) (version uint32, inside []byte, err error) {
@@ -29,11 +30,12 @@ func parseVaultText(text []byte) (version uint32, inside []byte, err error) {
 	if errNumber != nil || err != nil || len(inside) < material.VaultOverhead {
 		return 0, nil, invalidCiphertext()
 	}
-	return max(uint32(n), 1), inside, nil // Vault's first releases counted from 0
+	return max(uint32(n), 1), inside, nil // Vault's first releases numbered versions from 0.
 }
 
-// checkVaultText refuses a text whose plaintext, encrypted anew, would be longer than highest: that could not be decrypted again.
-func checkVaultText(s source, highest int) error {
+// checkVaultText validates a ciphertext in Vault's text format. It rejects a ciphertext that would exceed maxSize bytes
+// once re-encrypted, because the result could not be decrypted.
+func checkVaultText(s source, maxSize int) error {
 	if s.key == "" {
 		return kms.Errorf(kms.CodeInvalidCiphertext, "A key is required: Vault's ciphertexts do not name theirs.")
 	}
@@ -45,20 +47,22 @@ func checkVaultText(s source, highest int) error {
 	if _, err := material.ParseHeader(inside); err != nil {
 		size += material.Overhead - material.VaultOverhead
 	}
-	if size > highest {
-		return kms.Errorf(kms.CodeValidation, "The ciphertext holds more than %d bytes; the nodes' setting limits.max_plaintext_bytes allows more.", highest-material.Overhead)
+	if size > maxSize {
+		return kms.Errorf(kms.CodeValidation, "The ciphertext holds more than %d bytes; the nodes' setting "+
+			"limits.max_plaintext_bytes allows more.", maxSize-material.Overhead)
 	}
 	return nil
 }
 
-// openVaultText is open for such a text.
-func openVaultText(r *gate.Request, k *catalog.Key, s source) ([]byte, kms.Material, error) {
-	version, inside, _ := parseVaultText(s.ciphertext) // checked
+// decryptVaultText decrypts a ciphertext in Vault's text format.
+func decryptVaultText(r *gate.Request, k *catalog.Key, s source) ([]byte, kms.Material, error) {
+	version, inside, _ := parseVaultText(s.ciphertext) // already validated
 	if header, err := material.ParseHeader(inside); err == nil && header == (material.Header{KeyID: k.Raw, KeyVersion: version}) {
 		s.ciphertext = inside
-		return open(r, k, s)
+		return decryptWithKey(r, k, s)
 	}
-	// All moved material of a key has one form. Another history may have rotated to the same version here.
+	// All material that was moved from Vault into a key has the same VaultForm. A merged history may have reached the
+	// same version number by rotation, so prefer material that came from Vault.
 	made, _ := k.DecryptingMaterial(version)
 	for _, m := range k.Merged {
 		if m.Version == version && m.Vault != nil {
@@ -77,9 +81,12 @@ func openVaultText(r *gate.Request, k *catalog.Key, s source) ([]byte, kms.Mater
 	})
 }
 
-// vaultContext reads what Vault was given from the encryption context. Rights may depend on any pair of that, so a pair that the ciphertext
-// cannot prove is refused, and so is another spelling of the same bytes. But Vault ignores the context of a key that is not derived, and its
-// clients send one all the same: those must have the right without it, too.
+// vaultContext extracts Vault's context and associated data from the encryption context. Policies may depend on any
+// pair in the encryption context, so it rejects pairs that the ciphertext does not authenticate, as well as
+// non-canonical base64.
+//
+// Vault ignores the context of a key that is not derived, but its clients send a context anyway. Such a caller must
+// also be authorized without that context.
 func vaultContext(r *gate.Request, k *catalog.Key, s source, derived bool) (context, associated []byte, err error) {
 	for name, text := range s.context {
 		value, err := base64.StdEncoding.DecodeString(text)
@@ -97,7 +104,7 @@ func vaultContext(r *gate.Request, k *catalog.Key, s source, derived bool) (cont
 	if context != nil && !derived {
 		proven := maps.Clone(s.context)
 		delete(proven, kms.VaultContext)
-		ref, _ := r.ParseKey(s.key) // checked
+		ref, _ := r.ParseKey(s.key) // already validated
 		err = r.AllowKey(k, s.action, ref.Alias, proven)
 	}
 	return context, associated, err

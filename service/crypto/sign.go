@@ -15,59 +15,64 @@ import (
 )
 
 func signHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpSign] = gate.Read(nil, sign, gate.RequestConditions(ofSign))
-	all[kms.OpVerify] = gate.Read(nil, verify, gate.RequestConditions(ofVerify))
-	all[kms.OpGenerateMac] = gate.Read(nil, generateMac, gate.ConditionKey("kms:macalgorithm", func(q *kms.GenerateMacRequest) string { return string(q.MacAlgorithm) }))
-	all[kms.OpVerifyMac] = gate.Read(nil, verifyMac, gate.ConditionKey("kms:macalgorithm", func(q *kms.VerifyMacRequest) string { return string(q.MacAlgorithm) }))
+	all[kms.OpSign] = gate.Read(nil, sign, gate.RequestConditions(signConditions))
+	all[kms.OpVerify] = gate.Read(nil, verify, gate.RequestConditions(verifyConditions))
+	all[kms.OpGenerateMac] = gate.Read(nil, generateMac,
+		gate.ConditionKey("kms:macalgorithm", func(q *kms.GenerateMacRequest) string { return string(q.MacAlgorithm) }))
+	all[kms.OpVerifyMac] = gate.Read(nil, verifyMac,
+		gate.ConditionKey("kms:macalgorithm", func(q *kms.VerifyMacRequest) string { return string(q.MacAlgorithm) }))
 	all[kms.OpGetPublicKey] = gate.Read(nil, getPublicKey)
 	all[kms.OpDeriveSharedSecret] = gate.Read(nil, deriveSharedSecret,
-		gate.ConditionKey("kms:keyagreementalgorithm", func(q *kms.DeriveSharedSecretRequest) string { return string(q.KeyAgreementAlgorithm) }))
+		gate.ConditionKey("kms:keyagreementalgorithm", func(q *kms.DeriveSharedSecretRequest) string {
+			return string(q.KeyAgreementAlgorithm)
+		}))
 	all[kms.OpEncapsulate] = gate.Read(nil, encapsulate)
 	all[kms.OpDecapsulate] = gate.Read(nil, decapsulate)
 }
 
-// The condition keys of each.
+// signConditions resolves the condition keys of a Sign request.
 
-func ofSign(_ *gate.Facts, q *kms.SignRequest, name string) (policy.Values, bool) {
-	return ofSigning(name, q.SigningAlgorithm, q.MessageType)
+func signConditions(_ *gate.Facts, q *kms.SignRequest, name string) (policy.Values, bool) {
+	return signingConditions(name, q.SigningAlgorithm, q.MessageType)
 }
 
-func ofVerify(_ *gate.Facts, q *kms.VerifyRequest, name string) (policy.Values, bool) {
-	return ofSigning(name, q.SigningAlgorithm, q.MessageType)
+func verifyConditions(_ *gate.Facts, q *kms.VerifyRequest, name string) (policy.Values, bool) {
+	return signingConditions(name, q.SigningAlgorithm, q.MessageType)
 }
 
-func ofSigning(name string, a kms.SigningAlgorithm, m kms.MessageType) (policy.Values, bool) {
+func signingConditions(name string, a kms.SigningAlgorithm, m kms.MessageType) (policy.Values, bool) {
 	switch name {
 	case "kms:signingalgorithm":
 		return gate.One(string(a))
 	case "kms:messagetype":
-		return gate.One(string(messageType(m)))
+		return gate.One(string(messageTypeOrDefault(m)))
 	}
 	return policy.Values{}, false
 }
 
-func messageType(t kms.MessageType) kms.MessageType { return cmp.Or(t, kms.MessageRaw) }
+func messageTypeOrDefault(t kms.MessageType) kms.MessageType { return cmp.Or(t, kms.MessageRaw) }
 
-// subject returns the ready key of an operation that works with one key and no context.
-func subject(r *gate.Request) (*catalog.Key, error) {
+// usableKey returns the authorized, usable key of an operation that has one key and no encryption context.
+func usableKey(r *gate.Request) (*catalog.Key, error) {
 	k, err := r.UseKey(r.Key, r.Op.Action, nil)
 	if err != nil {
 		return nil, err
 	}
-	return k, ready(r, k)
+	return k, checkUsable(r, k)
 }
 
-// compute does a computation with the material of the request's key, which must have the algorithm; a dry run
-// ends with its success.
-func compute[A ~string](r *gate.Request, a A, has func(*kms.Spec) []A, do func(*catalog.Key, *material.Key) (any, error)) (any, error) {
-	k, err := subject(r)
+// withKeyMaterial calls do with the material of the request's key, which must support algorithm a. In a dry run, a
+// successful result is wiped and the dry run error is returned.
+func withKeyMaterial[A ~string](r *gate.Request, a A, has func(*kms.Spec) []A,
+	do func(*catalog.Key, *material.Key) (any, error)) (any, error) {
+	k, err := usableKey(r)
 	if err != nil {
 		return nil, err
 	}
 	if spec, known := k.Spec.Spec(); !known || !slices.Contains(has(spec), a) {
-		return nil, incompatible(a, k.Spec)
+		return nil, errIncompatibleAlgorithm(a, k.Spec)
 	}
-	m, err := current(r, k)
+	m, err := currentMaterial(r, k)
 	if err != nil {
 		return nil, err
 	}
@@ -82,62 +87,64 @@ func compute[A ~string](r *gate.Request, a A, has func(*kms.Spec) []A, do func(*
 	return answer, nil
 }
 
-// The algorithms of a spec, by what they are for.
-func signing(s *kms.Spec) []kms.SigningAlgorithm             { return s.Signing }
-func macs(s *kms.Spec) []kms.MacAlgorithm                    { return s.Mac }
-func agreement(s *kms.Spec) []kms.KeyAgreementAlgorithm      { return s.Agreement }
-func encapsulation(s *kms.Spec) []kms.EncapsulationAlgorithm { return s.Encapsulation }
+// These functions return the algorithms that a key spec supports for each usage.
+func signingAlgorithms(s *kms.Spec) []kms.SigningAlgorithm             { return s.Signing }
+func macAlgorithms(s *kms.Spec) []kms.MacAlgorithm                     { return s.Mac }
+func agreementAlgorithms(s *kms.Spec) []kms.KeyAgreementAlgorithm      { return s.Agreement }
+func encapsulationAlgorithms(s *kms.Spec) []kms.EncapsulationAlgorithm { return s.Encapsulation }
 
-func takeMessageType(r *gate.Request, m *validate.Field, v reflect.Value) error {
-	t := string(messageType(kms.MessageType(v.String())))
+func parseMessageType(r *gate.Request, m *validate.Field, v reflect.Value) error {
+	t := string(messageTypeOrDefault(kms.MessageType(v.String())))
 	r.Note(m.Name, kms.Printable(t))
 	return m.Shape.Refuse(m.Name, t)
 }
 
 func sign(r *gate.Request, q *kms.SignRequest) (any, error) {
-	return compute(r, q.SigningAlgorithm, signing, func(k *catalog.Key, m *material.Key) (any, error) {
-		signature, err := m.Sign(q.SigningAlgorithm, messageType(q.MessageType), q.Message)
-		if err == nil && q.SignatureFormat == kms.SignatureRaw {
-			signature, err = material.RawSignature(k.Spec, signature)
-		}
-		return &kms.SignAnswer{KeyID: k.ARN, Signature: signature, SigningAlgorithm: q.SigningAlgorithm}, err
-	})
+	return withKeyMaterial(r, q.SigningAlgorithm, signingAlgorithms,
+		func(k *catalog.Key, m *material.Key) (any, error) {
+			signature, err := m.Sign(q.SigningAlgorithm, messageTypeOrDefault(q.MessageType), q.Message)
+			if err == nil && q.SignatureFormat == kms.SignatureRaw {
+				signature, err = material.RawSignature(k.Spec, signature)
+			}
+			return &kms.SignAnswer{KeyID: k.ARN, Signature: signature, SigningAlgorithm: q.SigningAlgorithm}, err
+		})
 }
 
 func verify(r *gate.Request, q *kms.VerifyRequest) (any, error) {
-	return compute(r, q.SigningAlgorithm, signing, func(k *catalog.Key, m *material.Key) (any, error) {
-		signature := q.Signature
-		if q.SignatureFormat == kms.SignatureRaw {
-			signature = material.DERSignature(k.Spec, signature)
-		}
-		err := m.Verify(q.SigningAlgorithm, messageType(q.MessageType), q.Message, signature)
-		return &kms.VerifyAnswer{KeyID: k.ARN, SignatureValid: err == nil, SigningAlgorithm: q.SigningAlgorithm}, err
-	})
+	return withKeyMaterial(r, q.SigningAlgorithm, signingAlgorithms,
+		func(k *catalog.Key, m *material.Key) (any, error) {
+			signature := q.Signature
+			if q.SignatureFormat == kms.SignatureRaw {
+				signature = material.DERSignature(k.Spec, signature)
+			}
+			err := m.Verify(q.SigningAlgorithm, messageTypeOrDefault(q.MessageType), q.Message, signature)
+			return &kms.VerifyAnswer{KeyID: k.ARN, SignatureValid: err == nil, SigningAlgorithm: q.SigningAlgorithm}, err
+		})
 }
 
 func generateMac(r *gate.Request, q *kms.GenerateMacRequest) (any, error) {
-	return compute(r, q.MacAlgorithm, macs, func(k *catalog.Key, m *material.Key) (any, error) {
+	return withKeyMaterial(r, q.MacAlgorithm, macAlgorithms, func(k *catalog.Key, m *material.Key) (any, error) {
 		mac, err := m.Mac(q.MacAlgorithm, q.Message)
 		return &kms.GenerateMacAnswer{KeyID: k.ARN, Mac: mac, MacAlgorithm: q.MacAlgorithm}, err
 	})
 }
 
 func verifyMac(r *gate.Request, q *kms.VerifyMacRequest) (any, error) {
-	return compute(r, q.MacAlgorithm, macs, func(k *catalog.Key, m *material.Key) (any, error) {
+	return withKeyMaterial(r, q.MacAlgorithm, macAlgorithms, func(k *catalog.Key, m *material.Key) (any, error) {
 		err := m.VerifyMac(q.MacAlgorithm, q.Message, q.Mac)
 		return &kms.VerifyMacAnswer{KeyID: k.ARN, MacValid: err == nil, MacAlgorithm: q.MacAlgorithm}, err
 	})
 }
 
 func getPublicKey(r *gate.Request, _ *kms.GetPublicKeyRequest) (any, error) {
-	k, err := subject(r)
+	k, err := usableKey(r)
 	if err != nil {
 		return nil, err
 	}
 	if spec, known := k.Spec.Spec(); !known || !spec.Asymmetric {
 		return nil, kms.Errorf(kms.CodeUnsupported, "%s key spec is %s which is not valid for GetPublicKey.", k.ARN, k.Spec)
 	}
-	m, err := current(r, k)
+	m, err := currentMaterial(r, k)
 	if err != nil {
 		return nil, err
 	}
@@ -152,22 +159,25 @@ func getPublicKey(r *gate.Request, _ *kms.GetPublicKeyRequest) (any, error) {
 }
 
 func deriveSharedSecret(r *gate.Request, q *kms.DeriveSharedSecretRequest) (any, error) {
-	return compute(r, q.KeyAgreementAlgorithm, agreement, func(k *catalog.Key, m *material.Key) (any, error) {
-		shared, err := m.SharedSecret(q.PublicKey)
-		return &kms.DeriveSharedSecretAnswer{KeyID: k.ARN, SharedSecret: shared, KeyAgreementAlgorithm: q.KeyAgreementAlgorithm, KeyOrigin: k.Origin}, err
-	})
+	return withKeyMaterial(r, q.KeyAgreementAlgorithm, agreementAlgorithms,
+		func(k *catalog.Key, m *material.Key) (any, error) {
+			shared, err := m.SharedSecret(q.PublicKey)
+			return &kms.DeriveSharedSecretAnswer{KeyID: k.ARN, SharedSecret: shared, KeyAgreementAlgorithm: q.KeyAgreementAlgorithm, KeyOrigin: k.Origin}, err
+		})
 }
 
 func encapsulate(r *gate.Request, q *kms.EncapsulateRequest) (any, error) {
-	return compute(r, q.EncapsulationAlgorithm, encapsulation, func(k *catalog.Key, m *material.Key) (any, error) {
-		shared, ciphertext, err := m.Encapsulate()
-		return &kms.EncapsulateAnswer{KeyID: k.ARN, SharedSecret: shared, SharedSecretCiphertextBlob: ciphertext, EncapsulationAlgorithm: q.EncapsulationAlgorithm}, err
-	})
+	return withKeyMaterial(r, q.EncapsulationAlgorithm, encapsulationAlgorithms,
+		func(k *catalog.Key, m *material.Key) (any, error) {
+			shared, ciphertext, err := m.Encapsulate()
+			return &kms.EncapsulateAnswer{KeyID: k.ARN, SharedSecret: shared, SharedSecretCiphertextBlob: ciphertext, EncapsulationAlgorithm: q.EncapsulationAlgorithm}, err
+		})
 }
 
 func decapsulate(r *gate.Request, q *kms.DecapsulateRequest) (any, error) {
-	return compute(r, q.EncapsulationAlgorithm, encapsulation, func(k *catalog.Key, m *material.Key) (any, error) {
-		shared, err := m.Decapsulate(q.SharedSecretCiphertextBlob)
-		return &kms.DecapsulateAnswer{KeyID: k.ARN, SharedSecret: shared, EncapsulationAlgorithm: q.EncapsulationAlgorithm}, err
-	})
+	return withKeyMaterial(r, q.EncapsulationAlgorithm, encapsulationAlgorithms,
+		func(k *catalog.Key, m *material.Key) (any, error) {
+			shared, err := m.Decapsulate(q.SharedSecretCiphertextBlob)
+			return &kms.DecapsulateAnswer{KeyID: k.ARN, SharedSecret: shared, EncapsulationAlgorithm: q.EncapsulationAlgorithm}, err
+		})
 }

@@ -15,16 +15,18 @@ import (
 	"github.com/lockstep-kms/lockstep/service/material"
 )
 
-// Vault's clients name key versions, and leave the algorithm to the key. So their door has messages of its own for the ordinary
-// operations. Rights, condition keys, states, audit records and the bytes that come out are the same as at every door.
+// Vault's clients name key versions and let the key determine the algorithm, so the Vault door uses its own messages
+// for the ordinary operations. Permissions, condition keys, key states, audit records and output bytes are the same as
+// at every other door.
 type (
-	// TransitRequest is for Encrypt, Decrypt, ReEncrypt (within one key) and GenerateDataKey with and without plaintext.
+	// TransitRequest is the Vault door's request for Encrypt, Decrypt, ReEncrypt (within one key) and GenerateDataKey
+	// with and without plaintext.
 	TransitRequest struct {
 		KeyID             string            `is:"required,Key"`
 		EncryptionContext map[string]string `is:"Context"`
-		KeyVersion        int               // that encrypts; 0: the latest
+		KeyVersion        int               // version to encrypt with; 0 for the latest
 		Plaintext         kms.Sensitive     // may be empty
-		NumberOfBytes     int               `is:"noted,NumberOfBytes"` // of a data key
+		NumberOfBytes     int               `is:"noted,NumberOfBytes"` // length of a data key
 		Ciphertext        Versioned
 	}
 
@@ -34,14 +36,14 @@ type (
 		Bytes   []byte
 	}
 
-	// TransitAnswer has what the operation made.
+	// TransitAnswer carries the result of a transit operation.
 	TransitAnswer struct {
 		Versioned
 		Plaintext kms.Sensitive
 	}
 )
 
-// ErrTooOld is the cause of CodeKeyDisabled when only the version is disabled.
+// ErrTooOld is the cause of a CodeKeyDisabled error when the key version is disabled but the key itself is not.
 var ErrTooOld = errors.New("the version is below the minimum")
 
 // Text returns Vault's form, vault:vN:BASE64.
@@ -57,13 +59,13 @@ func transitHandlers(all map[*kms.Operation]*gate.Handler) {
 		kms.OpGenerateDataKey:                 transitDataKey,
 		kms.OpGenerateDataKeyWithoutPlaintext: transitDataKey,
 	} {
-		all[op].Or(gate.Read(checkTransit, read, gate.Conditions(ofTransit)))
+		all[op].Or(gate.Read(checkTransit, read, gate.Conditions(transitConditions)))
 	}
 	for _, op := range []*kms.Operation{kms.OpSign, kms.OpVerify} {
-		all[op].Or(gate.Read(nil, transitSignature, gate.RequestConditions(ofTransitSignature)))
+		all[op].Or(gate.Read(nil, transitSignature, gate.RequestConditions(transitSignatureConditions)))
 	}
 	for _, op := range []*kms.Operation{kms.OpGenerateMac, kms.OpVerifyMac} {
-		all[op].Or(gate.Read(nil, transitMac, gate.Conditions(ofTransitMac)))
+		all[op].Or(gate.Read(nil, transitMac, gate.Conditions(transitMacConditions)))
 	}
 }
 
@@ -81,7 +83,8 @@ func checkTransitSize(r *gate.Request, plaintext []byte) error {
 	return nil
 }
 
-// transitAlgorithm is the one that Vault uses with such a key. A key that does not exist would be made symmetric.
+// transitAlgorithm returns the encryption algorithm that Vault uses with k. A nil key counts as symmetric, because a
+// missing key would be created as a symmetric key.
 func transitAlgorithm(k *catalog.Key) kms.EncryptionAlgorithm {
 	if k == nil || k.Spec == kms.SymmetricDefault {
 		return kms.AlgorithmSymmetricDefault
@@ -89,35 +92,37 @@ func transitAlgorithm(k *catalog.Key) kms.EncryptionAlgorithm {
 	return kms.RSAESOAEPSHA256
 }
 
-func ofTransit(f *gate.Facts, name string) (policy.Values, bool) {
+func transitConditions(f *gate.Facts, name string) (policy.Values, bool) {
 	if name == "kms:reencryptonsamekey" && f.Request.Op == kms.OpReEncrypt {
 		return gate.One("true")
 	}
-	return ofAlgorithm(name, transitAlgorithm(f.Key))
+	return algorithmCondition(name, transitAlgorithm(f.Key))
 }
 
-// noteChosen records a parameter that depends on the key. The last decision of a request counts.
-func noteChosen[T ~string](r *gate.Request, name string, value T) {
+// replaceNote records an audit parameter that depends on the key. It replaces any earlier value, because a request can
+// be decided more than once.
+func replaceNote[T ~string](r *gate.Request, name string, value T) {
 	r.ReplaceNote(name, string(value))
 }
 
-// transitKey returns the request's key, authorized and ready.
+// transitKey returns the request's key, authorized and usable.
 func transitKey(r *gate.Request, q *TransitRequest) (*catalog.Key, error) {
 	k, err := r.UseKey(r.Key, r.Op.Action, q.EncryptionContext)
 	if err == nil {
-		err = ready(r, k)
+		err = checkUsable(r, k)
 	}
 	if err != nil {
 		return nil, err
 	}
-	noteChosen(r, "encryptionAlgorithm", transitAlgorithm(k))
+	replaceNote(r, "encryptionAlgorithm", transitAlgorithm(k))
 	if k.Derived() && q.EncryptionContext[kms.VaultContext] == "" {
 		return nil, kms.Errorf(kms.CodeValidation, "missing 'context' for key derivation: the key is derived, so every use needs one")
 	}
-	return k, fits(k, transitAlgorithm(k), q.EncryptionContext)
+	return k, checkAlgorithm(k, transitAlgorithm(k), q.EncryptionContext)
 }
 
-// chosenVersion returns the version that a request names, or the latest. Material that awaits its rotation cannot be named.
+// chosenVersion returns the key version that a request names, or the latest version for 0. It rejects material that is
+// still waiting to be rotated in.
 func chosenVersion(r *gate.Request, k *catalog.Key, version int) (uint32, error) {
 	latest := int(k.Current().Version)
 	version = cmp.Or(version, latest)
@@ -131,7 +136,7 @@ func chosenVersion(r *gate.Request, k *catalog.Key, version int) (uint32, error)
 	return uint32(version), nil
 }
 
-func transitSeal(r *gate.Request, k *catalog.Key, q *TransitRequest, plaintext []byte) (*TransitAnswer, error) {
+func transitEncryptBytes(r *gate.Request, k *catalog.Key, q *TransitRequest, plaintext []byte) (*TransitAnswer, error) {
 	version, err := chosenVersion(r, k, q.KeyVersion)
 	if err != nil {
 		return nil, err
@@ -139,7 +144,7 @@ func transitSeal(r *gate.Request, k *catalog.Key, q *TransitRequest, plaintext [
 	if int(version) < k.MinEncryption {
 		return nil, kms.Errorf(kms.CodeValidation, "Version %d is below the key's min_encryption_version, %d.", version, k.MinEncryption)
 	}
-	m, err := openedMaterial(r, k, version)
+	m, err := materialOfVersion(r, k, version)
 	if err != nil {
 		return nil, err
 	}
@@ -152,9 +157,10 @@ func transitSeal(r *gate.Request, k *catalog.Key, q *TransitRequest, plaintext [
 	return answer, err
 }
 
-// transitOpen decrypts. A symmetric ciphertext of ours names its version itself, and that counts: other doors do not tell which
-// number belongs in the prefix. Any other may be one that Vault made before the key was moved.
-func transitOpen(r *gate.Request, k *catalog.Key, q *TransitRequest, action string) ([]byte, error) {
+// transitDecryptBytes decrypts the request's ciphertext. The version inside a symmetric Lockstep ciphertext overrides
+// the version in the prefix, because other doors do not tell the caller which number to put there. Any other ciphertext
+// may have been produced by Vault before the key was moved.
+func transitDecryptBytes(r *gate.Request, k *catalog.Key, q *TransitRequest, action string) ([]byte, error) {
 	_, known := k.DecryptingMaterial(uint32(q.Ciphertext.Version))
 	if q.Ciphertext.Version > int(k.Current().Version) && (!known || len(k.Merged) == 0) {
 		return nil, kms.Errorf(kms.CodeValidation, "invalid ciphertext: version is too new")
@@ -164,11 +170,13 @@ func transitOpen(r *gate.Request, k *catalog.Key, q *TransitRequest, action stri
 			return nil, err
 		}
 	}
-	s := source{ciphertext: q.Ciphertext.Bytes, key: q.KeyID, a: transitAlgorithm(k), context: q.EncryptionContext, action: action}
-	if h, err := material.ParseHeader(s.ciphertext); s.a == kms.AlgorithmSymmetricDefault && (err != nil || h.KeyID != k.Raw) {
+	s := source{ciphertext: q.Ciphertext.Bytes, key: q.KeyID, algorithm: transitAlgorithm(k),
+		context: q.EncryptionContext, action: action}
+	if h, err := material.ParseHeader(s.ciphertext); s.algorithm == kms.AlgorithmSymmetricDefault &&
+		(err != nil || h.KeyID != k.Raw) {
 		s.ciphertext = []byte(q.Ciphertext.Text(base64.StdEncoding))
 	}
-	plaintext, _, err := open(r, k, s)
+	plaintext, _, err := decryptWithKey(r, k, s)
 	return plaintext, err
 }
 
@@ -177,7 +185,7 @@ func transitEncrypt(r *gate.Request, q *TransitRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return transitSeal(r, k, q, q.Plaintext)
+	return transitEncryptBytes(r, k, q, q.Plaintext)
 }
 
 func transitDecrypt(r *gate.Request, q *TransitRequest) (any, error) {
@@ -185,7 +193,7 @@ func transitDecrypt(r *gate.Request, q *TransitRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	plaintext, err := transitOpen(r, k, q, r.Op.Action)
+	plaintext, err := transitDecryptBytes(r, k, q, r.Op.Action)
 	return &TransitAnswer{Plaintext: plaintext}, err
 }
 
@@ -197,15 +205,16 @@ func transitRewrap(r *gate.Request, q *TransitRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	plaintext, err := transitOpen(r, k, q, reEncryptFrom)
+	plaintext, err := transitDecryptBytes(r, k, q, reEncryptFrom)
 	if err != nil {
 		return nil, err
 	}
 	defer secret.Wipe(plaintext)
-	if err := checkTransitSize(r, plaintext); err != nil { // Vault's own ciphertexts may hold more than other doors would decrypt
+	// A ciphertext from Vault may hold more plaintext than the other doors would decrypt.
+	if err := checkTransitSize(r, plaintext); err != nil {
 		return nil, err
 	}
-	return transitSeal(r, k, q, plaintext)
+	return transitEncryptBytes(r, k, q, plaintext)
 }
 
 func transitDataKey(r *gate.Request, q *TransitRequest) (any, error) {
@@ -214,8 +223,8 @@ func transitDataKey(r *gate.Request, q *TransitRequest) (any, error) {
 		return nil, err
 	}
 	plaintext := make([]byte, q.NumberOfBytes)
-	rand.Read(plaintext) // never fails: the runtime ends the process first
-	answer, err := transitSeal(r, k, q, plaintext)
+	rand.Read(plaintext) // rand.Read never returns an error; it crashes the process instead.
+	answer, err := transitEncryptBytes(r, k, q, plaintext)
 	if err != nil || r.Op == kms.OpGenerateDataKeyWithoutPlaintext {
 		secret.Wipe(plaintext)
 		return answer, err

@@ -16,26 +16,28 @@ import (
 	"github.com/lockstep-kms/lockstep/service/material"
 )
 
-// TransitSignRequest is the message of Vault's door for Sign, Verify, GenerateMac and VerifyMac. The answer is a TransitAnswer.
+// TransitSignRequest is the Vault door's request for Sign, Verify, GenerateMac and VerifyMac. The response is a
+// TransitAnswer.
 type TransitSignRequest struct {
 	KeyID      string `is:"required,Key"`
-	KeyVersion int    // 0: the latest
+	KeyVersion int    // 0 for the latest version
 	Input      kms.Sensitive
-	Proof      []byte      // the signature or HMAC to verify
-	Hash       crypto.Hash // of the SHA-2 family; 0: SHA-256 for a signature, the key's own for an HMAC
+	Proof      []byte // the signature or HMAC to verify
+	// Hash is a SHA-2 hash. Zero selects SHA-256 for a signature and the key's own hash for an HMAC.
+	Hash       crypto.Hash
 	Prehashed  bool
-	PKCS1      bool // RSA without PSS
+	PKCS1      bool // use PKCS #1 v1.5 instead of PSS for RSA
 	SaltLength int  // as in rsa.PSSOptions
-	JWS        bool // ECDSA in kms.SignatureRaw
+	JWS        bool // use the kms.SignatureRaw format for ECDSA
 }
 
 func (q *TransitSignRequest) hash() crypto.Hash { return cmp.Or(q.Hash, crypto.SHA256) }
 
-// ecdsaHashes are the hashes of the ECDSA algorithms. Each curve has one algorithm.
+// ecdsaHashes maps each ECDSA algorithm to its hash. Each curve has exactly one algorithm.
 var ecdsaHashes = map[kms.SigningAlgorithm]crypto.Hash{kms.ECDSASHA256: crypto.SHA256, kms.ECDSASHA384: crypto.SHA384, kms.ECDSASHA512: crypto.SHA512}
 
-// signingOf returns the algorithm and message type with which another door would ask for the same signature.
-func (q *TransitSignRequest) signingOf(k *catalog.Key) (kms.SigningAlgorithm, kms.MessageType) {
+// signingParams returns the algorithm and message type that would produce the same signature at another door.
+func (q *TransitSignRequest) signingParams(k *catalog.Key) (kms.SigningAlgorithm, kms.MessageType) {
 	spec, known := k.Spec.Spec()
 	if !known || len(spec.Signing) == 0 {
 		return "", kms.MessageRaw
@@ -56,12 +58,12 @@ func (q *TransitSignRequest) signingOf(k *catalog.Key) (kms.SigningAlgorithm, km
 	return a, kms.MessageRaw
 }
 
-func ofTransitSignature(f *gate.Facts, q *TransitSignRequest, name string) (policy.Values, bool) {
+func transitSignatureConditions(f *gate.Facts, q *TransitSignRequest, name string) (policy.Values, bool) {
 	if f.Key == nil {
 		return policy.Values{}, false
 	}
-	a, t := q.signingOf(f.Key)
-	return ofSigning(name, a, t)
+	a, t := q.signingParams(f.Key)
+	return signingConditions(name, a, t)
 }
 
 func (q *TransitSignRequest) digest() []byte {
@@ -73,10 +75,11 @@ func (q *TransitSignRequest) digest() []byte {
 	return h.Sum(nil)
 }
 
-// message returns what the key is given.
+// message returns the bytes to sign or verify: the raw input or its digest.
 func (q *TransitSignRequest) message(a kms.SigningAlgorithm, t kms.MessageType) ([]byte, error) {
 	if t == kms.MessageRaw {
-		// Vault signs the input of Ed25519 as it is, prehashed or not, except that with SHA-512 it means Ed25519ph.
+		// For Ed25519, Vault signs the input unchanged even if it is marked as prehashed. The exception is prehashed
+		// SHA-512, which means Ed25519ph.
 		if q.Prehashed && (a != kms.Ed25519SHA512 || q.Hash == crypto.SHA512) {
 			return nil, kms.Errorf(kms.CodeUnsupported, "Such a key signs the message itself: send that, without prehashed.")
 		}
@@ -90,16 +93,17 @@ func (q *TransitSignRequest) message(a kms.SigningAlgorithm, t kms.MessageType) 
 	if !isECDSA {
 		return digest, nil
 	}
-	// Vault pairs any curve with any hash. ECDSA reads the leftmost bits of a digest as a number (FIPS 186-5, 6.4.1), so cutting a
-	// longer one, or putting zeros before a shorter one, gives the same signature.
+	// Vault allows any hash with any curve. ECDSA reads the leftmost bits of a digest as a number (FIPS 186-5, 6.4.1),
+	// so truncating a longer digest or left-padding a shorter digest with zeros gives the same signature.
 	fitted := make([]byte, own.Size())
 	copy(fitted[max(0, len(fitted)-len(digest)):], digest)
 	return fitted, nil
 }
 
-// transitSigner returns the request's key, authorized and ready, with its material and an answer that has the version.
+// transitSigner returns the request's authorized, usable key, the material of the chosen version, and a response with
+// that version filled in.
 func transitSigner(r *gate.Request, q *TransitSignRequest) (*catalog.Key, *material.Key, *TransitAnswer, error) {
-	k, err := subject(r)
+	k, err := usableKey(r)
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -107,7 +111,7 @@ func transitSigner(r *gate.Request, q *TransitSignRequest) (*catalog.Key, *mater
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	m, err := openedMaterial(r, k, version)
+	m, err := materialOfVersion(r, k, version)
 	return k, m, &TransitAnswer{Versioned: Versioned{Version: int(version)}}, err
 }
 
@@ -116,11 +120,11 @@ func transitSignature(r *gate.Request, q *TransitSignRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	a, t := q.signingOf(k)
-	noteChosen(r, "signingAlgorithm", a)
-	noteChosen(r, "messageType", t)
+	a, t := q.signingParams(k)
+	replaceNote(r, "signingAlgorithm", a)
+	replaceNote(r, "messageType", t)
 	if !slices.Contains(kms.SigningAlgorithms, a) {
-		return nil, incompatible(a, k.Spec)
+		return nil, errIncompatibleAlgorithm(a, k.Spec)
 	}
 	message, err := q.message(a, t)
 	if err != nil {
@@ -144,7 +148,8 @@ func transitSignature(r *gate.Request, q *TransitSignRequest) (any, error) {
 	return answer, err
 }
 
-// verifyPSS takes salts of other lengths than the digest's, which signatures have that Vault made.
+// verifyPSS verifies an RSA-PSS signature. It accepts salt lengths other than the digest length, because signatures
+// made by Vault use them.
 func verifyPSS(m *material.Key, q *TransitSignRequest) error {
 	der, err := m.PublicKey()
 	if err != nil {
@@ -160,8 +165,8 @@ func verifyPSS(m *material.Key, q *TransitSignRequest) error {
 	return nil
 }
 
-// macOf returns the one algorithm of an HMAC key, or "".
-func macOf(k *catalog.Key) kms.MacAlgorithm {
+// macAlgorithmOf returns the only algorithm of an HMAC key, or "" for any other key.
+func macAlgorithmOf(k *catalog.Key) kms.MacAlgorithm {
 	if k != nil {
 		if spec, known := k.Spec.Spec(); known && len(spec.Mac) > 0 {
 			return spec.Mac[0]
@@ -170,8 +175,8 @@ func macOf(k *catalog.Key) kms.MacAlgorithm {
 	return ""
 }
 
-func ofTransitMac(f *gate.Facts, name string) (policy.Values, bool) {
-	return gate.When(name, "kms:macalgorithm", string(macOf(f.Key)))
+func transitMacConditions(f *gate.Facts, name string) (policy.Values, bool) {
+	return gate.When(name, "kms:macalgorithm", string(macAlgorithmOf(f.Key)))
 }
 
 func transitMac(r *gate.Request, q *TransitSignRequest) (any, error) {
@@ -179,8 +184,8 @@ func transitMac(r *gate.Request, q *TransitSignRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := macOf(k)
-	noteChosen(r, "macAlgorithm", a)
+	a := macAlgorithmOf(k)
+	replaceNote(r, "macAlgorithm", a)
 	if q.Hash != 0 && string(a) != fmt.Sprint("HMAC_SHA_", 8*q.Hash.Size()) {
 		return nil, kms.Errorf(kms.CodeValidation, "The key's algorithm is %s. For %s, create a key with type=hmac and key_size=%d.", a, q.Hash, q.Hash.Size())
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/material"
 )
 
-// Vault signs with the longest salt, and its signatures must verify after their key was moved.
+// Vault signs with the maximum salt length, and its signatures must still verify after the key has been moved.
 func TestPSSWithTheLongestSalt(t *testing.T) {
 	private, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/material"
 )
 
-// The requests of an external key store (XKS) of AWS KMS. They are ordinary operations, with the same rights, states and audit records, but
-// with their own messages:
+// The messages of an AWS KMS external key store (XKS). They belong to ordinary operations, with the same permissions,
+// key states and audit records:
 //
 //	OpEncrypt            *XKSEncryptRequest  -> *XKSEncryptAnswer
 //	OpDecrypt            *XKSDecryptRequest  -> *XKSDecryptAnswer
@@ -25,9 +25,9 @@ import (
 //
 // https://github.com/aws/aws-kms-xksproxy-api-spec
 type (
-	// XKS is what AWS KMS says about the request that it is serving itself. Whoever has the access key of the external key store can say
-	// anything here. So it is recorded, and policies can narrow rights by it (condition keys xks:AwsPrincipalArn, xks:KmsKeyArn and so
-	// on), but it proves nothing.
+	// XKS is the metadata that AWS KMS sends about the request that it is serving. The metadata proves nothing, because
+	// anyone with the external key store's access key can forge it. It is audited, and policies can use it to restrict
+	// permissions (condition keys xks:AwsPrincipalArn, xks:KmsKeyArn and so on).
 	XKS struct {
 		AWSPrincipalARN string
 		AWSSourceVPC    string
@@ -38,25 +38,27 @@ type (
 		KMSViaService   string
 	}
 
-	// XKSEncryptRequest asks for AES-GCM of up to 4300 bytes with up to 8192 bytes of Data (additionalAuthenticatedData).
+	// XKSEncryptRequest requests AES-GCM encryption of up to 4300 bytes, with up to 8192 bytes of Data
+	// (additionalAuthenticatedData).
 	XKSEncryptRequest struct {
 		XKS
 		KeyID     string
 		Plaintext kms.Sensitive
 		Data      []byte
-		Integrity bool // SHA_256 is wanted over all that is answered (ciphertextDataIntegrityValue)
+		Integrity bool // Integrity requests a SHA_256 digest over the whole response (ciphertextDataIntegrityValue).
 	}
 
-	// XKSEncryptAnswer carries a ciphertext, which is as long as its plaintext, and what decrypting it takes.
+	// XKSEncryptAnswer carries a ciphertext and the values needed to decrypt it. The ciphertext is as long as the
+	// plaintext.
 	XKSEncryptAnswer struct {
 		Metadata   []byte // ciphertextMetadata, 20 bytes
 		IV         []byte // initializationVector, 16 bytes
 		Ciphertext []byte
 		Tag        []byte // authenticationTag, 16 bytes
-		Integrity  []byte // 32 bytes, when it was wanted
+		Integrity  []byte // 32 bytes, if requested
 	}
 
-	// XKSDecryptRequest asks for the plaintext of what XKSEncryptAnswer carries.
+	// XKSDecryptRequest requests decryption of the contents of an XKSEncryptAnswer.
 	XKSDecryptRequest struct {
 		XKS
 		KeyID      string
@@ -76,45 +78,46 @@ type (
 		KeyID string
 	}
 
-	// XKSHealthRequest asks for XKSHealth.
+	// XKSHealthRequest requests a health check. The response is an XKSHealth.
 	XKSHealthRequest struct{ XKS }
 
-	// XKSHealth says that this node encrypts and decrypts now, and which members the cluster has.
+	// XKSHealth confirms that this node can currently encrypt and decrypt, and lists the members of the cluster.
 	XKSHealth struct{ Members []kms.Member }
 )
 
 // Limits of the XKS proxy protocol, in bytes.
 const (
-	maxXKSPlaintext = 4300
-	maxXKSText      = 2048 // of one member of XKS: an ARN may have as many
+	maxXKSPlaintext     = 4300
+	maxXKSMetadataField = 2048 // per field of XKS; the maximum length of an ARN
 )
 
-// xksUses binds the other messages of operations that are bound.
+// xksHandlers adds handlers for the XKS messages to operations that are already registered.
 func xksHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpEncrypt].Or(gate.Read(checkXKSEncrypt, xksEncrypt, gate.Conditions(ofXKSUse)))
-	all[kms.OpDecrypt].Or(gate.Read(checkXKSDecrypt, xksDecrypt, gate.Conditions(ofXKSUse)))
-	all[kms.OpDescribeKey].Or(gate.Read(checkXKSDescribe, xksDescribe, gate.Conditions(ofXKS)))
-	all[kms.OpGetCallerIdentity].Or(gate.Read(checkXKSHealth, xksHealth, gate.Conditions(ofXKS)))
+	all[kms.OpEncrypt].Or(gate.Read(checkXKSEncrypt, xksEncrypt, gate.Conditions(xksCryptoConditions)))
+	all[kms.OpDecrypt].Or(gate.Read(checkXKSDecrypt, xksDecrypt, gate.Conditions(xksCryptoConditions)))
+	all[kms.OpDescribeKey].Or(gate.Read(checkXKSDescribe, xksDescribe, gate.Conditions(xksConditions)))
+	all[kms.OpGetCallerIdentity].Or(gate.Read(checkXKSHealth, xksHealth, gate.Conditions(xksConditions)))
 }
 
-// Said is what AWS KMS says in a message that has an XKS.
+// Said returns x. It gives access to the metadata of any message that embeds XKS.
 func (x *XKS) Said() *XKS { return x }
 
 type xksMessage interface{ Said() *XKS }
 
-// words are the members with the names that the protocol and audit records have.
-func (x *XKS) words() [7][2]string {
+// fields returns the metadata as name-value pairs, with the names used by the protocol and in audit records.
+func (x *XKS) fields() [7][2]string {
 	return [...][2]string{
 		{"awsPrincipalArn", x.AWSPrincipalARN}, {"awsSourceVpc", x.AWSSourceVPC}, {"awsSourceVpce", x.AWSSourceVPCE}, {"kmsKeyArn", x.KMSKeyARN},
 		{"kmsOperation", x.KMSOperation}, {"kmsRequestId", x.KMSRequestID}, {"kmsViaService", x.KMSViaService},
 	}
 }
 
-// ofXKS are the words as condition keys, "xks:" before the name of each.
-func ofXKS(f *gate.Facts, name string) (policy.Values, bool) {
+// xksConditions resolves the condition keys of the request metadata. Each key is "xks:" followed by the name of a
+// field.
+func xksConditions(f *gate.Facts, name string) (policy.Values, bool) {
 	word, ours := strings.CutPrefix(name, "xks:")
 	if m, ok := f.Message.(xksMessage); ok && ours {
-		for _, w := range m.Said().words() {
+		for _, w := range m.Said().fields() {
 			if strings.EqualFold(w[0], word) {
 				return gate.One(w[1])
 			}
@@ -123,19 +126,21 @@ func ofXKS(f *gate.Facts, name string) (policy.Values, bool) {
 	return policy.Values{}, false
 }
 
-func ofXKSUse(f *gate.Facts, name string) (policy.Values, bool) {
-	if v, ok := ofAlgorithm(name, ""); ok {
+func xksCryptoConditions(f *gate.Facts, name string) (policy.Values, bool) {
+	if v, ok := algorithmCondition(name, ""); ok {
 		return v, true
 	}
-	return ofXKS(f, name)
+	return xksConditions(f, name)
 }
 
-// checkXKS refuses what is longer than anything that AWS KMS says, and notes the rest.
+// checkXKS rejects metadata fields that are longer than AWS KMS ever sends, and records the metadata for the audit
+// trail.
 func checkXKS(r *gate.Request, x *XKS) error {
 	words := map[string]string{}
-	for _, w := range x.words() {
-		if len(w[1]) > maxXKSText {
-			return kms.Errorf(kms.CodeTooLarge, "The member %s of the request metadata is longer than %d bytes.", w[0], maxXKSText)
+	for _, w := range x.fields() {
+		if len(w[1]) > maxXKSMetadataField {
+			return kms.Errorf(kms.CodeTooLarge, "The member %s of the request metadata is longer than %d bytes.", w[0],
+				maxXKSMetadataField)
 		}
 		if w[1] != "" {
 			words[w[0]] = w[1]
@@ -145,7 +150,7 @@ func checkXKS(r *gate.Request, x *XKS) error {
 	return nil
 }
 
-// checkXKSKey is checkXKS and reads the id of the key: no alias and no ARN.
+// checkXKSKey calls checkXKS and then parses the key id. Aliases and ARNs are rejected.
 func checkXKSKey(r *gate.Request, x *XKS, id string) error {
 	if err := checkXKS(r, x); err != nil {
 		return err
@@ -166,7 +171,7 @@ func xksDescribe(r *gate.Request, q *XKSDescribeRequest) (any, error) {
 
 func checkXKSHealth(r *gate.Request, q *XKSHealthRequest) error { return checkXKS(r, &q.XKS) }
 
-// checkXKSText refuses lengths that the protocol does not ask for.
+// checkXKSText rejects lengths outside the range that the protocol requires.
 func checkXKSText(name string, text, data []byte) error {
 	switch {
 	case len(text) == 0:
@@ -186,14 +191,14 @@ func checkXKSEncrypt(r *gate.Request, q *XKSEncryptRequest) error {
 	return checkXKSText("plaintext", q.Plaintext, q.Data)
 }
 
-// xksKey returns the key of a call that uses it.
+// xksKey returns the authorized, usable symmetric key of an XKS request.
 func xksKey(r *gate.Request) (*catalog.Key, error) {
 	k, err := r.UseKey(r.Key, r.Op.Action, nil)
 	if err == nil {
-		err = ready(r, k)
+		err = checkUsable(r, k)
 	}
 	if err == nil {
-		err = fits(k, kms.AlgorithmSymmetricDefault, nil)
+		err = checkAlgorithm(k, kms.AlgorithmSymmetricDefault, nil)
 	}
 	return k, err
 }
@@ -203,16 +208,17 @@ func xksEncrypt(r *gate.Request, q *XKSEncryptRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	m, err := current(r, k)
+	m, err := currentMaterial(r, k)
 	if err != nil {
 		return nil, err
 	}
-	return xksSeal(m, k.Raw, k.Current().Version, q)
+	return xksEncryptBlob(m, k.Raw, k.Current().Version, q)
 }
 
-// xksSeal encrypts. The integrity value is computed before the ciphertext is opened again, in the order that the
-// protocol's appendix C gives the reasons for: what flips between the two makes the answer fail here, not years later.
-func xksSeal(m *material.Key, id [16]byte, version uint32, q *XKSEncryptRequest) (*XKSEncryptAnswer, error) {
+// xksEncryptBlob encrypts the request's plaintext. If an integrity value is requested, it computes the value first and
+// then verifies that the ciphertext decrypts. Appendix C of the protocol explains this order: a bit flip between the
+// two steps fails the request now, not years later.
+func xksEncryptBlob(m *material.Key, id [16]byte, version uint32, q *XKSEncryptRequest) (*XKSEncryptAnswer, error) {
 	blob, err := m.EncryptXKS(id, version, q.Data, q.Plaintext)
 	if err != nil {
 		return nil, err
@@ -271,8 +277,8 @@ func xksDecrypt(r *gate.Request, q *XKSDecryptRequest) (any, error) {
 	return &XKSDecryptAnswer{Plaintext: plaintext}, nil
 }
 
-// xksHealth encrypts and decrypts under the same conditions as a real request: with a confirmed view and the lease. It takes a key of its
-// own, since a user's key would count as used.
+// xksHealth encrypts and decrypts under the same conditions as a real request: with a confirmed view and the lease. It
+// uses a throwaway key, because a user's key would be recorded as used.
 func xksHealth(r *gate.Request, _ *XKSHealthRequest) (any, error) {
 	if err := r.Node.Lease(); err != nil {
 		return nil, err
@@ -287,7 +293,8 @@ func xksHealth(r *gate.Request, _ *XKSHealthRequest) (any, error) {
 		return nil, err
 	}
 	defer m.Wipe()
-	if _, err := xksSeal(m, [16]byte{}, 1, &XKSEncryptRequest{Plaintext: []byte("health"), Integrity: true}); err != nil {
+	if _, err := xksEncryptBlob(m, [16]byte{}, 1, &XKSEncryptRequest{Plaintext: []byte("health"),
+		Integrity: true}); err != nil {
 		return nil, err
 	}
 	members, err := r.Cluster.Members(r.Ctx)

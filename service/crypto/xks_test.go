@@ -16,8 +16,9 @@ import (
 var saidXKS = crypto.XKS{AWSPrincipalARN: "arn:aws:iam::123456789012:user/Alice", AWSSourceVPC: "vpc-1", AWSSourceVPCE: "vpce-1",
 	KMSKeyARN: "arn:aws:kms:us-east-2:123456789012:key/k", KMSOperation: "GenerateDataKey", KMSRequestID: "a request", KMSViaService: "ebs"}
 
-// external calls as the door of external key stores does.
-func external(n *servicetest.Node, who servicetest.Credentials, x crypto.XKS, op *kms.Operation, request any) (any, error) {
+// doXKS makes a call as the door for external key stores does.
+func doXKS(n *servicetest.Node, who servicetest.Credentials, x crypto.XKS, op *kms.Operation, request any) (
+	any, error) {
 	if says := reflect.ValueOf(request).Elem().FieldByName("XKS"); says.IsValid() {
 		says.Set(reflect.ValueOf(x))
 	}
@@ -28,12 +29,12 @@ func external(n *servicetest.Node, who servicetest.Credentials, x crypto.XKS, op
 	return result.Answer, nil
 }
 
-func opening(key string, e *crypto.XKSEncryptAnswer, data []byte) *crypto.XKSDecryptRequest {
+func xksDecryptRequest(key string, e *crypto.XKSEncryptAnswer, data []byte) *crypto.XKSDecryptRequest {
 	return &crypto.XKSDecryptRequest{KeyID: key, Metadata: e.Metadata, IV: e.IV, Ciphertext: e.Ciphertext, Tag: e.Tag, Data: data}
 }
 
-// What is encrypted for an external key store is decrypted on every node, after rotations too, also by one that learns of
-// the rotation only when it cannot find the version.
+// TestXKSRoundTrip checks that every node can decrypt an XKS ciphertext, also after rotations. This includes a node
+// that learns of a rotation only when it cannot find the version.
 func TestXKSRoundTrip(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	second := w.Cluster.Node(servicetest.Options{})
@@ -41,7 +42,8 @@ func TestXKSRoundTrip(t *testing.T) {
 	var made []*crypto.XKSEncryptAnswer
 	second.Lag(true)
 	for range 3 {
-		a, err := external(w.Node, w.Alice, saidXKS, kms.OpEncrypt, &crypto.XKSEncryptRequest{KeyID: key, Plaintext: text, Data: data, Integrity: true})
+		a, err := doXKS(w.Node, w.Alice, saidXKS, kms.OpEncrypt, &crypto.XKSEncryptRequest{KeyID: key, Plaintext: text,
+			Data: data, Integrity: true})
 		servicetest.Want(t, "encrypt", err, "")
 		e := a.(*crypto.XKSEncryptAnswer)
 		sum := sha256.Sum256(bytes.Join([][]byte{data, e.Metadata, e.IV, e.Ciphertext, e.Tag}, nil))
@@ -51,7 +53,7 @@ func TestXKSRoundTrip(t *testing.T) {
 		made = append(made, e)
 		for _, n := range []*servicetest.Node{w.Node, second} {
 			for _, e := range made {
-				a, err := external(n, w.Alice, saidXKS, kms.OpDecrypt, opening(key, e, data))
+				a, err := doXKS(n, w.Alice, saidXKS, kms.OpDecrypt, xksDecryptRequest(key, e, data))
 				servicetest.Want(t, "decrypt", err, "")
 				if got := a.(*crypto.XKSDecryptAnswer).Plaintext; !bytes.Equal(got, text) {
 					t.Errorf("%q", []byte(got))
@@ -63,7 +65,7 @@ func TestXKSRoundTrip(t *testing.T) {
 	if bytes.Equal(made[0].Metadata[:5], made[2].Metadata[:5]) {
 		t.Error("the version stayed")
 	}
-	a, err := external(w.Node, w.Alice, saidXKS, kms.OpEncrypt, &crypto.XKSEncryptRequest{KeyID: key, Plaintext: text})
+	a, err := doXKS(w.Node, w.Alice, saidXKS, kms.OpEncrypt, &crypto.XKSEncryptRequest{KeyID: key, Plaintext: text})
 	servicetest.Want(t, "encrypt", err, "")
 	if a.(*crypto.XKSEncryptAnswer).Integrity != nil {
 		t.Error("integrity that nobody wanted")
@@ -80,11 +82,11 @@ func TestXKSDecisions(t *testing.T) {
 	enc := func(key string, text, data int) *crypto.XKSEncryptRequest {
 		return &crypto.XKSEncryptRequest{KeyID: key, Plaintext: make([]byte, text), Data: make([]byte, data)}
 	}
-	a, err := external(w.Node, w.Alice, saidXKS, kms.OpEncrypt, enc(key, 3, 0))
+	a, err := doXKS(w.Node, w.Alice, saidXKS, kms.OpEncrypt, enc(key, 3, 0))
 	servicetest.Want(t, "encrypt", err, "")
 	e := a.(*crypto.XKSEncryptAnswer)
 	dec := func(key string, change func(*crypto.XKSDecryptRequest)) *crypto.XKSDecryptRequest {
-		q := opening(key, e, nil)
+		q := xksDecryptRequest(key, e, nil)
 		if change != nil {
 			change(q)
 		}
@@ -117,29 +119,44 @@ func TestXKSDecisions(t *testing.T) {
 		{"nobody", servicetest.Credentials{}, saidXKS, kms.OpEncrypt, enc(key, 1, 0), kms.CodeUnauthenticated},
 		{"as it is", w.Alice, saidXKS, kms.OpDecrypt, dec(key, nil), ""},
 		{"other key", w.Alice, saidXKS, kms.OpDecrypt, dec(other, nil), kms.CodeInvalidCiphertext},
-		{"other data", w.Alice, saidXKS, kms.OpDecrypt, dec(key, func(q *crypto.XKSDecryptRequest) { q.Data = []byte("x") }), kms.CodeInvalidCiphertext},
-		{"other version", w.Alice, saidXKS, kms.OpDecrypt, dec(key, func(q *crypto.XKSDecryptRequest) { q.Metadata = servicetest.FlipBit(q.Metadata, 4) }), kms.CodeInvalidCiphertext},
-		{"other form", w.Alice, saidXKS, kms.OpDecrypt, dec(key, func(q *crypto.XKSDecryptRequest) { q.Metadata = servicetest.FlipBit(q.Metadata, 0) }), kms.CodeInvalidCiphertext},
-		{"no metadata", w.Alice, saidXKS, kms.OpDecrypt, dec(key, func(q *crypto.XKSDecryptRequest) { q.Metadata = nil }), kms.CodeInvalidCiphertext},
+		{"other data", w.Alice, saidXKS, kms.OpDecrypt, dec(key, func(q *crypto.XKSDecryptRequest) {
+			q.Data = []byte("x")
+		}), kms.CodeInvalidCiphertext},
+		{"other version", w.Alice, saidXKS, kms.OpDecrypt, dec(key, func(q *crypto.XKSDecryptRequest) {
+			q.Metadata = servicetest.FlipBit(q.Metadata, 4)
+		}), kms.CodeInvalidCiphertext},
+		{"other form", w.Alice, saidXKS, kms.OpDecrypt, dec(key, func(q *crypto.XKSDecryptRequest) {
+			q.Metadata = servicetest.FlipBit(q.Metadata, 0)
+		}), kms.CodeInvalidCiphertext},
+		{"no metadata", w.Alice, saidXKS, kms.OpDecrypt, dec(key, func(q *crypto.XKSDecryptRequest) {
+			q.Metadata = nil
+		}), kms.CodeInvalidCiphertext},
 		{"bytes moved", w.Alice, saidXKS, kms.OpDecrypt, dec(key, func(q *crypto.XKSDecryptRequest) {
 			q.Metadata, q.IV = q.Metadata[:19], append([]byte{q.Metadata[19]}, q.IV...)
 		}), kms.CodeInvalidCiphertext},
-		{"short tag", w.Alice, saidXKS, kms.OpDecrypt, dec(key, func(q *crypto.XKSDecryptRequest) { q.Tag = q.Tag[1:] }), kms.CodeInvalidCiphertext},
-		{"no ciphertext", w.Alice, saidXKS, kms.OpDecrypt, dec(key, func(q *crypto.XKSDecryptRequest) { q.Ciphertext = nil }), kms.CodeValidation},
+		{"short tag", w.Alice, saidXKS, kms.OpDecrypt, dec(key, func(q *crypto.XKSDecryptRequest) {
+			q.Tag = q.Tag[1:]
+		}), kms.CodeInvalidCiphertext},
+		{"no ciphertext", w.Alice, saidXKS, kms.OpDecrypt, dec(key, func(q *crypto.XKSDecryptRequest) {
+			q.Ciphertext = nil
+		}), kms.CodeValidation},
 		{"disabled", w.Alice, saidXKS, kms.OpDecrypt, dec(disabled, nil), kms.CodeKeyDisabled},
 		{"describe", w.Alice, saidXKS, kms.OpDescribeKey, &crypto.XKSDescribeRequest{KeyID: disabled}, ""},
-		{"describe no key", w.Alice, saidXKS, kms.OpDescribeKey, &crypto.XKSDescribeRequest{KeyID: nowhere}, kms.CodeNotFound},
-		{"describe by alias", w.Alice, saidXKS, kms.OpDescribeKey, &crypto.XKSDescribeRequest{KeyID: "alias/xks"}, kms.CodeInvalidKeyID},
+		{"describe no key", w.Alice, saidXKS, kms.OpDescribeKey, &crypto.XKSDescribeRequest{KeyID: nowhere},
+			kms.CodeNotFound},
+		{"describe by alias", w.Alice, saidXKS, kms.OpDescribeKey, &crypto.XKSDescribeRequest{KeyID: "alias/xks"},
+			kms.CodeInvalidKeyID},
 		{"health", w.Alice, saidXKS, kms.OpGetCallerIdentity, &crypto.XKSHealthRequest{}, ""},
 		{"health of nobody", servicetest.Credentials{}, saidXKS, kms.OpGetCallerIdentity, &crypto.XKSHealthRequest{}, kms.CodeUnauthenticated},
 		{"another operation", w.Alice, saidXKS, kms.OpListKeys, enc(key, 1, 0), kms.CodeInvalidRequest},
 	} {
-		_, err := external(w.Node, row.who, row.x, row.op, row.request)
+		_, err := doXKS(w.Node, row.who, row.x, row.op, row.request)
 		servicetest.Want(t, row.op.Name+" "+row.name, err, row.code)
 	}
 }
 
-// What AWS KMS says can narrow rights, and stands in the record with nothing of a text.
+// TestXKSConditionsAndRecords checks that the metadata from AWS KMS can restrict permissions, and appears in the audit
+// record without any plaintext.
 func TestXKSConditionsAndRecords(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -150,22 +167,24 @@ func TestXKSConditionsAndRecords(t *testing.T) {
 		"xks:AwsPrincipalArn": saidXKS.AWSPrincipalARN, "xks:AwsSourceVpc": saidXKS.AWSSourceVPC, "xks:AwsSourceVpce": saidXKS.AWSSourceVPCE, "xks:KmsKeyArn": saidXKS.KMSKeyARN,
 		"xks:KmsOperation": saidXKS.KMSOperation, "xks:KmsRequestId": saidXKS.KMSRequestID, "xks:KmsViaService": saidXKS.KMSViaService, "kms:EncryptionAlgorithm": "SYMMETRIC_DEFAULT",
 	} {
-		w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl", servicetest.Permit("kms:*", "*", `{"StringEquals":{"`+name+`":"`+value+`"}}`))
-		_, err := external(w.Node, carl, saidXKS, kms.OpEncrypt, q)
+		w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl",
+			servicetest.Permit("kms:*", "*", `{"StringEquals":{"`+name+`":"`+value+`"}}`))
+		_, err := doXKS(w.Node, carl, saidXKS, kms.OpEncrypt, q)
 		servicetest.Want(t, name, err, "")
 		if strings.HasPrefix(name, "xks:") {
-			_, err = external(w.Node, carl, crypto.XKS{}, kms.OpEncrypt, q)
+			_, err = doXKS(w.Node, carl, crypto.XKS{}, kms.OpEncrypt, q)
 			servicetest.Want(t, name+" not said", err, kms.CodeAccessDenied)
 			_, err = w.Do(carl, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
 			servicetest.Want(t, name+" of another door", err, kms.CodeAccessDenied)
 		}
 	}
 	w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl", servicetest.Permit("kms:Encrypt", "*"))
-	_, err := external(w.Node, carl, saidXKS, kms.OpDecrypt, &crypto.XKSDecryptRequest{KeyID: key, Metadata: make([]byte, 20), IV: make([]byte, 16), Ciphertext: []byte(secret), Tag: make([]byte, 16)})
+	_, err := doXKS(w.Node, carl, saidXKS, kms.OpDecrypt, &crypto.XKSDecryptRequest{KeyID: key,
+		Metadata: make([]byte, 20), IV: make([]byte, 16), Ciphertext: []byte(secret), Tag: make([]byte, 16)})
 	servicetest.Want(t, "decrypt", err, kms.CodeAccessDenied)
-	_, err = external(w.Node, carl, saidXKS, kms.OpDescribeKey, &crypto.XKSDescribeRequest{KeyID: key})
+	_, err = doXKS(w.Node, carl, saidXKS, kms.OpDescribeKey, &crypto.XKSDescribeRequest{KeyID: key})
 	servicetest.Want(t, "describe", err, kms.CodeAccessDenied)
-	_, err = external(w.Node, carl, saidXKS, kms.OpGetCallerIdentity, &crypto.XKSHealthRequest{})
+	_, err = doXKS(w.Node, carl, saidXKS, kms.OpGetCallerIdentity, &crypto.XKSHealthRequest{})
 	servicetest.Want(t, "health", err, "")
 
 	if bytes.Contains(w.Lines(), []byte(secret)) {
@@ -180,13 +199,14 @@ func TestXKSConditionsAndRecords(t *testing.T) {
 	}
 }
 
-// Health is refused by whatever would keep a key from being used or described, and is no use of a key.
+// TestXKSHealth checks that the health check fails whenever a key could not be used or described, and does not count as
+// a use of a key.
 func TestXKSHealth(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	health := func(code kms.Code, f servicetest.Faults) {
 		t.Helper()
 		w.Break(f)
-		a, err := external(w.Node, w.Alice, saidXKS, kms.OpGetCallerIdentity, &crypto.XKSHealthRequest{})
+		a, err := doXKS(w.Node, w.Alice, saidXKS, kms.OpGetCallerIdentity, &crypto.XKSHealthRequest{})
 		servicetest.Want(t, "health", err, code)
 		if h, ok := a.(*crypto.XKSHealth); code == "" && (!ok || len(h.Members) == 0) {
 			t.Errorf("%+v", a)
@@ -201,11 +221,13 @@ func TestXKSHealth(t *testing.T) {
 	health(kms.CodeSealed, servicetest.Faults{})
 }
 
-// A plaintext does not leave past the lease, nor without its record.
+// TestXKSAnswersLeaveUnderTheLease checks that no plaintext is returned after the lease has ended, or without its audit
+// record.
 func TestXKSAnswersLeaveUnderTheLease(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
-	a, err := external(w.Node, w.Alice, saidXKS, kms.OpEncrypt, &crypto.XKSEncryptRequest{KeyID: key, Plaintext: []byte("p")})
+	a, err := doXKS(w.Node, w.Alice, saidXKS, kms.OpEncrypt,
+		&crypto.XKSEncryptRequest{KeyID: key, Plaintext: []byte("p")})
 	servicetest.Want(t, "encrypt", err, "")
 	e := a.(*crypto.XKSEncryptAnswer)
 	asked := 0
@@ -215,9 +237,9 @@ func TestXKSAnswersLeaveUnderTheLease(t *testing.T) {
 		}
 		return nil
 	}})
-	_, err = external(w.Node, w.Alice, saidXKS, kms.OpDecrypt, opening(key, e, nil))
+	_, err = doXKS(w.Node, w.Alice, saidXKS, kms.OpDecrypt, xksDecryptRequest(key, e, nil))
 	servicetest.Want(t, "past the lease", err, kms.CodeNoLease)
 	w.Break(servicetest.Faults{Audit: func([]byte) error { return kms.Errorf(kms.CodeAuditBlocked, "No.") }})
-	_, err = external(w.Node, w.Alice, saidXKS, kms.OpDecrypt, opening(key, e, nil))
+	_, err = doXKS(w.Node, w.Alice, saidXKS, kms.OpDecrypt, xksDecryptRequest(key, e, nil))
 	servicetest.Want(t, "without a record", err, kms.CodeAuditBlocked)
 }

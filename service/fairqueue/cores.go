@@ -6,49 +6,54 @@ import (
 	"sync"
 )
 
-// Cores keeps the long computations of one account from standing in front of everybody else. Go runs goroutines in the order in which
-// they became ready, so a request would otherwise wait for all that came before it. An account alone still gets every core.
+// Cores limits how many long computations each account runs at once, so that one account cannot delay all others. Go
+// runs goroutines in the order in which they became ready, so a request would otherwise wait for every earlier request.
+// An account that is alone still gets every core.
 type Cores struct {
-	each int
-	mu   sync.Mutex
-	of   map[string]*line // guarded by mu: by account
+	perAccount int
+	mu         sync.Mutex
+	byAccount  map[string]*accountQueue // guarded by mu
 }
 
-type line struct {
-	running chan struct{} // a token for each that runs
-	length  int           // guarded by Cores.mu: they, and those that wait
+type accountQueue struct {
+	running chan struct{} // holds one token per running computation
+	length  int           // guarded by Cores.mu: running plus waiting computations
 }
 
-// NewCores lets each account run so many computations at a time.
-func NewCores(each int) *Cores { return &Cores{each: each, of: map[string]*line{}} }
+// NewCores returns a Cores that lets each account run the given number of computations at once.
+func NewCores(perAccount int) *Cores {
+	return &Cores{perAccount: perAccount, byAccount: map[string]*accountQueue{}}
+}
 
-// Wait waits for a turn of the account, unless ctx ends first; leave gives it back.
+// Wait waits for the account's turn and returns a function that releases it. ok is false if ctx ends first.
 func (c *Cores) Wait(ctx context.Context, account string) (leave func(), ok bool) {
-	running := c.count(account, 1)
+	running := c.addToQueue(account, 1)
 	select {
-	case running <- struct{}{}: // even if ctx has ended, as it does when a client closes its direction
+	case running <- struct{}{}:
+		// Take a free turn even if ctx has ended, which also happens when a client half-closes its connection.
 	default:
 		select {
 		case running <- struct{}{}:
 		case <-ctx.Done():
-			c.count(account, -1)
+			c.addToQueue(account, -1)
 			return nil, false
 		}
 	}
-	runtime.Gosched() // whatever else is ready goes first, and the account's other requests get in line
-	return func() { <-running; c.count(account, -1) }, true
+	// Yield, so that other ready goroutines run first and the account's other requests join the queue.
+	runtime.Gosched()
+	return func() { <-running; c.addToQueue(account, -1) }, true
 }
 
-func (c *Cores) count(account string, more int) chan struct{} {
+func (c *Cores) addToQueue(account string, delta int) chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	l := c.of[account]
+	l := c.byAccount[account]
 	if l == nil {
-		l = &line{running: make(chan struct{}, c.each)}
-		c.of[account] = l
+		l = &accountQueue{running: make(chan struct{}, c.perAccount)}
+		c.byAccount[account] = l
 	}
-	if l.length += more; l.length == 0 {
-		delete(c.of, account)
+	if l.length += delta; l.length == 0 {
+		delete(c.byAccount, account)
 	}
 	return l.running
 }

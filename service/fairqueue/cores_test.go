@@ -27,8 +27,8 @@ func TestAnAccountWaitsForItselfOnly(t *testing.T) {
 		wait("busy", true)()
 		second()
 		synctest.Wait()
-		if len(c.of) != 0 {
-			t.Errorf("left over: %v", c.of)
+		if len(c.byAccount) != 0 {
+			t.Errorf("left over: %v", c.byAccount)
 		}
 	})
 }

@@ -1,4 +1,4 @@
-// Package fairqueue has the queues in which requests wait. Each is bounded, and leaves every account its share.
+// Package fairqueue provides bounded queues for requests. Per-account limits keep one account from starving the others.
 package fairqueue
 
 import (
@@ -6,18 +6,20 @@ import (
 	"sync"
 )
 
-// Queue lets a few run at a time, and a few more wait for it.
+// Queue limits the number of running jobs and the number of jobs that wait to run.
 type Queue struct {
-	running chan struct{} // a token for each that runs
+	running chan struct{} // holds one token per running job
 	Turns
 }
 
-// NewQueue returns a queue with three limits: running jobs, running plus waiting jobs (most), and the latter per account (each).
-func NewQueue(running, most, each int) *Queue {
-	return &Queue{running: make(chan struct{}, running), Turns: NewTurns(most, each)}
+// NewQueue returns a queue with three limits: running jobs, running plus waiting jobs (total), and running plus waiting
+// jobs of one account (perAccount).
+func NewQueue(running, total, perAccount int) *Queue {
+	return &Queue{running: make(chan struct{}, running), Turns: NewTurns(total, perAccount)}
 }
 
-// Wait waits for a turn of the account. It is refused when too many wait, or when ctx ends first; else leave gives the turn back.
+// Wait waits for the account's turn and returns a function that releases it. ok is false if too many jobs are waiting
+// or if ctx ends first.
 func (q *Queue) Wait(ctx context.Context, account string) (leave func(), ok bool) {
 	if !q.Enter(account) {
 		return nil, false
@@ -31,37 +33,38 @@ func (q *Queue) Wait(ctx context.Context, account string) (leave func(), ok bool
 	}
 }
 
-// Turns bounds how many wait or run, in all and of one account.
+// Turns limits the number of waiting or running jobs, in total and per account.
 type Turns struct {
-	most, each int
-	mu         sync.Mutex
-	of         map[string]int // guarded by mu: by account
-	all        int            // guarded by mu: their sum
+	maxTotal, maxPerAccount int
+	mu                      sync.Mutex
+	byAccount               map[string]int // guarded by mu
+	total                   int            // guarded by mu: sum over all accounts
 }
 
-// NewTurns returns bounds for so many, in all and of one account.
-func NewTurns(most, each int) Turns {
-	return Turns{most: most, each: each, of: map[string]int{}}
+// NewTurns returns a Turns with the given total and per-account limits.
+func NewTurns(total, perAccount int) Turns {
+	return Turns{maxTotal: total, maxPerAccount: perAccount, byAccount: map[string]int{}}
 }
 
-// Enter reports whether the account may wait or run; one that may calls Leave at the end.
+// Enter admits a job of the account and reports whether the limits allowed it. If Enter returns true, the caller must
+// call Leave when the job ends.
 func (t *Turns) Enter(account string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.all >= t.most || t.of[account] >= t.each {
+	if t.total >= t.maxTotal || t.byAccount[account] >= t.maxPerAccount {
 		return false
 	}
-	t.all++
-	t.of[account]++
+	t.total++
+	t.byAccount[account]++
 	return true
 }
 
-// Leave gives back what Enter took.
+// Leave releases the slot that Enter took.
 func (t *Turns) Leave(account string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.all--
-	if t.of[account]--; t.of[account] == 0 {
-		delete(t.of, account)
+	t.total--
+	if t.byAccount[account]--; t.byAccount[account] == 0 {
+		delete(t.byAccount, account)
 	}
 }

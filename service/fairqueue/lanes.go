@@ -10,46 +10,49 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// A request that waits holds one of the node's places, which all tenants share.
+// Waiting is limited because each waiting request holds one of the node's request slots, which all tenants share.
 const (
-	lanesAll     = 256 // changes that wait for their turn or have it
-	lanesAccount = 64  // of them from one account
+	maxLaneChanges           = 256 // changes that are waiting or running
+	maxLaneChangesPerAccount = 64  // the same limit for one account
 )
 
-// Lanes order the changes of one record once they have conflicted: the one that has waited longest is next. Without a conflict nobody
-// waits, and changes of different records never wait for each other.
+// Lanes serializes changes to the same record after they have conflicted, in first-in, first-out order. No change waits
+// unless there was a conflict, and changes to different records never wait for each other.
 type Lanes struct {
-	places Turns
-	mu     sync.Mutex
-	of     map[fsm.Ref][]chan struct{} // guarded by mu: who waits, the first has the turn; a channel is closed when its turn comes
+	slots Turns
+	mu    sync.Mutex
+	// queues holds the waiters of each record. The first waiter has the turn, and a waiter's channel is closed when its
+	// turn comes. Guarded by mu.
+	queues map[fsm.Ref][]chan struct{}
 }
 
-// NewLanes returns lanes in which nobody waits.
+// NewLanes returns an empty Lanes.
 func NewLanes() *Lanes {
-	return &Lanes{places: NewTurns(lanesAll, lanesAccount), of: map[fsm.Ref][]chan struct{}{}}
+	return &Lanes{slots: NewTurns(maxLaneChanges, maxLaneChangesPerAccount), queues: map[fsm.Ref][]chan struct{}{}}
 }
 
-// Busy reports whether somebody has the turn of a record.
+// Busy reports whether a change currently holds the turn for a record.
 func (l *Lanes) Busy(ref fsm.Ref) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.of[ref]) > 0
+	return len(l.queues[ref]) > 0
 }
 
-// Enter waits for a turn to change a record; leave passes the turn on. It fails at once when too many wait, and when ctx ends.
+// Enter waits for the turn to change a record and returns a function that passes the turn on. It fails immediately if
+// too many changes are waiting, and it fails if ctx ends first.
 func (l *Lanes) Enter(ctx context.Context, account string, ref fsm.Ref) (leave func(), err error) {
-	if !l.places.Enter(account) {
+	if !l.slots.Enter(account) {
 		return nil, kms.Errorf(kms.CodeThrottled, "Too many changes wait for others of the same records; try again later.").RetryIn(time.Second)
 	}
 	turn := make(chan struct{})
 	l.mu.Lock()
-	if l.of[ref] = append(l.of[ref], turn); len(l.of[ref]) == 1 {
+	if l.queues[ref] = append(l.queues[ref], turn); len(l.queues[ref]) == 1 {
 		close(turn)
 	}
 	l.mu.Unlock()
 	leave = func() {
 		l.leave(ref, turn)
-		l.places.Leave(account)
+		l.slots.Leave(account)
 	}
 	select {
 	case <-turn:
@@ -60,15 +63,15 @@ func (l *Lanes) Enter(ctx context.Context, account string, ref fsm.Ref) (leave f
 	}
 }
 
-// leave takes a waiter out of the queue, and passes the turn on if it had it.
+// leave removes a waiter from the record's queue. If that waiter held the turn, the next waiter gets it.
 func (l *Lanes) leave(ref fsm.Ref, turn chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	line := l.of[ref]
+	line := l.queues[ref]
 	i := slices.Index(line, turn)
 	line = slices.Delete(line, i, i+1)
-	if l.of[ref] = line; len(line) == 0 {
-		delete(l.of, ref)
+	if l.queues[ref] = line; len(line) == 0 {
+		delete(l.queues, ref)
 	} else if i == 0 {
 		close(line[0])
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 )
 
-// The one that waits longest is next; who leaves the line holds nobody up.
+// TestLanesAreInOrder checks that the longest waiter goes next, and that a waiter who gives up blocks nobody.
 func TestLanesAreInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, ref := NewLanes(), fsm.Ref{Kind: fsm.KindKey, ID: "k"}
@@ -38,8 +38,8 @@ func TestLanesAreInOrder(t *testing.T) {
 		}
 		first()
 		synctest.Wait()
-		if !slices.Equal(order, []int{0, 1, 3, 4}) || l.Busy(ref) || len(l.of) > 0 || l.places.all > 0 {
-			t.Errorf("in the order %v; %d records are left", order, len(l.of))
+		if !slices.Equal(order, []int{0, 1, 3, 4}) || l.Busy(ref) || len(l.queues) > 0 || l.slots.total > 0 {
+			t.Errorf("in the order %v; %d records are left", order, len(l.queues))
 		}
 	})
 }

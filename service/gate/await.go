@@ -5,9 +5,10 @@ import (
 	"time"
 )
 
-// await waits after a change until the members know it, for as long as the call says. By default it waits only if the change takes
-// rights away. It returns the members that WaitAll still awaits, or nil.
-func (r *Request) await(ctx context.Context) []string {
+// awaitMembers waits until the members have seen a change, as selected by Call.Wait. By default it waits only for
+// changes that revoke permissions. With WaitAll it returns the members that have not seen the change yet; otherwise it
+// returns nil.
+func (r *Request) awaitMembers(ctx context.Context) []string {
 	var limit time.Duration
 	switch r.Call.Wait {
 	case WaitNone:
@@ -32,7 +33,7 @@ func (r *Request) await(ctx context.Context) []string {
 	return append([]string{}, awaiting...)
 }
 
-// awaitAll asks the leader who has not seen the change. With WaitAll it tries again while there is no leader.
+// awaitAll asks the leader which members have not seen the change. With WaitAll it retries while there is no leader.
 func (r *Request) awaitAll(ctx context.Context) ([]string, error) {
 	const pause = 100 * time.Millisecond
 	for {

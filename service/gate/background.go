@@ -8,10 +8,11 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// systemSource is the source address in audit records of what a node does by itself.
+// systemSource is the source address in the audit records of work that a node starts by itself.
 const systemSource = "lockstep"
 
-// Background returns a request of the node itself, which the caller releases. It has no principal and is not authenticated.
+// Background returns a Request for work that the node starts by itself. The request has no principal and is not
+// authenticated. The caller must release it.
 func (s *Gate) Background(ctx context.Context) (*Request, error) {
 	hold, err := s.Catalog.Hold()
 	if err != nil {
@@ -59,19 +60,20 @@ func (r *Request) CommitAsCaller(ctx context.Context, plan func() (*Change, erro
 	})
 }
 
-// Commit decides and proposes until no other change comes in between. If plan returns nil, there is nothing to do.
+// Commit calls plan and proposes the resulting change, and retries both if a concurrent change conflicts. If plan
+// returns nil, there is nothing to do and done is false.
 func (r *Request) Commit(ctx context.Context, plan func() (*Change, error)) (done bool, err error) {
 	for range maxAttempts {
 		c, err := plan()
 		if err != nil || c == nil {
 			return false, err
 		}
-		txn := fsm.Txn{ID: newTxnID(), Event: c.Event, Based: r.based(), Writes: c.Writes, ScopeGuards: c.Below,
+		txn := fsm.Txn{ID: newTxnID(), Event: c.Event, Based: r.basedAt(), Writes: c.Writes, ScopeGuards: c.Below,
 			Guards: r.guards(c.Guards)}
 		outcome, err := r.gate.Node.Propose(ctx, &txn)
 		if err != nil {
 			if nodeWide(err) {
-				err = &Unheard{err}
+				err = &NodeWideError{err}
 			}
 			return false, err
 		}
@@ -84,22 +86,24 @@ func (r *Request) Commit(ctx context.Context, plan func() (*Change, error)) (don
 				return false, err
 			}
 		default:
-			return false, refused(outcome)
+			return false, outcomeError(outcome)
 		}
 	}
 	return false, errContended()
 }
 
-// AuditEvent writes the record of something that the cluster did, or may have done, by itself. If it cannot be written now, it is
-// written later.
+// AuditEvent writes the audit record of an action that the cluster took, or may have taken, by itself. If the record
+// cannot be written now, it is queued for later.
 func (r *Request) AuditEvent(name string, s kms.Scope, arn string, err error, details ...audit.Pair) error {
 	rec := audit.Record{
-		Time: r.gate.Now(), RequestID: r.Call.RequestID, Source: "kms.amazonaws.com", Name: name, Region: s.Region, SourceIP: systemSource, UserAgent: systemSource,
-		Identity: audit.Identity{Type: "Service", PrincipalID: r.gate.NodeName, AccountID: s.Account}, Recipient: s.Account,
-		Service: true, Details: append(audit.Texts("keyId", arn), details...), Resources: []audit.Resource{{ARN: arn, AccountID: s.Account, Type: TypeKey}},
-		Node: r.gate.NodeName, Epoch: r.epoch, Index: r.index, TraceID: r.traced.String(),
+		Time: r.gate.Now(), RequestID: r.Call.RequestID, Source: "kms.amazonaws.com", Name: name, Region: s.Region,
+		SourceIP: systemSource, UserAgent: systemSource,
+		Identity:  audit.Identity{Type: "Service", PrincipalID: r.gate.NodeName, AccountID: s.Account},
+		Recipient: s.Account,
+		Service:   true, Details: append(audit.Texts("keyId", arn), details...), Resources: []audit.Resource{{ARN: arn, AccountID: s.Account, Type: TypeKey}},
+		Node: r.gate.NodeName, Epoch: r.epoch, Index: r.index, TraceID: r.traceID.String(),
 	}
-	if p := r.Principal; p != nil { // who caused it
+	if p := r.Principal; p != nil { // Attribute the event to the caller that triggered it.
 		rec.Identity = identityOf(p, r.started)
 		rec.SourceIP, rec.UserAgent = r.Call.Source, r.Call.UserAgent
 	}
@@ -119,13 +123,15 @@ func (r *Request) ObserveScheduled(event string, err error) {
 	r.gate.Observer.Scheduled(event, kms.CodeOf(err))
 }
 
-// Unheard is an error of proposing that the next transaction would have, too.
-type Unheard struct{ error }
+// NodeWideError wraps a proposal error that is caused by the node's condition, so the next transaction would fail in
+// the same way.
+type NodeWideError struct{ error }
 
-// Unwrap returns the error itself.
-func (u *Unheard) Unwrap() error { return u.error }
+// Unwrap returns the wrapped error.
+func (u *NodeWideError) Unwrap() error { return u.error }
 
-// nodeWide reports whether an error of proposing is about the node, not the transaction, so that the next one would have it, too.
+// nodeWide reports whether a proposal error is caused by the node rather than the transaction, so that the next
+// transaction would fail too.
 func nodeWide(err error) bool {
 	switch kms.CodeOf(err) {
 	case kms.CodeNoQuorum, kms.CodeThrottled, kms.CodeUnavailable:

@@ -14,21 +14,21 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// Change is what a decision wants to write, and the answer once it is written.
+// Change holds the writes that an operation has decided on, and the response to return once they are applied.
 type Change struct {
 	Event  string
-	Guards []fsm.Guard      // for the records that the decision read itself; the gate adds its own
-	Below  []fsm.ScopeGuard // for the scopes that it read or adds to
+	Guards []fsm.Guard      // guards for the records that the operation read; the gate adds its own
+	Below  []fsm.ScopeGuard // guards for the scopes that the operation read or adds records to
 	Writes []fsm.Write
 	Answer any
 }
 
-// Put adds the write of a record, sealed for the request's view.
+// Put adds a write that stores a record, encrypted for the request's view.
 func (c *Change) Put(r *Request, ref fsm.Ref, body any, scopes ...fsm.ScopeID) error {
 	return c.write(r.View.Put(ref, body, scopes...))
 }
 
-// Delete adds the write that leaves a tombstone with the last body.
+// Delete adds a write that replaces a record with a tombstone containing its last body.
 func (c *Change) Delete(r *Request, ref fsm.Ref, body any) error {
 	return c.write(r.View.Delete(ref, body))
 }
@@ -41,11 +41,11 @@ func (c *Change) write(w fsm.Write, err error) error {
 // Guard adds guards for records that the decision read.
 func (c *Change) Guard(guards ...fsm.Guard) { c.Guards = append(c.Guards, guards...) }
 
-// Absent guards that there is no such record. err is the result of looking it up. If the record exists, the change is refused with the
-// message taken.
-func (c *Change) Absent(err error, ref fsm.Ref, taken string, args ...any) error {
+// Absent adds a guard that the record ref does not exist. err is the result of looking the record up. If the record
+// exists, Absent returns CodeAlreadyExists with a message built from format and args.
+func (c *Change) Absent(err error, ref fsm.Ref, format string, args ...any) error {
 	if err == nil {
-		return kms.Errorf(kms.CodeAlreadyExists, taken, args...)
+		return kms.Errorf(kms.CodeAlreadyExists, format, args...)
 	}
 	if !errors.Is(err, catalog.ErrNotFound) {
 		return err
@@ -54,44 +54,45 @@ func (c *Change) Absent(err error, ref fsm.Ref, taken string, args ...any) error
 	return nil
 }
 
-// Room guards that a scope has fewer than most members. If it is full, the change is refused; who and what are for the message.
-func (c *Change) RequireBelow(r *Request, scope fsm.ScopeID, most uint64, who, what string) error {
-	if r.View.Members(scope) >= most {
-		return kms.Errorf(kms.CodeLimitExceeded, "%s has %d %s, which is the limit.", who, most, what)
+// RequireBelow adds a guard that scope contains fewer than limit records. If the scope is already full, it returns
+// CodeLimitExceeded with a message that names the owner and the kind of items.
+func (c *Change) RequireBelow(r *Request, scope fsm.ScopeID, limit uint64, owner, items string) error {
+	if r.View.Members(scope) >= limit {
+		return kms.Errorf(kms.CodeLimitExceeded, "%s has %d %s, which is the limit.", owner, limit, items)
 	}
-	c.Below = append(c.Below, fsm.ScopeGuard{Scope: scope, Below: most})
+	c.Below = append(c.Below, fsm.ScopeGuard{Scope: scope, Below: limit})
 	return nil
 }
 
-// change decides and proposes until no other change comes in between, for contendedFor at most. After a conflict it queues with this
-// node's other changes of the same record. It also queues if others are waiting already.
+// change decides and proposes a change, and retries after conflicts for at most conflictRetryTimeout. After a conflict,
+// it queues behind this node's other changes to the same record. It also queues if such changes are already waiting.
 func (r *Request) change(ctx context.Context) (any, error) {
 	if err := r.gate.Audit.Healthy(); err != nil {
 		return nil, err
 	}
 	r.guarding = true
-	until := time.Now().Add(contendedFor)
-	var leave func() // leaves the lane; nil if it is in none
+	until := time.Now().Add(conflictRetryTimeout)
+	var leave func() // releases the lane; nil if the request holds no lane
 	defer func() {
 		if leave != nil {
 			leave()
 		}
 	}()
-	for met := false; ctx.Err() == nil && time.Now().Before(until); {
+	for conflicted := false; ctx.Err() == nil && time.Now().Before(until); {
 		var txn fsm.Txn
 		answer, err := r.decide(ctx, func(r *Request) (any, error) { return r.plan(&txn) })
 		if err != nil {
 			return nil, err
 		}
 		if leave == nil && len(txn.Writes) > 0 {
-			if ref := (fsm.Ref{Kind: txn.Writes[0].Kind, ID: txn.Writes[0].ID}); met || r.gate.lanes.Busy(ref) {
-				patience, cancel := context.WithDeadline(ctx, until)
-				leave, err = r.gate.lanes.Enter(patience, r.Principal.Account, ref)
+			if ref := (fsm.Ref{Kind: txn.Writes[0].Kind, ID: txn.Writes[0].ID}); conflicted || r.gate.lanes.Busy(ref) {
+				waitCtx, cancel := context.WithDeadline(ctx, until)
+				leave, err = r.gate.lanes.Enter(waitCtx, r.Principal.Account, ref)
 				cancel()
 				if err != nil {
 					return nil, err
 				}
-				r.refreshView() // others came first meanwhile
+				r.refreshView() // Other changes were applied during the wait.
 				continue
 			}
 		}
@@ -99,34 +100,35 @@ func (r *Request) change(ctx context.Context) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.refreshView() // Propose returned when the catalog had opened the outcome
+		r.refreshView() // Propose returns only after the catalog has caught up with the outcome.
 		switch outcome.Status {
 		case fsm.Applied, fsm.Repeated:
 			r.index, r.applied = outcome.Index, true
 			if outcome.Status == fsm.Repeated && r.Call.IdempotencyKey != "" {
 				return r.repeat(ctx, outcome.Refs, len(txn.Writes) > 0)
 			}
-			return answer, nil // also if this very transaction had been applied before
+			return answer, nil // The response is also correct if this same transaction was applied before.
 		case fsm.Full:
-			// The memory has room left for changes that take rights away, if they are remembered for the short time.
+			// The table of remembered transactions reserves space for changes that revoke permissions, but only with
+			// the short retention time.
 			if !txn.Long || !r.Op.Revokes {
-				return nil, refused(outcome)
+				return nil, outcomeError(outcome)
 			}
-			r.brief = true
+			r.shortMemory = true
 		case fsm.Conflict, fsm.Stale:
 			if err := r.mayDecideAgain(&txn); err != nil {
 				return nil, err
 			}
-			met = true
+			conflicted = true
 			r.Logger.DebugContext(ctx, "a change is decided again", "operation", r.Op.Name, "conflict", outcome.Detail)
 		default:
-			return nil, refused(outcome)
+			return nil, outcomeError(outcome)
 		}
 	}
 	return nil, errContended()
 }
 
-// mayDecideAgain returns why a transaction that met a conflict would only meet it again.
+// mayDecideAgain returns an error if retrying a conflicted transaction would only hit the same conflict.
 func (r *Request) mayDecideAgain(txn *fsm.Txn) error {
 	if r.View.State().Fences(txn) {
 		return kms.Errorf(kms.CodeUnavailable, "A backup is being restored, so no key material or secret is written "+
@@ -139,21 +141,23 @@ func errContended() error {
 	return kms.Errorf(kms.CodeConflict, "Other changes came first each time; nothing was changed.")
 }
 
-// repeat answers a request whose idempotency key was used before, from the records that the first request wrote. No transaction
-// guards the caller's rights now, and the outcome may come from this node's own memory. So it is confirmed, authenticated and
-// authorized like a read. If this call has sent the writes, it may itself be the first one, proposed twice.
+// repeat responds to a request whose idempotency key was used before, using the records that the first request wrote.
+// No transaction guards the caller's permissions here, and the outcome may come from this node's own state. The request
+// is therefore confirmed, authenticated and authorized like a read. If sent is true, this call proposed the writes, so
+// it may itself be the first request, proposed twice.
 func (r *Request) repeat(ctx context.Context, refs []fsm.Ref, sent bool) (answer any, err error) {
 	if err = r.confirm(ctx); err == nil {
 		answer, err = r.attempt(func(r *Request) (any, error) { return r.handler.replay(r, &Records{r, refs}) })
 	}
-	if err != nil && sent && kms.CodeOf(err).Class() == kms.ClassUnavailable { // which would say that nothing was changed
+	// An unavailable error would wrongly tell the caller that nothing was changed.
+	if err != nil && sent && kms.CodeOf(err).Class() == kms.ClassUnavailable {
 		return nil, kms.Errorf(kms.CodeOutcomeUnknown, "This node cannot answer for the change now. Repeat the request with the same idempotency key.").WithCause(err)
 	}
 	return answer, err
 }
 
-// refused is what an outcome that did not apply means for the caller.
-func refused(o fsm.Outcome) error {
+// outcomeError converts the outcome of a transaction that was not applied into an error for the caller.
+func outcomeError(o fsm.Outcome) error {
 	switch o.Status {
 	case fsm.Mismatch:
 		return kms.Errorf(kms.CodeIdempotencyMismatch, "The idempotency key was used for another request.")
@@ -164,16 +168,16 @@ func refused(o fsm.Outcome) error {
 	}
 }
 
-// plan decides a change on the current view and makes its transaction.
+// plan decides a change on the current view and builds its transaction in txn.
 func (r *Request) plan(txn *fsm.Txn) (any, error) {
-	known, err := r.identify(txn)
+	known, err := r.assignTxnID(txn)
 	if err != nil {
 		return nil, err
 	}
 	if known {
-		// Only the log says whether the request is the same one. Were the first one forgotten just
-		// now, this transaction does not hold and the change is decided.
-		txn.Event, txn.Guards, txn.Writes = "request.repeated", never(), nil
+		// Only the log can say whether this is the same request as the first. If the first request has just been
+		// forgotten, the guard fails and the change is decided normally.
+		txn.Event, txn.Guards, txn.Writes = "request.repeated", failingGuard(), nil
 		return nil, nil
 	}
 	c, err := r.handler.Change(r)
@@ -185,8 +189,8 @@ func (r *Request) plan(txn *fsm.Txn) (any, error) {
 	return c.Answer, nil
 }
 
-// LogNow is the time of what the request dates, in ms: the voters' clocks, and not before the last change unless wrong
-// clocks have dated that.
+// LogNow returns the time, in ms, to use for timestamps that the request writes. It is the voters' median clock, but no
+// earlier than the last change, unless wrong clocks dated that change too far ahead.
 func (r *Request) LogNow() int64 {
 	now := r.gate.Node.Clock()
 	if last := r.View.LogTime(); last-now <= fsm.TimeAhead {
@@ -195,8 +199,8 @@ func (r *Request) LogNow() int64 {
 	return now
 }
 
-// based is what a transaction that is built now has as Based.
-func (r *Request) based() int64 { return max(r.gate.Node.Clock(), r.View.LogTime()) }
+// basedAt returns the value of Txn.Based for a transaction that is built now.
+func (r *Request) basedAt() int64 { return max(r.gate.Node.Clock(), r.View.LogTime()) }
 
 // newTxnID returns a random transaction id.
 func newTxnID() (id fsm.TxnID) {
@@ -204,9 +208,9 @@ func newTxnID() (id fsm.TxnID) {
 	return id
 }
 
-// identify gives the transaction its id, and says whether the view remembers it.
-func (r *Request) identify(txn *fsm.Txn) (known bool, err error) {
-	txn.Based = r.based()
+// assignTxnID sets the transaction's id, and reports whether the view remembers a transaction with that id.
+func (r *Request) assignTxnID(txn *fsm.Txn) (known bool, err error) {
+	txn.Based = r.basedAt()
 	key := r.Call.IdempotencyKey
 	if key == "" {
 		txn.ID = newTxnID()
@@ -214,8 +218,8 @@ func (r *Request) identify(txn *fsm.Txn) (known bool, err error) {
 	}
 	ids := r.View.IDs()
 	id := ids.Hash("txn", r.Principal.Account, r.Principal.UserID, r.Op.Name, key)
-	txn.ID, txn.Long = fsm.TxnID(id[:16]), !r.brief
-	fields, err := canonical(r.Call.Request)
+	txn.ID, txn.Long = fsm.TxnID(id[:16]), !r.shortMemory
+	fields, err := canonicalFields(r.Call.Request)
 	if err != nil {
 		return false, err
 	}
@@ -224,16 +228,16 @@ func (r *Request) identify(txn *fsm.Txn) (known bool, err error) {
 	return known, nil
 }
 
-// canonical returns every field of a request, in order: equal requests have equal fields, on nodes of two releases, too. So those that
-// came after the first release count when they are given.
-func canonical(request any) ([]string, error) {
+// canonicalFields returns the encoding of each field of a request, in order. Equal requests must give equal results
+// even on nodes of different releases, so fields added after the first release are included only if they are set.
+func canonicalFields(request any) ([]string, error) {
 	v := reflect.ValueOf(request).Elem()
 	fields := make([]string, 0, v.NumField()+2)
 	for i := range v.NumField() {
 		if v.Type().Field(i).Tag.Get("since") != "" && v.Field(i).IsZero() {
 			continue
 		}
-		text, err := json.Marshal(v.Field(i).Interface()) // sorts maps
+		text, err := json.Marshal(v.Field(i).Interface()) // json.Marshal sorts map keys.
 		if err != nil {
 			return nil, kms.Errorf(kms.CodeInvalidRequest, "The field %s cannot be represented.", v.Type().Field(i).Name)
 		}
@@ -242,12 +246,12 @@ func canonical(request any) ([]string, error) {
 	return fields, nil
 }
 
-// never is a guard that does not hold in any state: no record has that id.
-func never() []fsm.Guard {
+// failingGuard returns a guard that fails in every state, because no record has its id.
+func failingGuard() []fsm.Guard {
 	return []fsm.Guard{{Kind: fsm.KindMaterial, ID: "-", Revision: 1}}
 }
 
-// guards returns the guards of everything the decision read, each once.
+// guards returns the guards for all records that the decision read, without duplicates.
 func (r *Request) guards(own []fsm.Guard) []fsm.Guard {
 	all := make([]fsm.Guard, 0, len(own)+8)
 	add := func(g fsm.Guard) {
@@ -272,14 +276,14 @@ func (r *Request) guards(own []fsm.Guard) []fsm.Guard {
 	return all
 }
 
-// Records are those that the first request of an id wrote, as the current view has them.
+// Records gives access, in the current view, to the records written by the first request with an idempotency key.
 type Records struct {
 	request *Request
 	Refs    []fsm.Ref
 }
 
-// Record opens the record of T's kind among them. What is gone meanwhile is answered from its
-// tombstone.
+// Record decrypts and returns the record of the given kind in rs. If the record has since been deleted, the body comes
+// from its tombstone.
 func Record[T any](rs *Records, kind fsm.Kind) (*T, error) {
 	for _, ref := range rs.Refs {
 		if ref.Kind != kind {
@@ -287,7 +291,7 @@ func Record[T any](rs *Records, kind fsm.Kind) (*T, error) {
 		}
 		body, err := rs.request.View.Open(ref)
 		if err != nil {
-			return nil, NotFound(err, "What the first request made is gone.")
+			return nil, NotFound(err, "The resource that the first request created no longer exists.")
 		}
 		if t, ok := body.(*T); ok {
 			return t, nil

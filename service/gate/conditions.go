@@ -14,68 +14,71 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// Facts are the condition keys of one decision, beside those of the principal. Nothing is looked up before a policy
-// asks. https://docs.aws.amazon.com/kms/latest/developerguide/policy-conditions.html
+// Facts supplies the condition keys of one authorization decision, other than those of the principal. A value is looked
+// up only when a policy asks for it. See https://docs.aws.amazon.com/kms/latest/developerguide/policy-conditions.html
 type Facts struct {
 	Request           *Request
-	Op                *kms.Operation      // the operation that is decided on; by default that of the call
-	Message           any                 // its message; by default that of the call
-	Action            string              // of the policy language
-	Owner             string              // account of the resource
-	Region            string              // of the action
-	Key               *catalog.Key        // nil: the action is not about a key
-	Alias             string              // by which the request named the key
-	EncryptionContext map[string]string   // of this part of the request; read it with context
-	Tags              map[string]string   // of a resource that is not a key
-	Known             Known               // further condition keys of this decision
-	Simulated         bool                // the decision is about another request than the call
-	Given             map[string][]string // condition keys of a simulation, by folded names; only the principal's go before them
-	Err               error               // a condition key could not be read, so there is no decision
+	Op                *kms.Operation    // the operation being authorized; defaults to the call's operation
+	Message           any               // that operation's request message; defaults to the call's message
+	Action            string            // the action as named in policies
+	Owner             string            // account that owns the resource
+	Region            string            // region in which the action takes place
+	Key               *catalog.Key      // nil if the action does not involve a key
+	Alias             string            // the alias by which the request named the key
+	EncryptionContext map[string]string // for this part of the request; read it through the context method
+	Tags              map[string]string // tags of the resource, if it is not a key
+	Known             Known             // additional condition keys of this decision
+	Simulated         bool              // whether the decision is about a simulated request rather than the call
+	// Given holds the condition keys of a simulation, by case-folded name. Only the principal's condition keys take
+	// precedence over them.
+	Given map[string][]string
+	Err   error // set if a condition key could not be read, which prevents a decision
 
-	tagsAsked map[string]string // see requestTags
-	tagsRead  bool
+	cachedTags map[string]string // cached result of requestTags
+	tagsRead   bool
 
-	kept []keptValues // values that are expensive to find: policies may ask for them thousands of times
+	// cached holds values that are expensive to compute, because policies may ask for them thousands of times.
+	cached []cachedValues
 
 	pairNames, requestTagNames, resourceTagNames auth.Names
 }
 
-// context returns the encryption context, and notes that the decision depends on it.
+// context returns the encryption context and records that the decision depends on it.
 func (f *Facts) context() map[string]string {
 	f.Request.sawContext = true
 	return f.EncryptionContext
 }
 
-// Known are values of condition keys by their names in lower case, as policies ask for them.
+// Known maps the lower-case names of condition keys, as policies request them, to their values.
 type Known map[string][]string
 
-// keptValues are the values of a condition key whose name has no variable part.
-type keptValues struct {
+// cachedValues is a cache entry for a condition key whose name has no variable part.
+type cachedValues struct {
 	name   string
 	values policy.Values
 	ok     bool
 }
 
-// Keep returns the values of a condition key, and keeps them for the next time.
+// Keep caches the values of a condition key for later lookups, and returns them.
 func (f *Facts) Keep(name string, v policy.Values, ok bool) (policy.Values, bool) {
-	f.kept = append(f.kept, keptValues{name, v, ok})
+	f.cached = append(f.cached, cachedValues{name, v, ok})
 	return v, ok
 }
 
 // Lookup implements policy.Context.
 func (f *Facts) Lookup(name, sub string) (policy.Values, bool) {
-	for i := range f.kept {
-		if k := &f.kept[i]; k.name == name && sub == "" {
+	for i := range f.cached {
+		if k := &f.cached[i]; k.name == name && sub == "" {
 			return k.values, k.ok
 		}
 	}
-	if v, ok := f.ofSimulation(name, sub); ok {
+	if v, ok := f.lookupSimulated(name, sub); ok {
 		return v, true
 	}
 	r := f.Request
 	switch name {
 	case "aws:sourceip", "aws:securetransport", "aws:useragent":
-		return f.ofCall(name)
+		return f.lookupCall(name)
 	case "aws:currenttime":
 		return policy.One(r.started.UTC().Format(time.RFC3339)), true
 	case "aws:epochtime":
@@ -85,21 +88,21 @@ func (f *Facts) Lookup(name, sub string) (policy.Values, bool) {
 	case "aws:resourceaccount":
 		return One(f.Owner)
 	case "aws:requesttag":
-		return named(&f.requestTagNames, f.requestTags(), sub)
+		return lookupNamed(&f.requestTagNames, f.requestTags(), sub)
 	case "aws:tagkeys":
 		v, ok := Many(f.tagKeys())
 		return f.Keep(name, v, ok)
 	case "aws:resourcetag":
 		if f.Key != nil {
-			return named(&f.resourceTagNames, f.Key.Tags, sub)
+			return lookupNamed(&f.resourceTagNames, f.Key.Tags, sub)
 		}
-		return named(&f.resourceTagNames, f.Tags, sub)
+		return lookupNamed(&f.resourceTagNames, f.Tags, sub)
 	}
 	if v := f.Known[name]; len(v) > 0 && sub == "" {
 		return policy.Many(v), true
 	}
 	if f.Key != nil {
-		if v, ok, known := f.ofKey(name, sub); known {
+		if v, ok, known := f.lookupKey(name, sub); known {
 			return v, ok
 		}
 	}
@@ -113,8 +116,8 @@ func (f *Facts) Lookup(name, sub string) (policy.Values, bool) {
 	return policy.Values{}, false
 }
 
-// ofCall returns condition keys that say how the request came. A simulated request has none.
-func (f *Facts) ofCall(name string) (policy.Values, bool) {
+// lookupCall returns the condition keys that describe how the request arrived. A simulated request has no such keys.
+func (f *Facts) lookupCall(name string) (policy.Values, bool) {
 	switch c := f.Request.Call; {
 	case f.Simulated:
 		return policy.Values{}, false
@@ -127,8 +130,8 @@ func (f *Facts) ofCall(name string) (policy.Values, bool) {
 	}
 }
 
-// ofSimulation returns the values that a simulation gives for a condition key. Case does not matter in names.
-func (f *Facts) ofSimulation(name, sub string) (policy.Values, bool) {
+// lookupSimulated returns the values that a simulation supplies for a condition key. Names are case-insensitive.
+func (f *Facts) lookupSimulated(name, sub string) (policy.Values, bool) {
 	if len(f.Given) == 0 {
 		return policy.Values{}, false
 	}
@@ -146,8 +149,8 @@ func (f *Facts) ofSimulation(name, sub string) (policy.Values, bool) {
 	return policy.Many(values), ok
 }
 
-// ofKey returns condition keys that come from the key.
-func (f *Facts) ofKey(name, sub string) (v policy.Values, ok, known bool) {
+// lookupKey returns the condition keys that depend on the KMS key. known is false if name is not such a condition key.
+func (f *Facts) lookupKey(name, sub string) (v policy.Values, ok, known bool) {
 	k := f.Key
 	known = true
 	switch name {
@@ -172,7 +175,7 @@ func (f *Facts) ofKey(name, sub string) (v policy.Values, ok, known bool) {
 		v, ok = Many(f.aliases())
 		f.Keep(name, v, ok)
 	case "kms:encryptioncontext":
-		v, ok = named(&f.pairNames, f.context(), sub)
+		v, ok = lookupNamed(&f.pairNames, f.context(), sub)
 	case "kms:encryptioncontextkeys":
 		v, ok = Many(slices.Sorted(maps.Keys(f.context())))
 		f.Keep(name, v, ok)
@@ -182,11 +185,11 @@ func (f *Facts) ofKey(name, sub string) (v policy.Values, ok, known bool) {
 	return v, ok, known
 }
 
-// MaxAliasesOfKey is how many aliases one key has at most.
+// MaxAliasesOfKey is the maximum number of aliases of one key.
 const MaxAliasesOfKey = 50
 
-// aliases returns the names of the key's aliases. A change guards that they stay the same. If one cannot be opened, there is no
-// decision.
+// aliases returns the names of the key's aliases. For a change, it also adds a guard that the set of aliases stays the
+// same. If an alias cannot be decrypted, it sets f.Err, which prevents a decision.
 func (f *Facts) aliases() []string {
 	r := f.Request
 	scope := r.View.IDs().AliasesOf(f.Key.Scope, f.Key.ID)
@@ -204,24 +207,24 @@ func (f *Facts) aliases() []string {
 	return names
 }
 
-// requestTags returns the tags that the message sets: its member Tags.
+// requestTags returns the tags that the request sets, from the message's Tags field.
 func (f *Facts) requestTags() map[string]string {
 	if !f.tagsRead {
-		f.tagsRead, f.tagsAsked = true, MemberOf[map[string]string](f.Message, "Tags")
+		f.tagsRead, f.cachedTags = true, FieldOf[map[string]string](f.Message, "Tags")
 	}
-	return f.tagsAsked
+	return f.cachedTags
 }
 
-// tagKeys returns the keys of tags that the message sets, or takes off: its member TagKeys.
+// tagKeys returns the keys of the tags that the request removes (its TagKeys field) or sets.
 func (f *Facts) tagKeys() []string {
-	if gone := MemberOf[[]string](f.Message, "TagKeys"); gone != nil {
+	if gone := FieldOf[[]string](f.Message, "TagKeys"); gone != nil {
 		return gone
 	}
 	return slices.Sorted(maps.Keys(f.requestTags()))
 }
 
-// MemberOf returns a member of a message, or the zero value if the message has none of that name and type.
-func MemberOf[T any](message any, name string) (value T) {
+// FieldOf returns the named field of a message, or the zero value if the message has no field of that name and type.
+func FieldOf[T any](message any, name string) (value T) {
 	if v := reflect.Indirect(reflect.ValueOf(message)); v.Kind() == reflect.Struct {
 		if m := v.FieldByName(name); m.IsValid() {
 			value, _ = m.Interface().(T)
@@ -230,22 +233,22 @@ func MemberOf[T any](message any, name string) (value T) {
 	return value
 }
 
-// named returns the value of a map for the variable part of a condition key's name.
-func named(n *auth.Names, all map[string]string, name string) (policy.Values, bool) {
+// lookupNamed looks up the variable part of a condition key's name, such as a tag name, in a map.
+func lookupNamed(n *auth.Names, all map[string]string, name string) (policy.Values, bool) {
 	v, ok := n.Find(all, name)
 	return policy.One(v), ok
 }
 
-// One returns a value that is absent when it is empty.
+// One returns v as the single value of a condition key. An empty v counts as absent.
 func One(v string) (policy.Values, bool) { return policy.One(v), v != "" }
 
-// When returns value if the requested condition key is the given one. An empty value counts as absent.
-func When(name, is, value string) (policy.Values, bool) {
-	if name != is {
+// When returns value if name, the requested condition key, equals want. An empty value counts as absent.
+func When(name, want, value string) (policy.Values, bool) {
+	if name != want {
 		return policy.Values{}, false
 	}
 	return One(value)
 }
 
-// Many returns a set that is absent when it is empty.
+// Many returns v as the set of values of a condition key. An empty set counts as absent.
 func Many(v []string) (policy.Values, bool) { return policy.Many(v), len(v) > 0 }

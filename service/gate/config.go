@@ -17,30 +17,30 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// Replica is the node's place in the cluster. Errors are *kms.Error.
+// Node is the gate's interface to this node's consensus layer. Errors are *kms.Error.
 type Node interface {
-	// Propose returns when this node's catalog opened the index of the outcome. An error is
-	// CodeOutcomeUnknown unless the transaction surely was not and will not be applied.
+	// Propose submits a transaction and returns once this node's catalog has reached the outcome's index. An error is
+	// CodeOutcomeUnknown unless it is certain that the transaction was not and will not be applied.
 	Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error)
-	// Confirm returns when the catalog opened a read index whose poll was sent after the call
-	// began; else CodeCannotConfirm within 1 s.
+	// Confirm returns once the catalog has reached a read index that was requested after the call began. Otherwise it
+	// returns CodeCannotConfirm within 1 s.
 	Confirm(ctx context.Context) error
-	// Lease returns nil while the freshness lease holds, else CodeNoLease with a reason. It is
-	// called twice for each operation that is not confirmed and must cost next to nothing.
+	// Lease returns nil while the freshness lease is valid, and otherwise CodeNoLease with a reason. It is called twice
+	// for every operation that is not confirmed, so it must be very cheap.
 	Lease() error
-	// AwaitAll returns when every member opened the index, sealed itself or is past its last
-	// possible lease; when ctx ends first, with the members still awaited and no error.
+	// AwaitAll blocks until every member has reached the index in its catalog, has sealed itself, or can no longer hold
+	// a lease. If ctx ends first, it returns the members that are still awaited and no error.
 	AwaitAll(ctx context.Context, index uint64) (awaiting []string, err error)
 	// Clock returns the node's reading of the voters' median clock, in ms.
 	Clock() int64
-	// Due reports, on the leader, whether a majority of the voters say that t, in ms, has passed, and no
-	// election or clock jump is recent: what the scheduler does asks it.
+	// Due reports, on the leader, whether a majority of the voters agree that time t, in ms, has passed, with no recent
+	// election or clock jump. The scheduler checks Due before it acts.
 	Due(t int64) bool
-	// Seen returns what a state says of the time that the cluster has seen pass.
+	// Seen returns the state's measure of how much time the cluster has seen pass.
 	Seen(v *fsm.View) fsm.Clock
 }
 
-// Cluster is the membership as operations see it. Errors are *kms.Error.
+// Cluster is the interface through which operations inspect and manage the cluster. Errors are *kms.Error.
 type Cluster interface {
 	Members(ctx context.Context) ([]kms.Member, error)
 	// AllowMember, AllowKey and RemoveMember return the index at which the change was applied. AllowKey also allows the
@@ -48,99 +48,101 @@ type Cluster interface {
 	AllowMember(ctx context.Context, name string) (index uint64, err error)
 	AllowKey(ctx context.Context, name, key string) (index uint64, err error)
 	RemoveMember(ctx context.Context, name string) (index uint64, err error)
-	// SetVote gives a member a vote, or takes it, and returns the index at which that was applied.
+	// SetVote grants or removes a member's vote, and returns the index at which the change was applied.
 	SetVote(ctx context.Context, name string, vote bool) (index uint64, err error)
-	// TransferLeadership has a member lead, or with "" the fittest other one, and returns who leads then.
+	// TransferLeadership transfers leadership to the named member, or to the most suitable other member if name is "".
+	// It returns the new leader.
 	TransferLeadership(ctx context.Context, name string) (leader string, err error)
-	// Level says how the cluster stands between two releases.
+	// Level reports the cluster's format level and the progress of an upgrade between releases.
 	Level(ctx context.Context) *kms.LevelAnswer
-	// TakeLevel takes the newest level that every member knows, and HoldLevel keeps the cluster from doing so by itself, or
-	// lets it. They return an index at which that holds.
+	// TakeLevel moves the cluster to the newest format level that every member supports. HoldLevel stops or resumes
+	// doing so automatically. Both return an index at which the change is in effect.
 	TakeLevel(ctx context.Context) (index uint64, err error)
 	HoldLevel(ctx context.Context, hold bool) (index uint64, err error)
-	// SaveSnapshot returns a backup of the state that this node has now.
+	// SaveSnapshot returns a backup of this node's current state.
 	SaveSnapshot() *ceremony.SnapshotAnswer
-	// OpenPrevious returns the backup of that file name which this node saved before a restore.
+	// OpenPrevious returns the backup with the given file name, which this node saved before a restore.
 	OpenPrevious(file string) (*ceremony.SnapshotAnswer, error)
-	// ReadStaged opens a staged backup with its key shares and calls read with it. Then it forgets what was staged,
-	// unless read wants to keep it.
+	// ReadStaged decrypts a staged backup with its key shares and calls read with a view of it. Afterwards it discards
+	// the staged backup, unless read returns true for keep.
 	ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
 		read func(*catalog.View) (keep bool, err error)) (index uint64, err error)
-	// StageSnapshot brings a part of a backup to the cluster.
-	// RestoreSnapshot puts the staged state in the place of the cluster's.
+	// StageSnapshot uploads one part of a backup to the cluster. RestoreSnapshot replaces the cluster's state with the
+	// staged state.
 	StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotRequest) (index uint64, err error)
 	RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest) (answer *ceremony.RestoreSnapshotAnswer, index uint64, err error)
-	// Copies says how far back the copies of records go that this node keeps.
+	// Copies reports the age of the oldest copies of records that this node keeps.
 	Copies() ceremony.Copies
-	// Ask puts a question to the other members, whose services answer it with Gate.Answer, and returns what
-	// they answered within a second, and how many did not.
+	// Ask sends a question to the other members, which handle it with Gate.Answer. It returns the responses that
+	// arrived within a second, and the number of members that did not respond.
 	Ask(ctx context.Context, question []byte) (answers [][]byte, silent int)
-	// Seal seals this node or all; it returns after this node's catalog is wiped.
+	// Seal seals this node, or all nodes if cluster is true. It returns after this node's catalog has been wiped.
 	Seal(ctx context.Context, cluster bool) (kms.SealAnswer, error)
 }
 
 // Trail is this node's part of the audit trail.
 type Trail interface {
-	// Search finds records, as index.Index does. An error says that not all of them can be seen now.
+	// Search finds audit records, as index.Index does. An error means that some records cannot be searched at the
+	// moment.
 	Search(ctx context.Context, q index.Query) (index.Page, error)
 }
 
-// Watch knows how this node is, and judges the cluster.
+// Watch reports this node's health and assesses the health of the cluster.
 type Watch interface {
-	// Report returns what this node says of itself, for the Judge of any node.
+	// Report returns this node's health report, which any node can pass to Judge.
 	Report() ([]byte, error)
-	// Judge says how the cluster is, by the reports of the members that gave one.
+	// Judge computes the cluster's status from the reports of the members that sent one.
 	Judge(members []kms.Member, reports [][]byte) *kms.ClusterStatusAnswer
 }
 
-// Observer is told what the service does, for metrics. It is called on the way of every request, so it costs next to nothing and
-// does not wait.
+// Observer receives the service's events for metrics. It is called during every request, so its methods must be very
+// cheap and must not block.
 type Observer interface {
-	// Request tells of a call that Do is about to answer: code is "" when it was done.
+	// Request reports a call that Do is about to return from. code is "" if the call succeeded.
 	Request(op *kms.Operation, door string, code kms.Code, took time.Duration)
-	// Used tells of a key that a cryptographic operation has used, once the operation is done.
+	// Used reports a key that a cryptographic operation used, after the operation has succeeded.
 	Used(op *kms.Operation, spec kms.KeySpec, keyID string)
-	// PendingDeletion tells of a caller who may use a key and was refused because it is to be deleted.
+	// PendingDeletion reports that an authorized caller was refused because the key is pending deletion.
 	PendingDeletion(arn string)
-	// Scheduled tells of scheduled work, one of kms.ScheduledEvents, that was done (code "") or failed.
+	// Scheduled reports the outcome of scheduled work. event is one of kms.ScheduledEvents, and code is "" on success.
 	Scheduled(event string, code kms.Code)
 }
 
-// unobserved is the observer of a service that nobody observes.
-type unobserved struct{}
+// nopObserver is an Observer that ignores all events.
+type nopObserver struct{}
 
-func (unobserved) Request(*kms.Operation, string, kms.Code, time.Duration) {}
-func (unobserved) Used(*kms.Operation, kms.KeySpec, string)                {}
-func (unobserved) PendingDeletion(string)                                  {}
-func (unobserved) Scheduled(string, kms.Code)                              {}
+func (nopObserver) Request(*kms.Operation, string, kms.Code, time.Duration) {}
+func (nopObserver) Used(*kms.Operation, kms.KeySpec, string)                {}
+func (nopObserver) PendingDeletion(string)                                  {}
+func (nopObserver) Scheduled(string, kms.Code)                              {}
 
-// Config makes a Gate. Catalog, Replica, Cluster, Watch, Authenticator and Audit are required.
+// Config configures a Gate. The catalog, the consensus node, Cluster, Watch, Authenticator and Audit are required.
 type Config struct {
 	Catalog       *catalog.Catalog
 	Node          Node
 	Cluster       Cluster
 	Authenticator auth.Authenticator
 	Audit         *audit.Log
-	Trail         Trail             // nil: this node writes its records to no file
-	Provider      provider.Provider // that unseals this node by itself; nil: none
-	ProviderAt    string            // the setting auto_unseal that names it
-	Collector     Collector         // nil: key shares are only taken all at once
+	Trail         Trail             // nil if this node does not write audit records to a file
+	Provider      provider.Provider // auto-unseal provider of this node; nil if there is none
+	ProviderAt    string            // value of the auto_unseal setting that selected Provider
+	Collector     Collector         // if nil, all key shares must be submitted at once
 
-	Partition string   // of ARNs; default "aws". The catalog must have the same.
-	Regions   []string // served; the first one is the default; default us-east-1
+	Partition string   // ARN partition, default "aws"; must match the catalog's partition
+	Regions   []string // served regions, of which the first is the default; us-east-1 if empty
 	NodeName  string   // this node's name, for audit records
 
-	MaxKeys uint64 // of an account, default 100,000
+	MaxKeys uint64 // limit on keys per account; default 100,000
 
-	Backoff *limit.Backoff // delays the answers to failed authentications; nil does not
-	Quota   *limit.Quota   // bounds the requests of each identity; nil does not
+	Backoff *limit.Backoff // delays responses to failed authentications; nil means no delay
+	Quota   *limit.Quota   // limits the request rate of each identity; nil means no limit
 
-	Observer Observer // nil: nobody
+	Observer Observer // may be nil
 	Watch    Watch    // for GetClusterStatus
 
-	OIDC            *oidc.Verifier // of web identities; nil takes none
-	LoopbackIssuers bool           // issuers may be reached over HTTP on loopback
+	OIDC            *oidc.Verifier // verifies web identity tokens; nil accepts none
+	LoopbackIssuers bool           // allows OIDC issuers on loopback addresses to use plain HTTP
 
 	Now    func() time.Time // default time.Now; for audit records only
-	Logger *slog.Logger     // nil: silent
+	Logger *slog.Logger     // nil discards all output
 }

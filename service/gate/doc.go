@@ -1,47 +1,47 @@
-// Package gate is the one way to a key: every operation goes through Gate.Do. The package knows no operation by name. service/keys, service/crypto,
-// service/iam and service/operator each add theirs, with what is special to each (see Use and Option), and service puts them together.
+// Package gate is the pipeline that authenticates, authorizes and audits every operation. The only way to reach a key
+// is through Gate.Do. The package knows no operation by name. Packages keys, crypto, iam and operator each define their
+// own operations (see Handler and Option), and package service assembles them.
 //
-// What Do does, in this order: it waits for the index that the caller has seen; authenticates;
-// checks the request; resolves names, each once; asks the gate; decides on one immutable view;
-// computes, or proposes a transaction that guards every record the decision read; writes the audit
-// record; waits for the members when rights were taken away; answers.
+// Do performs these steps in order. It waits for the index that the caller has already seen, authenticates the caller,
+// validates the request, and resolves each name once. It then authorizes and decides the request on one immutable view.
+// It computes the result, or proposes a transaction that guards every record the decision read. Finally it writes the
+// audit record, waits for the other members if permissions were revoked, and responds.
 //
-// It promises:
+// The gate guarantees the following:
 //
-//   - No key is used without the freshness lease, asked before the use and again before the answer
-//     leaves. A crypto operation makes no Raft entry.
-//
-//   - A control read answers a state that was confirmed after the request arrived, unless it was
-//     asked not to.
-//
-//   - A refusal that a stale view could get wrong leaves only after the node confirmed its view and
+//   - No key is used without the freshness lease, which is checked before the use and again before the response is
+//     sent. A cryptographic operation writes no Raft entry.
+//   - A control read returns a state that was confirmed after the request arrived, unless the caller accepts a stale
+//     read.
+//   - A refusal that a stale view could have caused is sent only after the node has confirmed its view and has
 //     authenticated and decided the request again. Malformed input is refused at once.
-//
 //   - Each item of a batch gets the outcome that a single call would get.
+//   - A change is decided again, for at most 5 s, whenever a record that the decision read has changed. On one node,
+//     conflicting changes to the same record take turns. Across nodes, the cluster layer ensures that each change gets
+//     through.
+//   - A retry with the same idempotency key gets a response built from the records that the first request wrote.
+//   - No response is sent without an audit record, not even a refusal.
 //
-//   - A change is decided again when anything that the decision read has changed, for at most 5 s. On a node, those of one
-//     record that meet take turns; between nodes the replica sees to it that each gets through.
+// This table shows the effect of each kind of failure:
 //
-//   - A retry under the same idempotency key is answered from the records that the first one wrote.
+//	| what failed                             | state      | the caller sees                |
+//	|-----------------------------------------|------------|--------------------------------|
+//	| audit, before anything was proposed     | unchanged  | audit_blocked                  |
+//	| the proposal, definitely                | unchanged  | no_quorum, throttled, ...      |
+//	| the proposal, possibly                  | either     | outcome_unknown                |
+//	| audit, after the change was applied     | changed    | audit_blocked, which says so;  |
+//	|                                         |            | the record is written later    |
+//	| the node was sealed after the change    | changed    | outcome_unknown                |
+//	| the lease, after a crypto operation     | (no state) | no_lease; the result is wiped  |
+//	| members, while a revocation was awaited | changed    | the response, with the members |
+//	|                                         |            | that are still awaited         |
 //
-//   - Nothing leaves without its audit record, refusals included. What a fault leaves behind:
+// Work that no caller requested (scheduled rotations and deletions, usage records, heads of audit trails) goes through
+// Background and Commit. Like a request, such work is decided on a view, guards the key, and has its own audit record.
 //
-//     | what failed                             | state       | the caller sees               |
-//     |-----------------------------------------|-------------|-------------------------------|
-//     | audit, before anything was proposed     | unchanged   | audit_blocked                 |
-//     | the proposal, surely                    | unchanged   | no_quorum, throttled, ...     |
-//     | the proposal, perhaps                   | either      | outcome_unknown               |
-//     | audit, after the change was applied     | changed     | audit_blocked, which says so; |
-//     |                                         |             | the record is written later   |
-//     | the node was sealed after the change    | changed     | outcome_unknown               |
-//     | the lease, after a crypto operation     | (no state)  | no_lease; the result is wiped |
-//     | members, while a revocation was awaited | changed     | the answer, and who is awaited |
+// The gate does not promise informative errors to callers that cannot be authenticated. It also does not limit the
+// number of concurrent requests; the doors do.
 //
-// Work that no caller asked for (rotations and deletions that are due, usage records, heads of audit trails) goes through Background and
-// Commit. It decides on a view and guards the key, as a request does, and has its own record in the audit log.
-//
-// It does not promise that callers who cannot be authenticated learn anything, and it does not bound how many requests run: the doors do.
-//
-// The invariant that matters most: everything that a decision depends on is read from one view, and is then guarded (for a change), leased
-// (for cryptography) or confirmed (for a read or a refusal).
+// The most important invariant is that all inputs of a decision are read from a single view. They are then guarded (for
+// a change), covered by the lease (for cryptography) or confirmed (for a read or a refusal).
 package gate

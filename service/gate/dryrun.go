@@ -2,12 +2,12 @@ package gate
 
 import "github.com/lockstep-kms/lockstep/kms"
 
-// ErrDryRun is the answer to a request that would have succeeded.
+// ErrDryRun returns the error that a dry run gets if the request would have succeeded.
 func ErrDryRun() error {
 	return kms.Errorf(kms.CodeDryRun, "The request would have succeeded, but the DryRun option is set.")
 }
 
-// OrDryRun is the end of a dry run.
+// OrDryRun returns the result of a dry run: err if it is not nil, and otherwise ErrDryRun.
 func OrDryRun(err error) error {
 	if err != nil {
 		return err

@@ -11,45 +11,47 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// Taker reads a member of a message that needs more than the check of its shape. It refuses values that are wrong whatever the state,
-// puts others into the request, and notes what the audit record may show.
+// FieldParser parses a message field that needs more than validation against its shape. It rejects values that are
+// invalid regardless of the state, stores valid values in the request, and notes the values that the audit record may
+// show.
 type FieldParser func(r *Request, m *validate.Field, v reflect.Value) error
 
-// member is a member of a message.
-type member struct {
+// messageField is a field of a message together with its parser.
+type messageField struct {
 	validate.Field
-	take FieldParser
+	parse FieldParser
 }
 
-// takers has the shapes that have a Taker in every operation.
-var takers = map[string]FieldParser{
+// commonParsers maps shape names to the FieldParsers that all operations share.
+var commonParsers = map[string]FieldParser{
 	"Recipient":         refuseRecipient,
 	"DryRun":            func(r *Request, _ *validate.Field, _ reflect.Value) error { r.noteDryRun(true); return nil },
-	"Key":               takeKey,
-	"KeyID":             takeKeyID,
-	"GrantTokens":       takeGrantTokens,
-	"KeyPairSpec":       takeServed,
-	"WrappingKeySpec":   takeServed,
-	"WrappingAlgorithm": takeServed,
-	"Tags":              takeTags,
-	"TagKeys":           takeTagKeys,
+	"Key":               parseKeyField,
+	"KeyID":             parseKeyIDField,
+	"GrantTokens":       parseGrantTokens,
+	"KeyPairSpec":       parseSupportedValue,
+	"WrappingKeySpec":   parseSupportedValue,
+	"WrappingAlgorithm": parseSupportedValue,
+	"Tags":              parseTags,
+	"TagKeys":           parseTagKeys,
 }
 
-// Texted makes a Taker of a function for texts.
+// StringParser adapts a function that parses a string into a FieldParser.
 func StringParser(take func(r *Request, name, text string) error) FieldParser {
 	return func(r *Request, m *validate.Field, v reflect.Value) error { return take(r, m.Name, v.String()) }
 }
 
-// Called returns a Taker for a member that has another name in refusals and records.
-func Called(name string) FieldParser {
+// ParseAs returns a FieldParser for a field that appears under a different name in errors and audit records.
+func ParseAs(name string) FieldParser {
 	return func(r *Request, m *validate.Field, v reflect.Value) error {
 		r.Note(name, v.String())
 		return m.Shape.Refuse(name, v.String())
 	}
 }
 
-// membersOf reads the tags of a message. Members have AWS's names, such as keyId. taking returns the Taker of a shape, or nil.
-func membersOf(t reflect.Type, taking func(shape string) FieldParser) (all []member) {
+// fieldsOf returns the fields of a message type, as described by its struct tags. The fields get AWS's names, such as
+// keyId. parserFor returns the FieldParser for a shape, or nil if the shape has none.
+func fieldsOf(t reflect.Type, parserFor func(shape string) FieldParser) (all []messageField) {
 	spelled := func(f *reflect.StructField) string {
 		for _, end := range [][2]string{{"ID", "Id"}, {"ARN", "Arn"}, {"ARNs", "Arns"}} {
 			if start, ok := strings.CutSuffix(f.Name, end[0]); ok && f.Name != "ClientID" {
@@ -58,18 +60,18 @@ func membersOf(t reflect.Type, taking func(shape string) FieldParser) (all []mem
 		}
 		return f.Name
 	}
-	for _, m := range validate.MembersOf(t, spelled, func(shape string) bool { return taking(shape) != nil }) {
-		take := taking(m.Is)
+	for _, m := range validate.FieldsOf(t, spelled, func(shape string) bool { return parserFor(shape) != nil }) {
+		take := parserFor(m.Is)
 		if take == nil {
-			take = TakeShape
+			take = ParseShape
 		}
-		all = append(all, member{m, take})
+		all = append(all, messageField{m, take})
 	}
 	return all
 }
 
-// TakeShape is the Taker of members that need no more than the check of their shape.
-func TakeShape(r *Request, m *validate.Field, v reflect.Value) error {
+// ParseShape is the FieldParser for fields that only need validation against their shape.
+func ParseShape(r *Request, m *validate.Field, v reflect.Value) error {
 	if err := m.Refuse("", v); err != nil || !m.Noted {
 		return err
 	}
@@ -95,7 +97,8 @@ func TakeShape(r *Request, m *validate.Field, v reflect.Value) error {
 	return nil
 }
 
-// ErrUnserved refuses values that AWS KMS knows and this cluster does not serve. It returns nil for others.
+// ErrUnserved returns an error for a value that AWS KMS defines but this cluster does not support. It returns nil for
+// any other value.
 func ErrUnserved(word string) error {
 	switch word {
 	case string(kms.SM2):
@@ -106,34 +109,34 @@ func ErrUnserved(word string) error {
 	return nil
 }
 
-func takeServed(r *Request, m *validate.Field, v reflect.Value) error {
-	return cmp.Or(ErrUnserved(v.String()), TakeShape(r, m, v))
+func parseSupportedValue(r *Request, m *validate.Field, v reflect.Value) error {
+	return cmp.Or(ErrUnserved(v.String()), ParseShape(r, m, v))
 }
 
 func refuseRecipient(*Request, *validate.Field, reflect.Value) error {
 	return kms.Errorf(kms.CodeUnsupported, "Delivery to an enclave (Recipient) is not served; leave it out.")
 }
 
-// takeKey takes the identifier of the one key that the request is about.
-func takeKey(r *Request, _ *validate.Field, v reflect.Value) error {
+// parseKeyField parses the identifier of the single key that the request refers to.
+func parseKeyField(r *Request, _ *validate.Field, v reflect.Value) error {
 	return r.ParseSubject(v.String())
 }
 
-// takeKeyID is takeKey for operations that accept no alias.
-func takeKeyID(r *Request, m *validate.Field, v reflect.Value) error {
-	err := takeKey(r, m, v)
+// parseKeyIDField is like parseKeyField, but for operations that do not accept an alias.
+func parseKeyIDField(r *Request, m *validate.Field, v reflect.Value) error {
+	err := parseKeyField(r, m, v)
 	if err == nil && r.Key.Alias != "" {
 		err = kms.Errorf(kms.CodeInvalidKeyID, "Invalid keyId '%s'", kms.Printable(v.String()))
 	}
 	return err
 }
 
-func takeGrantTokens(r *Request, m *validate.Field, v reflect.Value) error {
+func parseGrantTokens(r *Request, m *validate.Field, v reflect.Value) error {
 	r.tokens = v.Interface().([]string)
 	return m.Refuse("", v)
 }
 
-// InPattern reports whether s has only letters, digits and the other characters.
+// InPattern reports whether s contains only ASCII letters, digits and the characters in others.
 func InPattern(s, others string) bool {
 	for i := range len(s) {
 		c := s[i]

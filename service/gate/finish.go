@@ -10,23 +10,24 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// leave decides whether an answer or a refusal may be sent: only with its audit record written, while the lease holds, and if
-// the node was not sealed meanwhile.
+// finish audits the call and decides whether its response or refusal may be sent. The audit record must be written
+// first. A response also requires that the lease still holds and that the node was not sealed in the meantime.
 func (r *Request) finish(answer any, err error) (any, error) {
 	r.answer = answer
 	if kms.CodeOf(err) == kms.CodeSealed && r.held && !r.gate.Catalog.Sealed() && r.hold.Err() == nil {
-		// The node is not sealed: the key was destroyed while this call used it, which wipes its material.
+		// The node is not sealed. The key was destroyed while this call was using it, which wiped its material.
 		err = kms.Errorf(kms.CodeUnavailable, "The key material was taken away while it was used; try again.").RetryIn(time.Second)
 	}
 	blocked := r.audit(answer, err)
-	if blocked != nil && !(r.handler.urgent && r.applied) { // an urgent change that was made is recorded later
+	if blocked != nil && !(r.handler.urgent && r.applied) { // An urgent change that was applied is audited later.
 		WipeAnswer(answer)
 		return nil, r.auditBlocked(blocked)
 	}
 	if err == nil {
-		// All that took time, so check again. The call has its record already: if the answer is withheld now, that is an event.
+		// Serving and auditing took time, so check again. The call already has its audit record, so a withheld response
+		// is recorded as a separate event.
 		if err = r.stillValid(); err != nil {
-			if blocked := r.withheld(err); blocked != nil {
+			if blocked := r.auditWithheld(err); blocked != nil {
 				err = r.auditBlocked(blocked)
 			}
 		}
@@ -38,7 +39,7 @@ func (r *Request) finish(answer any, err error) (any, error) {
 	return answer, nil
 }
 
-// stillValid returns an error if the answer must not be sent any more.
+// stillValid returns an error if the response may no longer be sent.
 func (r *Request) stillValid() error {
 	if r.leased {
 		if err := r.gate.Node.Lease(); err != nil {
@@ -55,7 +56,7 @@ func (r *Request) stillValid() error {
 	return err
 }
 
-// ErrApplied is a cause of CodeAuditBlocked when the change was made nevertheless.
+// ErrApplied is a cause of a CodeAuditBlocked error when the change was applied even though it could not be audited.
 var ErrApplied = errors.New("the change was made")
 
 func (r *Request) auditBlocked(err error) error {
@@ -66,26 +67,26 @@ func (r *Request) auditBlocked(err error) error {
 		RetryIn(kms.AsError(err).RetryAfter).WithCause(fmt.Errorf("%w: %w", ErrApplied, err))
 }
 
-// abandoned ends a call that panicked: it releases everything, and counts and records the call like any other. Nobody knows how
-// far a change came, so it counts as made.
-func (r *Request) abandoned() {
+// finishAfterPanic ends a call that panicked. It releases all resources, then counts and audits the call like any
+// other. A change is treated as applied, because its progress is unknown.
+func (r *Request) finishAfterPanic() {
 	r.generated.Wipe()
 	r.Release()
 	WipeAnswer(r.answer)
 	r.applied = r.Op.Mutates
 	err := kms.AsError(errPanicked)
 	r.observe(err)
-	// The answer says no more than that it failed, with or without a record.
+	// Audit errors are ignored, because the response reports only a failure either way.
 	if r.eventID == ([16]byte{}) {
 		_ = r.audit(nil, err)
-	} else { // the call has its record
-		_ = r.withheld(err)
+	} else { // The call already has an audit record.
+		_ = r.auditWithheld(err)
 	}
 }
 
 var errPanicked = errors.New("serving the call panicked")
 
-// WipeAnswer overwrites the secrets of an answer that is not sent.
+// WipeAnswer overwrites the secrets in a response that will not be sent.
 func WipeAnswer(answer any) { wipeFields(reflect.Indirect(reflect.ValueOf(answer))) }
 
 func wipeFields(v reflect.Value) {

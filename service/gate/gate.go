@@ -16,23 +16,23 @@ import (
 	"github.com/lockstep-kms/lockstep/service/fairqueue"
 )
 
-// Limits.
+// Limits and timeouts of the gate.
 const (
-	defaultMaxKeys = 100_000
-	contendedFor   = 5 * time.Second // how long a change is decided again and again before it fails with CodeConflict
-	maxAttempts    = 16              // how often scheduled work is decided again; it comes back later anyway
-	indexWait      = 2 * time.Second // longest wait for Call.MinIndex
-	revokeWait     = 2 * time.Second // longest wait for the members, with WaitDefault
+	defaultMaxKeys       = 100_000
+	conflictRetryTimeout = 5 * time.Second // how long a conflicting change is retried before it fails with CodeConflict
+	maxAttempts          = 16              // attempts per Commit; the scheduler retries failed work later anyway
+	indexWait            = 2 * time.Second // longest wait for Call.MinIndex
+	revokeWait           = 2 * time.Second // longest wait for the other members under WaitDefault
 )
 
 // Gate serves every operation. It is safe for concurrent use and immutable after New.
 type Gate struct {
 	Config
 	*Table
-	heavy *fairqueue.Queue
-	cores *fairqueue.Cores
-	lanes *fairqueue.Lanes // order changes that conflicted
-	told  *refusalLines
+	heavy      *fairqueue.Queue
+	cores      *fairqueue.Cores
+	lanes      *fairqueue.Lanes // serializes changes that conflicted
+	refusalLog *refusalLogLimiter
 }
 
 // New returns a gate that serves the operations bound in t.
@@ -53,28 +53,30 @@ func New(c Config, t *Table) *Gate {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	if c.Observer == nil {
-		c.Observer = unobserved{}
+		c.Observer = nopObserver{}
 	}
-	t.read()
-	return &Gate{Config: c, Table: t, heavy: newHeavyWork(), cores: fairqueue.NewCores(runtime.GOMAXPROCS(0)), lanes: fairqueue.NewLanes(), told: newRefusalLines(c.Now)}
+	t.prepareFields()
+	return &Gate{Config: c, Table: t, heavy: newHeavyWork(), cores: fairqueue.NewCores(runtime.GOMAXPROCS(0)),
+		lanes: fairqueue.NewLanes(), refusalLog: newRefusalLogLimiter(c.Now)}
 }
 
-// Do serves one call: it authenticates the caller, authorizes and carries out the operation, and writes the audit record.
-// Errors are *kms.Error. With an error, Result says which state the decision was made on; it is nil if there was none.
+// Do serves one call: it authenticates the caller, authorizes and carries out the operation, and writes the audit
+// record. Errors are *kms.Error. On error, Result identifies the state on which the call was decided, or is nil if the
+// call never reached a state.
 func (s *Gate) Do(ctx context.Context, c *Call) (*Result, error) {
 	traced := trace.From(ctx).Trace
 	ctx = trace.With(ctx, trace.Request{ID: c.RequestID, Trace: traced})
 	r := s.newRequest(ctx, c)
-	r.Op, r.traced = c.Operation.For(c.Request), traced
+	r.Op, r.traceID = c.Operation.For(c.Request), traced
 	r.parameters = r.noted[:0]
 	if r.handler = s.Handlers[r.Op]; r.handler == nil {
 		return nil, kms.Errorf(kms.CodeUnsupported, "The operation is not known to this release.")
 	}
-	r.handler = cmp.Or(r.handler.others[reflect.TypeOf(c.Request)], r.handler)
+	r.handler = cmp.Or(r.handler.alternates[reflect.TypeOf(c.Request)], r.handler)
 	ended := false
 	defer func() {
 		if !ended {
-			r.abandoned()
+			r.finishAfterPanic()
 		}
 	}()
 	result, err := s.do(ctx, r)
@@ -110,13 +112,13 @@ func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 	}
 	result := &Result{Answer: answer, Epoch: r.epoch, Index: r.index}
 	if r.Op.Mutates && !r.handler.urgent {
-		result.Awaiting = r.await(ctx)
+		result.Awaiting = r.awaitMembers(ctx)
 	}
 	return result, nil
 }
 
-// backOff delays the answer to a failed authentication, longer with each one of the same source and identity. A correct
-// credential is never delayed, so nobody can lock out another caller.
+// backOff delays the response to a failed authentication. The delay grows with each failure from the same source and
+// identity. A correct credential is never delayed, so an attacker cannot lock out another caller.
 func (s *Gate) backOff(ctx context.Context, r *Request, err error) error {
 	c := r.Call
 	if kms.CodeOf(err) != kms.CodeUnauthenticated {
@@ -134,8 +136,9 @@ func (s *Gate) backOff(ctx context.Context, r *Request, err error) error {
 	return kms.Errorf(kms.CodeThrottled, "Too many requests that are not authenticated come from this address; try again later.").RetryIn(wait)
 }
 
-// untilCanceled returns a context that ends when ctx is canceled, since the caller went away, but not at ctx's deadline. Some
-// doors set a deadline for the cluster's answer; if it cut the back-off short, secrets could be guessed faster at that door.
+// untilCanceled returns a context that ends when ctx is canceled because the caller went away, but not at ctx's
+// deadline. Some doors set a deadline for the cluster's response. If that deadline cut the back-off short, secrets
+// could be guessed faster through those doors.
 func untilCanceled(ctx context.Context) (context.Context, context.CancelFunc) {
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {

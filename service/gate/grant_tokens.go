@@ -11,11 +11,11 @@ import (
 
 const grantPurpose = "grant"
 
-// A grant token is, in hexadecimal and sealed: format 1 | account | region | key id | grant id, each with
-// its length in 2 bytes before it.
+// grantTokenFormat is the first byte of a grant token's plaintext. The account, region, key id and grant id follow,
+// each preceded by a 2-byte length. The token is this plaintext, encrypted and then hex-encoded.
 const grantTokenFormat = 1
 
-// SealGrantToken returns a token that names a grant.
+// SealGrantToken returns an encrypted token that identifies a grant.
 func (r *Request) SealGrantToken(g *kms.Grant) (string, error) {
 	plain := []byte{grantTokenFormat}
 	for _, s := range []string{g.Scope.Account, g.Scope.Region, g.KeyID, g.ID} {
@@ -26,7 +26,7 @@ func (r *Request) SealGrantToken(g *kms.Grant) (string, error) {
 	return hex.EncodeToString(token), err
 }
 
-// OpenGrantToken returns what a grant token names.
+// OpenGrantToken decrypts a grant token and returns the scope, key id and grant id in it.
 func (r *Request) OpenGrantToken(token string) (s kms.Scope, keyID, grantID string, err error) {
 	invalid := kms.Errorf(kms.CodeInvalidGrantToken, "A grant token is not one that this cluster gave.")
 	raw, err := hex.DecodeString(token)
@@ -37,7 +37,7 @@ func (r *Request) OpenGrantToken(token string) (s kms.Scope, keyID, grantID stri
 	if err != nil {
 		if errors.Is(err, seal.ErrOpen) {
 			err = invalid
-			if r.View.Outlived(raw) {
+			if r.View.HasRetiredTerm(raw) {
 				err = kms.Errorf(kms.CodeInvalidGrantToken, "The grant token is from before a rekey, and too old: name the grant by its key and its id.")
 			}
 		}
@@ -58,10 +58,11 @@ func (r *Request) OpenGrantToken(token string) (s kms.Scope, keyID, grantID stri
 	return kms.Scope{Account: parts[0], Region: parts[1]}, parts[2], parts[3], nil
 }
 
-// OpenTokens refuses grant tokens that are none. One that is too old says nothing, and need not: its grant has long been known everywhere.
+// OpenTokens returns an error if any of the grant tokens is invalid. A token from a retired keyring term cannot be
+// checked and is skipped. It is not needed, because every node has long known its grant.
 func (r *Request) OpenTokens() error {
 	for _, t := range r.tokens {
-		if raw, err := hex.DecodeString(t); err == nil && r.View.Outlived(raw) {
+		if raw, err := hex.DecodeString(t); err == nil && r.View.HasRetiredTerm(raw) {
 			continue
 		}
 		if _, _, _, err := r.OpenGrantToken(t); err != nil {

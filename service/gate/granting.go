@@ -15,7 +15,7 @@ import (
 // https://docs.aws.amazon.com/kms/latest/developerguide/grants.html
 type grantsOf Request
 
-// Granted implements policy.Grants. It returns the grant that names the caller most closely.
+// Granted implements policy.Grants. It returns the grant whose grantee matches the caller most specifically.
 func (g *grantsOf) Granted(q *policy.Request) (id string, via policy.Via, ok bool) {
 	r := (*Request)(g)
 	name, isKMS := strings.CutPrefix(q.Action, "kms:")
@@ -31,30 +31,32 @@ func (g *grantsOf) Granted(q *policy.Request) (id string, via policy.Via, ok boo
 	return "", policy.ViaNone, false
 }
 
-// name is an ARN that stands for a principal.
-type name struct {
+// principalName is an ARN by which a grant can refer to a principal.
+type principalName struct {
 	arn string
 	via policy.Via
 }
 
-// namesOf returns the ARNs that stand for a principal, the closest first: its own, its role's, its account's.
-func (r *Request) namesOf(p *auth.Principal) []name {
-	all := []name{{p.ARN, policy.ViaDirect}}
+// namesOf returns the ARNs that refer to a principal, most specific first: the principal's own ARN, then its role's,
+// then its account's.
+func (r *Request) namesOf(p *auth.Principal) []principalName {
+	all := []principalName{{p.ARN, policy.ViaDirect}}
 	if p.Role != "" {
-		all = append(all, name{p.Role, policy.ViaRole})
+		all = append(all, principalName{p.Role, policy.ViaRole})
 	}
 	if p.Type != kms.TypeRoot {
-		all = append(all, name{r.RootARN(p.Account), policy.ViaAccount})
+		all = append(all, principalName{r.RootARN(p.Account), policy.ViaAccount})
 	}
 	return all
 }
 
-// RootARN is the ARN of an account's root, which also stands for the account.
+// RootARN returns the ARN of an account's root, which also stands for the account itself.
 func (r *Request) RootARN(account string) string {
 	return "arn:" + r.Partition + ":iam::" + account + ":root"
 }
 
-// grantTo returns a grant that allows a grantee the operation with the key that is decided on.
+// grantTo returns a grant that allows the grantee to perform the operation with the key being authorized, or nil if
+// there is none.
 func (r *Request) grantTo(grantee string, operation kms.GrantOperation) (found *catalog.Grant) {
 	k := r.facts.Key
 	r.View.EachGrantTo(k.Scope, k.Raw, grantee, func(g *catalog.Grant) bool {
@@ -69,8 +71,8 @@ func (r *Request) grantTo(grantee string, operation kms.GrantOperation) (found *
 	return found
 }
 
-// withinGrant reports whether a request keeps to a grant's constraints. If the request creates a grant, that may allow no more than
-// this one.
+// withinGrant reports whether the request satisfies the constraints of grant g. If the request creates a grant, the new
+// grant must not allow more than g does.
 func (r *Request) withinGrant(g *catalog.Grant, operation kms.GrantOperation) bool {
 	if operation == "CreateGrant" {
 		return r.handler != nil && r.handler.within != nil && r.handler.within(r.Call.Request, &g.Grant)
@@ -81,11 +83,11 @@ func (r *Request) withinGrant(g *catalog.Grant, operation kms.GrantOperation) bo
 	return Satisfies(g.Constraints, r.facts.context())
 }
 
-// Contextual are the operations that have an encryption context.
+// Contextual lists the grant operations that take an encryption context.
 var Contextual = []kms.GrantOperation{"Encrypt", "Decrypt", "ReEncryptFrom", "ReEncryptTo", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext",
 	"GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext"}
 
-// Satisfies reports whether an encryption context is one that constraints allow.
+// Satisfies reports whether an encryption context satisfies a grant's constraints.
 func Satisfies(c *kms.GrantConstraints, context map[string]string) bool {
 	if len(c.EncryptionContextEquals) > 0 && len(c.EncryptionContextEquals) != len(context) {
 		return false
@@ -93,7 +95,7 @@ func Satisfies(c *kms.GrantConstraints, context map[string]string) bool {
 	return contains(context, c.EncryptionContextEquals) && contains(context, c.EncryptionContextSubset)
 }
 
-// contains reports whether all has every pair of some.
+// contains reports whether every key-value pair of the map some is also in the map all.
 func contains(all, some map[string]string) bool {
 	for k, v := range some {
 		if got, ok := all[k]; !ok || got != v {
@@ -103,31 +105,33 @@ func contains(all, some map[string]string) bool {
 	return true
 }
 
-// guardGrant guards the grant that allowed the request.
+// guardGrant adds a guard for the grant that allowed the request.
 func (r *Request) guardGrant(k *catalog.Key, id string) {
 	if g, err := r.View.Grant(k.Scope, k.Raw, id); err == nil {
 		r.granted = append(r.granted, g.Guard())
 	}
 }
 
-// MayRetire checks that the caller may retire a grant. The grant itself decides, not the key policy: see retiring. The account of the
-// key can also allow it by identity policies, and a Deny in one always counts.
-// https://docs.aws.amazon.com/kms/latest/developerguide/grant-delete.html
+// MayRetire checks that the caller may retire a grant. The grant itself determines this, not the key policy; see
+// retireGrants. The key's account can also allow it through identity policies, and a Deny in an identity policy always
+// applies. See https://docs.aws.amazon.com/kms/latest/developerguide/grant-delete.html
 func (r *Request) MayRetire(k *catalog.Key, g *catalog.Grant) error {
-	return r.Allow(&auth.Query{Resource: k.ARN, ResourceAccount: r.Principal.Account, // the grantee needs no policy of its own
-		Key: true, Policy: r.View.DefaultPolicy(k.Scope.Account).Policy(), Grants: &retiring{r, g}}, Facts{Key: k, Owner: k.Scope.Account})
+	// The grantee does not need a policy of its own.
+	return r.Allow(&auth.Query{Resource: k.ARN, ResourceAccount: r.Principal.Account,
+		Key: true, Policy: r.View.DefaultPolicy(k.Scope.Account).Policy(), Grants: &retireGrants{r, g}},
+		Facts{Key: k, Owner: k.Scope.Account})
 }
 
-// retiring says who may retire a grant: its retiring principal, its grantee if the grant allows RetireGrant, and the root of the
-// account that it was created in. If one of the first two is an account, that means its identities whose policies allow
-// kms:RetireGrant.
-type retiring struct {
+// retireGrants implements policy.Grants for retiring a grant. A grant may be retired by its retiring principal, by its
+// grantee if the grant allows RetireGrant, and by the root of the account that issued it. If the retiring principal or
+// the grantee is an account, that account's identities qualify if their policies allow kms:RetireGrant.
+type retireGrants struct {
 	request *Request
 	grant   *catalog.Grant
 }
 
 // Granted implements policy.Grants.
-func (t *retiring) Granted(*policy.Request) (id string, via policy.Via, ok bool) {
+func (t *retireGrants) Granted(*policy.Request) (id string, via policy.Via, ok bool) {
 	g := t.grant
 	for _, as := range t.request.namesOf(t.request.Principal) {
 		if as.arn == g.RetiringPrincipal || as.arn == g.GranteePrincipal && slices.Contains(g.Operations, "RetireGrant") ||

@@ -11,24 +11,28 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Table has all operations of a service. Each subject binds its own.
+// Table holds the handlers of all operations of a service. Each package of operations registers its own handlers.
 type Table struct {
 	Handlers map[*kms.Operation]*Handler
-	Parsers  map[string]FieldParser // of members by the names of their shapes
-	Answers  map[uint64]answerer    // to questions of other members, by the numbers that these have between nodes of all releases
+	Parsers  map[string]FieldParser // field parsers by shape name
+	// Answers holds the handlers for questions from other members, by question number. The numbers must be the same in
+	// all releases.
+	Answers map[uint64]questionHandler
 }
 
-// NewTable returns a table that the subjects bind their operations in.
+// NewTable returns a table in which packages can register their operations.
 func NewTable() *Table {
-	return &Table{Handlers: map[*kms.Operation]*Handler{}, Parsers: maps.Clone(takers), Answers: map[uint64]answerer{}}
+	return &Table{Handlers: map[*kms.Operation]*Handler{}, Parsers: maps.Clone(commonParsers),
+		Answers: map[uint64]questionHandler{}}
 }
 
-// read reads the messages of all operations, once everything is bound.
-func (t *Table) read() {
+// prepareFields finds the fields and field parsers of every operation's message. It runs once, after all handlers are
+// registered.
+func (t *Table) prepareFields() {
 	for _, bound := range t.Handlers {
-		for _, u := range slices.AppendSeq([]*Handler{bound}, maps.Values(bound.others)) {
-			u.members = membersOf(u.message, func(shape string) FieldParser {
-				if take := u.takers[shape]; take != nil {
+		for _, u := range slices.AppendSeq([]*Handler{bound}, maps.Values(bound.alternates)) {
+			u.fields = fieldsOf(u.message, func(shape string) FieldParser {
+				if take := u.fieldParsers[shape]; take != nil {
 					return take
 				}
 				return t.Parsers[shape]
@@ -37,23 +41,23 @@ func (t *Table) read() {
 	}
 }
 
-// Use is how one operation is served. Of Read, Change and act one is set.
+// Handler describes how one operation is served. Exactly one of Read, Change and act is set.
 type Handler struct {
-	message reflect.Type              // of requests
-	members []member                  // of the message
-	takers  map[string]FieldParser    // of members that this operation takes in its own way
-	others  map[reflect.Type]*Handler // for messages of other types
-	// check refuses what is wrong with the request whatever the state and no rule on one member says. What it and the takers of
-	// members note, the audit record shows: an allow-list, with no plaintext, ciphertext or secret on it.
+	message      reflect.Type              // type of the request message
+	fields       []messageField            // fields of the message
+	fieldParsers map[string]FieldParser    // field parsers that override the table's for this operation
+	alternates   map[reflect.Type]*Handler // handlers for other message types of the same operation
+	// check validates the rules that depend neither on the state nor on a single field. The audit record shows only the
+	// parameters that check and the field parsers record. That allow-list must never include plaintexts, ciphertexts or
+	// secrets.
 	check func(*Request) error
-	// Read authorizes, decides and answers on the request's view.
+	// Read authorizes the request and computes the response from the request's view.
 	Read func(*Request) (any, error)
-	// Change authorizes and decides what to write on the request's view.
+	// Change authorizes the request and decides what to write, based on the request's view.
 	Change func(*Request) (*Change, error)
-	// replay authorizes and answers a change that an earlier request of the same id made.
+	// replay authorizes a retried change and rebuilds the response of the earlier request with the same id.
 	replay func(*Request, *Records) (any, error)
-	// Authorize and act are for what is done by the cluster itself. act returns the index of what it
-	// did, or 0.
+	// Authorize and act serve operations on the cluster itself. act returns the log index of its change, or 0.
 	Authorize func(*Request) error
 	act       func(context.Context, *Request) (answer any, index uint64, err error)
 
@@ -61,53 +65,58 @@ type Handler struct {
 	lasting  bool // see Lasting
 	fresh    bool // see Fresh
 	itemized bool // see Itemized
-	// First returns an *Unmade when what an alias names is made now that it is used first, else the refusal.
-	First func(r *Request, alias string, refusal error) error
+	// OnMissingAlias is called when an alias does not exist. It returns a *NeedsCreate if the alias's key is created on
+	// first use, and refusal otherwise.
+	OnMissingAlias func(r *Request, alias string, refusal error) error
 
-	// conditions are the condition keys that say what is asked for, beside the tags, which its member Tags has.
+	// conditions resolves the condition keys that describe the request. Tag condition keys are not included, because
+	// they come from the message's Tags field.
 	conditions func(f *Facts, name string) (policy.Values, bool)
 	within     func(message any, g *kms.Grant) bool // see Within
-	// elements are the responseElements of the audit record; nil: the key's ARN of a change, and nothing of what changes nothing.
-	elements func(r *Request, answer any) []audit.Pair
+	// auditResponse returns the responseElements of the audit record. If it is nil, a change records the key's ARN and
+	// other operations record nothing.
+	auditResponse func(r *Request, answer any) []audit.Pair
 }
 
-// Or binds the operation for another message than its own.
+// Or adds a handler that serves the same operation for a different message type.
 func (u *Handler) Or(other *Handler) {
-	if u.others == nil {
-		u.others = map[reflect.Type]*Handler{}
+	if u.alternates == nil {
+		u.alternates = map[reflect.Type]*Handler{}
 	}
-	u.others[reflect.PointerTo(other.message)] = other
+	u.alternates[reflect.PointerTo(other.message)] = other
 }
 
-// Option is what is special to an operation.
+// Option configures a Handler.
 type Option func(*Handler)
 
-// Urgent is for operations that are done even without a quorum, and even if they cannot be recorded.
+// Urgent marks an operation that runs even without a quorum, and even if it cannot be audited.
 func Urgent(u *Handler) { u.urgent = true }
 
-// Lasting is for answers that stay valid when the state changes, such as sessions. They are never made on a stale view.
+// Lasting marks an operation whose response stays valid after the state changes, such as a session. Such a response is
+// never computed from a stale view.
 func Lasting(u *Handler) { u.lasting = true }
 
-// Fresh is for changes whose decision has side effects. Already the first decision is made on a view that is not older than the
-// request.
+// Fresh marks a change whose decision has side effects. Even its first decision uses a view that is at least as recent
+// as the request.
 func Fresh(u *Handler) { u.fresh = true }
 
-// Takes binds the operation's own Taker for members of a shape.
-func Takes(shape string, take FieldParser) Option {
+// WithFieldParser sets the operation's own FieldParser for the fields of the given shape.
+func WithFieldParser(shape string, take FieldParser) Option {
 	return func(u *Handler) {
-		if u.takers == nil {
-			u.takers = map[string]FieldParser{}
+		if u.fieldParsers == nil {
+			u.fieldParsers = map[string]FieldParser{}
 		}
-		u.takers[shape] = take
+		u.fieldParsers[shape] = take
 	}
 }
 
-// Knows binds condition keys of the operation. Their names come in lower case.
+// Conditions sets the function that resolves the operation's condition keys. The function receives key names in lower
+// case.
 func Conditions(conditions func(*Facts, string) (policy.Values, bool)) Option {
 	return func(u *Handler) { u.conditions = conditions }
 }
 
-// Asks is Knows for condition keys that are read from the message.
+// RequestConditions is like Conditions, for condition keys that are read from the request message.
 func RequestConditions[Q any](conditions func(f *Facts, q *Q, name string) (policy.Values, bool)) Option {
 	return Conditions(func(f *Facts, name string) (policy.Values, bool) {
 		if q, ok := f.Message.(*Q); ok {
@@ -117,23 +126,27 @@ func RequestConditions[Q any](conditions func(f *Facts, q *Q, name string) (poli
 	})
 }
 
-// Has binds one condition key that is read from the message. It is absent when the value is empty.
+// ConditionKey defines a single condition key that is read from the request message. The key is absent if its value is
+// empty.
 func ConditionKey[Q any](key string, says func(*Q) string) Option {
-	return RequestConditions(func(_ *Facts, q *Q, name string) (policy.Values, bool) { return When(name, key, says(q)) })
+	return RequestConditions(func(_ *Facts, q *Q, name string) (policy.Values, bool) {
+		return When(name, key, says(q))
+	})
 }
 
-// Within is for the operation that passes a grant on. A grant allows it only for messages that stay within that grant.
+// Within is an option for the operation that delegates a grant. A grant allows that operation only if within reports
+// that the request stays within the grant.
 func Within[Q any](within func(*Q, *kms.Grant) bool) Option {
 	return func(u *Handler) {
 		u.within = func(message any, g *kms.Grant) bool { return within(message.(*Q), g) }
 	}
 }
 
-// Tells binds the responseElements: an allow-list, without secrets, tokens, ciphertexts and documents. Times are written as
-// RFC 3339 has them.
+// AuditResponse sets the function that returns the responseElements of the audit record. The function is an allow-list
+// and must leave out secrets, tokens, ciphertexts and documents. Times are written in RFC 3339 format.
 func AuditResponse[A any](elements func(*Request, *A) []audit.Pair) Option {
 	return func(u *Handler) {
-		u.elements = func(r *Request, answer any) []audit.Pair { return elements(r, answer.(*A)) }
+		u.auditResponse = func(r *Request, answer any) []audit.Pair { return elements(r, answer.(*A)) }
 	}
 }
 
@@ -144,29 +157,30 @@ func (u *Handler) with(options []Option) *Handler {
 	return u
 }
 
-// Reading binds an operation that answers from the view.
+// Read returns the handler of an operation that computes its response from the view.
 func Read[Q any](check func(*Request, *Q) error, read func(*Request, *Q) (any, error), options ...Option) *Handler {
 	u := &Handler{
 		message: reflect.TypeFor[Q](),
-		check:   typed(check),
+		check:   typedCheck(check),
 		Read:    func(r *Request) (any, error) { return read(r, r.Call.Request.(*Q)) },
 	}
 	return u.with(options)
 }
 
-// Changing binds an operation that proposes a transaction.
-func Write[Q any](check func(*Request, *Q) error, decide func(*Request, *Q) (*Change, error), replay func(*Request, *Records) (any, error), options ...Option) *Handler {
+// Write returns the handler of an operation that proposes a transaction.
+func Write[Q any](check func(*Request, *Q) error, decide func(*Request, *Q) (*Change, error),
+	replay func(*Request, *Records) (any, error), options ...Option) *Handler {
 	u := &Handler{
 		message: reflect.TypeFor[Q](),
-		check:   typed(check),
+		check:   typedCheck(check),
 		Change:  func(r *Request) (*Change, error) { return decide(r, r.Call.Request.(*Q)) },
 		replay:  replay,
 	}
 	return u.with(options)
 }
 
-// Replay makes the answer to a repeated change: find authorizes the request again and returns what the first one wrote, and answer
-// describes that.
+// Replay returns a function that builds the response to a retried change. find authorizes the request again and returns
+// the record that the first request wrote. answer turns that record into the response.
 func Replay[T, Answer any](find func(*Request, *Records) (*T, error), answer func(*Request, *T) Answer) func(*Request, *Records) (any, error) {
 	return func(r *Request, rs *Records) (any, error) {
 		written, err := find(r, rs)
@@ -177,14 +191,15 @@ func Replay[T, Answer any](find func(*Request, *Records) (*T, error), answer fun
 	}
 }
 
-// Nothing is the answer of Replay for a change with an empty answer.
-func Nothing[T any](*Request, *T) *kms.Empty { return &kms.Empty{} }
+// EmptyResponse is the response function to pass to Replay for a change that returns no data.
+func EmptyResponse[T any](*Request, *T) *kms.Empty { return &kms.Empty{} }
 
-// Acting binds an operation of the cluster.
-func Admin[Q any](check func(*Request, *Q) error, act func(context.Context, *Request, *Q) (any, uint64, error), options ...Option) *Handler {
+// Admin returns the handler of an operation on the cluster itself.
+func Admin[Q any](check func(*Request, *Q) error, act func(context.Context, *Request, *Q) (any, uint64, error),
+	options ...Option) *Handler {
 	u := &Handler{
 		message:   reflect.TypeFor[Q](),
-		check:     typed(check),
+		check:     typedCheck(check),
 		Authorize: (*Request).AllowAll,
 		act: func(ctx context.Context, r *Request) (any, uint64, error) {
 			return act(ctx, r, r.Call.Request.(*Q))
@@ -193,19 +208,20 @@ func Admin[Q any](check func(*Request, *Q) error, act func(context.Context, *Req
 	return u.with(options)
 }
 
-// typed refuses a request of another type, or with members that do not fit their tags. So check, and what runs after it, can rely on
-// both. Rules between members are left to check, which may be nil.
-func typed[Q any](check func(*Request, *Q) error) func(*Request) error {
+// typedCheck wraps check so that it first rejects a request of the wrong type, or with fields that violate their struct
+// tags. Later code can rely on both. Rules that span several fields are left to check, which may be nil.
+func typedCheck[Q any](check func(*Request, *Q) error) func(*Request) error {
 	return func(r *Request) error {
 		q, ok := r.Call.Request.(*Q)
 		if !ok || q == nil {
 			return kms.Errorf(kms.CodeInvalidRequest, "The request is not one of %s.", r.Op.Name)
 		}
-		var first error // all members are read, so that the audit record shows those that are right
-		for i := range r.handler.members {
-			m := &r.handler.members[i]
-			if v := reflect.ValueOf(q).Elem().FieldByIndex(m.Index); m.Required || !v.IsZero() { // an empty one counts as not given
-				if err := m.take(r, &m.Field, v); first == nil {
+		var first error // Parse every field even after an error, so that the audit record shows the valid fields.
+		for i := range r.handler.fields {
+			m := &r.handler.fields[i]
+			// An empty optional field counts as omitted.
+			if v := reflect.ValueOf(q).Elem().FieldByIndex(m.Index); m.Required || !v.IsZero() {
+				if err := m.parse(r, &m.Field, v); first == nil {
 					first = err
 				}
 			}
@@ -217,7 +233,7 @@ func typed[Q any](check func(*Request, *Q) error) func(*Request) error {
 	}
 }
 
-// OrElse returns a number of the request, or the default.
+// OrElse returns *given, or otherwise if given is nil.
 func OrElse(given *int, otherwise int) int {
 	if given == nil {
 		return otherwise

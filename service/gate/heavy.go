@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	heavyAll     = 32 // requests that make RSA keys or wait for their turn
-	heavyAccount = 8  // of them from one account
+	maxHeavyRequests   = 32 // limit on requests that are generating RSA keys or waiting to do so
+	maxHeavyPerAccount = 8  // the same limit for a single account
 )
 
-// Generate makes the material of a key, once for a request, however often that is decided again. It is wiped at the end of the
-// request.
+// Generate generates key material. It does so only once per request, even if the request is decided again. The material
+// is wiped when the request ends.
 func (r *Request) Generate(spec kms.KeySpec) (secret.Bytes, error) {
 	if r.generated != nil {
 		return r.generated, nil
@@ -33,13 +33,14 @@ func (r *Request) Generate(spec kms.KeySpec) (secret.Bytes, error) {
 // WipeGenerated wipes the material that Generate made. Only a background request has to call it.
 func (r *Request) WipeGenerated() { r.generated.Wipe() }
 
-// newHeavyWork bounds how many requests make RSA keys, which takes seconds of a core. They must leave cores and places to other
-// requests, and one account must leave turns to the others.
+// newHeavyWork returns the queue that limits concurrent RSA key generation, which occupies a core for seconds. The
+// limits leave cores and request slots for other requests, and keep one account from starving the others.
 func newHeavyWork() *fairqueue.Queue {
-	return fairqueue.NewQueue(max(1, runtime.GOMAXPROCS(0)/2), heavyAll, heavyAccount)
+	return fairqueue.NewQueue(max(1, runtime.GOMAXPROCS(0)/2), maxHeavyRequests, maxHeavyPerAccount)
 }
 
-// EnterHeavy waits for its turn to make a key of the spec, if that takes long.
+// EnterHeavy waits for a turn to generate a key, if generating a key of this spec is slow (RSA). The caller must call
+// leave afterwards.
 func (r *Request) EnterHeavy(spec kms.KeySpec) (leave func(), err error) {
 	if spec != kms.RSA2048 && spec != kms.RSA3072 && spec != kms.RSA4096 {
 		return func() {}, nil
@@ -48,7 +49,7 @@ func (r *Request) EnterHeavy(spec kms.KeySpec) (leave func(), err error) {
 	if !ok {
 		return nil, kms.Errorf(kms.CodeThrottled, "Too many RSA keys are being made on this node; try again later.").RetryIn(5 * time.Second)
 	}
-	if err := r.hold.Err(); err != nil { // sealed while it waited
+	if err := r.hold.Err(); err != nil { // The node was sealed during the wait.
 		leave()
 		return nil, err
 	}

@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-// One account cannot take the turns of the others, and all together not those of the node.
+// One account cannot take the turns of the others, and all accounts together cannot exceed the node's limit.
 func TestRSAKeysAreMadeInTurn(t *testing.T) {
 	h := newHeavyWork()
-	for range heavyAccount {
+	for range maxHeavyPerAccount {
 		if !h.Enter("greedy") {
 			t.Fatal("refused within its share")
 		}
@@ -16,8 +16,8 @@ func TestRSAKeysAreMadeInTurn(t *testing.T) {
 	if h.Enter("greedy") {
 		t.Error("an account got more than its share")
 	}
-	taken := heavyAccount
-	for i := 0; taken < heavyAll; i++ {
+	taken := maxHeavyPerAccount
+	for i := 0; taken < maxHeavyRequests; i++ {
 		if !h.Enter(strconv.Itoa(i)) {
 			t.Fatalf("%d are waiting and another account is refused", taken)
 		}

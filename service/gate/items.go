@@ -8,36 +8,40 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// Itemized is for messages whose items each have their own outcome. See Request.OfItem and Part.
+// Itemized marks an operation whose request has items that each get their own outcome. See Request.ItemOutcome and
+// Part.
 func Itemized(u *Handler) { u.itemized = true }
 
-// OfItem says what an item's error means: either the item's outcome, or the end of the whole decision. The decision ends when the node cannot
-// serve, and at a refusal that is not confirmed yet: then it is made again. If the node cannot confirm, the other items are still served under
-// the lease, as single calls would be.
-func (r *Request) OfItem(err error) (outcome, end error) {
+// ItemOutcome classifies an item's error as either the outcome of that item, or an error that ends the whole decision.
+// The decision ends if the node cannot serve requests. It also ends at a refusal that is not yet confirmed, and is then
+// made again. If the node cannot confirm its view, the other items are still served under the lease, as single calls
+// would be.
+func (r *Request) ItemOutcome(err error) (outcome, end error) {
 	switch err = WithoutCreate(err); {
 	case !kms.IsRefusal(err):
 		return nil, err
 	case r.confirmed:
 		return err, nil
-	case r.unconfirmed != nil:
-		return r.unconfirmed, nil
+	case r.confirmErr != nil:
+		return r.confirmErr, nil
 	}
 	return nil, err
 }
 
-// Part is one audit record of an itemized call. Each is about one key, so that its owner finds it and learns nothing of the others.
+// Part describes one audit record of an itemized call. Each record covers a single key, so that the key's owner can
+// find the record but learns nothing about the other keys.
 type Part struct {
-	Resource   audit.Resource // zero: no key was found
-	Parameters []audit.Pair   // after those of the call
-	Err        error          // set if none of its items was served
-	Key        *catalog.Key   // that served
-	Served     int            // how many items
+	Resource   audit.Resource // zero if no key was found
+	Parameters []audit.Pair   // appended to the call's parameters
+	Err        error          // set if none of the part's items was served
+	Key        *catalog.Key   // the key that served the items
+	Served     int            // number of items served
 
 	eventID [16]byte
 }
 
-// TakeResource returns the resource that was noted last, if any, and forgets it: it belongs to a Part.
+// TakeResource returns the most recently noted resource, if any, for use in a Part. It clears the request's list of
+// resources.
 func (r *Request) TakeResource() (last audit.Resource) {
 	if r.found > 0 {
 		last = r.resources[r.found-1]
@@ -56,7 +60,7 @@ func (r *Request) DependsOnContext(decide func()) bool {
 	return r.sawContext
 }
 
-// auditParts writes a record for each part, with what the record of the call has.
+// auditParts writes one audit record for each part, using the call's record as the template.
 func (r *Request) auditParts(call audit.Record) error {
 	records := make([]audit.Record, len(r.parts))
 	for i, p := range r.parts {

@@ -9,34 +9,36 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// What a member knows alone, the others ask it for. Questions and answers are CBOR, sealed as tokens are: between nodes
-// too nobody reads who uses what. An answer is tied to its question.
+// A member can query the other members for data that only they hold. Questions and responses are CBOR, encrypted like
+// tokens, so that key usage stays confidential between nodes too. Each response is bound to its question.
 const (
 	questionPurpose = "member question"
 	answerPurpose   = "member answer"
 )
 
-// A question is a map: schemaMember has 1, and the number of the question what is asked.
-const schemaMember = 0
+// schemaField is the key of the schema version in a question. A question is a map in which this key has the value 1,
+// and the question's number maps to its parameters.
+const schemaField = 0
 
-// answerer answers one question of other members.
-type answerer func(ctx context.Context, s *Gate, v *catalog.View, question cbor.RawMessage) (any, error)
+// questionHandler handles one kind of question from other members.
+type questionHandler func(ctx context.Context, s *Gate, v *catalog.View, question cbor.RawMessage) (any, error)
 
-// Answering binds what answers one question, see Table.Answers.
-func Answering[Q any](answer func(context.Context, *Gate, *catalog.View, *Q) (any, error)) answerer {
+// Answering adapts a typed function into the handler for one kind of question. See Table.Answers.
+func Answering[Q any](answer func(context.Context, *Gate, *catalog.View, *Q) (any, error)) questionHandler {
 	return func(ctx context.Context, s *Gate, v *catalog.View, question cbor.RawMessage) (any, error) {
 		q := new(Q)
 		if err := cbor.Unmarshal(question, q); err != nil {
-			return nil, unreadable(err)
+			return nil, errUnreadableMessage(err)
 		}
 		return answer(ctx, s, v, q)
 	}
 }
 
-// AskMembers puts the question of a number to the other members, and hands on the answers that can be read. A member counts as silent
-// whose answer cannot be, or is not taken: one that does not answer sensibly stops nothing.
+// AskMembers sends the question with the given number to the other members, and passes each readable response to take.
+// A member counts as silent if its response cannot be read or take rejects it, so that one faulty member does not fail
+// the call.
 func AskMembers[A any](r *Request, number uint64, question any, take func(A) bool) (silent int, err error) {
-	sealed, err := sealMessage(r.View, questionPurpose, nil, map[uint64]any{schemaMember: 1, number: question})
+	sealed, err := sealMessage(r.View, questionPurpose, nil, map[uint64]any{schemaField: 1, number: question})
 	if err != nil {
 		return 0, err
 	}
@@ -54,7 +56,7 @@ func AskMembers[A any](r *Request, number uint64, question any, take func(A) boo
 	return silent, nil
 }
 
-// Answer answers the question of another member's service.
+// Answer handles an encrypted question from another member and returns the encrypted response.
 func (s *Gate) Answer(ctx context.Context, sealed []byte) ([]byte, error) {
 	hold, err := s.Catalog.Hold()
 	if err != nil {
@@ -74,7 +76,8 @@ func (s *Gate) Answer(ctx context.Context, sealed []byte) ([]byte, error) {
 			return sealMessage(hold.View(), answerPurpose, sealed, a)
 		}
 	}
-	return nil, kms.Errorf(kms.CodeUnsupported, "The question is not known to this release.") // a later one asks it
+	// The question comes from a later release.
+	return nil, kms.Errorf(kms.CodeUnsupported, "The question is not known to this release.")
 }
 
 func sealMessage(v *catalog.View, purpose string, aad []byte, message any) ([]byte, error) {
@@ -91,11 +94,11 @@ func openMessage(v *catalog.View, purpose string, aad, sealed []byte, into any) 
 		err = cbor.Unmarshal(plain, into)
 	}
 	if err != nil && kms.CodeOf(err) != kms.CodeSealed {
-		return unreadable(err)
+		return errUnreadableMessage(err)
 	}
 	return err
 }
 
-func unreadable(err error) error {
+func errUnreadableMessage(err error) error {
 	return kms.Errorf(kms.CodeInvalidRequest, "A message of another member cannot be read.").WithCause(err)
 }

@@ -15,22 +15,23 @@ import (
 // recorded is what the audit record shows of the request and of what it found.
 type recorded struct {
 	noted      [6]audit.Pair
-	parameters []audit.Pair      // see Use.check; in noted as long as they fit
-	resources  [2]audit.Resource // those that were found
+	parameters []audit.Pair      // filled during validation; backed by noted as long as the parameters fit
+	resources  [2]audit.Resource // the resources that the request resolved
 	found      int
-	parts      []Part   // of an itemized call
-	eventID    [16]byte // of the record
+	parts      []Part   // set only for an itemized call
+	eventID    [16]byte // event id of the audit record
 }
 
-// audit writes the record of the call as it ends with answer or err. One of what was done, or may have been, is written later if
-// it cannot be now.
+// audit writes the audit record of a call that ends with the given response or error. If the call made a change, or may
+// have, and the record cannot be written now, the record is queued for later.
 func (r *Request) audit(answer any, err error) error {
 	rec := audit.Record{
 		Time:      r.started,
 		RequestID: r.Call.RequestID,
 		Source:    r.Op.Source,
 		Name:      r.Op.Name,
-		Region:    cmp.Or(r.Scope.Region, r.gate.Regions[0]), // one that is not served is nowhere
+		// A call to a region that is not served is recorded in the default region.
+		Region:    cmp.Or(r.Scope.Region, r.gate.Regions[0]),
 		SourceIP:  r.Call.Source,
 		UserAgent: r.Call.UserAgent,
 		Resources: r.resources[:r.found],
@@ -40,20 +41,21 @@ func (r *Request) audit(answer any, err error) error {
 		Epoch:     r.epoch,
 		Index:     r.index,
 		Door:      r.Call.Door,
-		TraceID:   r.traced.String(),
+		TraceID:   r.traceID.String(),
 	}
 	if len(r.parameters) > 0 {
 		rec.Parameters = r.parameters
 	}
 	rec.TLS = audit.TLSOf(r.Call.Auth.TLS, r.Call.Auth.Host)
-	if p := r.Principal; p != nil && (p.Type != auth.TypeWebIdentity || p.Federated != "") { // a web identity counts once its token is verified
+	// A web identity is recorded only after its token has been verified.
+	if p := r.Principal; p != nil && (p.Type != auth.TypeWebIdentity || p.Federated != "") {
 		rec.Identity = identityOf(p, r.started)
 	}
 	if err != nil {
 		e := kms.AsError(err)
 		rec.ErrorCode, rec.ErrorMessage = string(e.Code), e.Message
 	} else {
-		rec.Response = r.elements(answer)
+		rec.Response = r.responseElements(answer)
 	}
 	if len(r.parts) > 0 {
 		return r.auditParts(rec)
@@ -66,13 +68,14 @@ func (r *Request) audit(answer any, err error) error {
 	return blocked
 }
 
-// identityOf is a principal as CloudTrail has it. A session that a client certificate has is one of this call.
+// identityOf converts a principal to CloudTrail's form. The session of a client certificate lasts for one call, so it
+// gets at as its creation time.
 func identityOf(p *auth.Principal, at time.Time) audit.Identity {
 	i := audit.Identity{Type: p.Type, PrincipalID: p.UserID, ARN: p.ARN, AccountID: p.Account, AccessKeyID: p.AccessKeyID}
 	switch p.Type {
 	case kms.TypeUser:
 		i.UserName = p.Name
-	case auth.TypeWebIdentity: // it is known at its issuer only
+	case auth.TypeWebIdentity: // A web identity exists only at its issuer, so it has no ARN or account.
 		_, i.Provider, _ = strings.Cut(p.Federated, "/")
 		i.UserName, i.ARN, i.AccountID = p.Name, "", ""
 	}
@@ -90,39 +93,41 @@ func identityOf(p *auth.Principal, at time.Time) audit.Identity {
 	return i
 }
 
-// eventWithheld is an event of the node: an answer that has a record did not leave.
+// eventWithheld names the node event that is recorded when a response was audited but not sent.
 const eventWithheld = "AnswerWithheld"
 
-// withheld records that the answer of the call did not leave after all, because of err. The record of the call says what
-// was done, and a call has one.
-func (r *Request) withheld(err error) error {
-	return r.gate.Audit.Append(&audit.Record{Time: r.gate.Now(), Source: systemSource, Name: eventWithheld, Region: r.Scope.Region, SourceIP: systemSource, UserAgent: systemSource,
-		Identity: audit.Identity{Type: "Service", PrincipalID: r.gate.NodeName}, Recipient: r.Scope.Account, Node: r.gate.NodeName, Epoch: r.epoch, Index: r.index, TraceID: r.traced.String(),
+// auditWithheld records that the call's response was withheld because of err. This is a separate event because each
+// call has exactly one audit record, and that record already says what was done.
+func (r *Request) auditWithheld(err error) error {
+	return r.gate.Audit.Append(&audit.Record{Time: r.gate.Now(), Source: systemSource, Name: eventWithheld,
+		Region: r.Scope.Region, SourceIP: systemSource, UserAgent: systemSource,
+		Identity: audit.Identity{Type: "Service", PrincipalID: r.gate.NodeName}, Recipient: r.Scope.Account,
+		Node: r.gate.NodeName, Epoch: r.epoch, Index: r.index, TraceID: r.traceID.String(),
 		Details: audit.Texts("eventID", kms.UUID(r.eventID), "requestID", r.Call.RequestID, "eventName", r.Op.Name, "errorCode", string(kms.CodeOf(err)))})
 }
 
-// Note adds a parameter to the audit record unless it is empty. The record cuts what is long.
+// Note adds a parameter to the audit record unless value is empty. Long values are truncated in the record.
 func (r *Request) Note(key, value string) {
 	if value != "" {
 		r.parameters = append(r.parameters, audit.Pair{Key: key, Value: value})
 	}
 }
 
-// NoteDocument is Note of a policy document.
+// NoteDocument is like Note, but for a policy document.
 func (r *Request) NoteDocument(key string, document kms.PolicyDocument) {
 	if document != "" {
 		r.parameters = append(r.parameters, audit.Document(key, string(document)))
 	}
 }
 
-// NoteMap adds an object, which has been checked, to the audit record unless it is empty.
+// NoteMap adds an object to the audit record unless it is empty. The object must already have been validated.
 func (r *Request) NoteMap(key string, object map[string]string) {
 	if len(object) > 0 {
 		r.parameters = append(r.parameters, audit.Pair{Key: key, Object: object})
 	}
 }
 
-// NoteList adds an array of words to the audit record unless it is empty.
+// NoteList adds an array of strings to the audit record unless it is empty.
 func NoteList[T ~string](r *Request, key string, words []T) {
 	r.parameters = audit.AppendList(r.parameters, key, words)
 }
@@ -139,7 +144,7 @@ func (r *Request) NoteInt(key string, n int) {
 	r.parameters = append(r.parameters, audit.Int(key, int64(n)))
 }
 
-// NoteTrue adds a choice to the audit record that the caller made.
+// NoteTrue adds a boolean option to the audit record if the caller set it to true.
 func (r *Request) NoteTrue(key string, chosen bool) {
 	if chosen {
 		r.parameters = append(r.parameters, audit.Bool(key, true))
@@ -171,15 +176,15 @@ func (r *Request) NoteOnlyKeyUsed(k *catalog.Key) { r.used[0], r.usedKeys = k, 1
 // NotePendingDeletion notes for the observer that k was refused because it is to be deleted.
 func (r *Request) NotePendingDeletion(k *catalog.Key) { r.pendingDeletion = k }
 
-// noteDryRun says in the audit record that nothing was to be done.
+// noteDryRun sets r.DryRun and, for a dry run, notes it in the audit record.
 func (r *Request) noteDryRun(dryRun bool) {
 	r.DryRun = dryRun
 	r.NoteTrue("dryRun", dryRun)
 }
 
-// noteUse remembers that a call used its keys.
+// noteUse records the use of the caller's access key and of the keys that the call used.
 func (r *Request) noteUse() {
-	at := r.started.UnixMilli() // this node's clock: log time costs more
+	at := r.started.UnixMilli() // The local clock is used because reading log time costs more.
 	if id := r.Principal.AccessKeyID; id != "" && r.Principal.Session == nil {
 		service, _, _ := strings.Cut(r.Op.Action, ":")
 		r.hold.View().NoteAccessKey(id, at, service, r.Scope.Region)
@@ -213,19 +218,20 @@ func (r *Request) observe(err error) {
 	r.gate.Observer.Request(r.Op, r.Call.Door, code, r.gate.Now().Sub(r.started))
 }
 
-// elements are the responseElements of the audit record of the call: what CloudTrail keeps of an answer that changed
-// something or gave credentials, and nothing of any other.
-func (r *Request) elements(answer any) []audit.Pair {
+// responseElements returns the responseElements of the call's audit record. As in CloudTrail, only a response that
+// changed something or issued credentials has any.
+func (r *Request) responseElements(answer any) []audit.Pair {
 	switch {
-	case r.handler.elements != nil:
-		return r.handler.elements(r, answer)
+	case r.handler.auditResponse != nil:
+		return r.handler.auditResponse(r, answer)
 	case r.Op.Mutates:
 		return audit.Texts("keyId", r.KeyFound())
 	}
 	return nil
 }
 
-// KeyFound is the ARN of the key that the call was about: CloudTrail tells it also where the answer does not.
+// KeyFound returns the ARN of the key that the call referred to, or "" if there is none. CloudTrail records this ARN
+// even if the response does not contain it.
 func (r *Request) KeyFound() string {
 	for _, resource := range r.resources[:r.found] {
 		if resource.Type == TypeKey {

@@ -11,49 +11,53 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Lines a second about refused identities, as many as audit records of their own.
+// Limits on log lines per second about failed authentications. They match the limits on individual audit records of
+// such failures.
 const (
-	linesOfSource = 10
-	linesOfAll    = 100
+	maxLinesPerSource = 10
+	maxLinesTotal     = 100
 )
 
-// refusalLines keep strangers from filling the log: what they can cause is counted beyond some lines a second.
-type refusalLines struct {
-	ofSource, ofAll *limit.Quota
-	untold          atomic.Int64 // refusals since the last line
+// refusalLogLimiter keeps unauthenticated clients from flooding the log. Beyond a few lines per second, refusals are
+// only counted.
+type refusalLogLimiter struct {
+	perSource, total *limit.Quota
+	suppressed       atomic.Int64 // refusals not logged since the last line
 }
 
-func newRefusalLines(now func() time.Time) *refusalLines {
-	return &refusalLines{ofSource: limit.NewQuota(limit.QuotaConfig{PerSecond: linesOfSource, Entries: 1024, Now: now}),
-		ofAll: limit.NewQuota(limit.QuotaConfig{PerSecond: linesOfAll, Entries: 1, Now: now})}
+func newRefusalLogLimiter(now func() time.Time) *refusalLogLimiter {
+	return &refusalLogLimiter{perSource: limit.NewQuota(limit.QuotaConfig{PerSecond: maxLinesPerSource, Entries: 1024,
+		Now: now}),
+		total: limit.NewQuota(limit.QuotaConfig{PerSecond: maxLinesTotal, Entries: 1, Now: now})}
 }
 
-// take reports whether a refusal has a line, and how many before it had none.
-func (l *refusalLines) take(source string) (bool, int64) {
-	ok, _ := l.ofSource.Take(audit.NetworkOf(source))
+// take reports whether a refusal may be logged and, if so, how many refusals were suppressed since the last logged
+// line.
+func (l *refusalLogLimiter) take(source string) (bool, int64) {
+	ok, _ := l.perSource.Take(audit.NetworkOf(source))
 	if ok {
-		ok, _ = l.ofAll.Take("")
+		ok, _ = l.total.Take("")
 	}
 	if !ok {
-		l.untold.Add(1)
+		l.suppressed.Add(1)
 		return false, 0
 	}
-	return true, l.untold.Swap(0)
+	return true, l.suppressed.Swap(0)
 }
 
-// logRefusal logs why an identity was refused: answers do not say, since they may go to strangers. Who is only told to come
-// back later leaves no line.
+// logRefusal logs why authentication failed. The response does not give the reason, because it may go to an attacker. A
+// request that is only throttled is not logged.
 func (r *Request) logRefusal(err error) {
 	f, ok := errors.AsType[*auth.Failure](err)
 	if !ok || f.Reason == "" || kms.CodeOf(err) == kms.CodeThrottled {
 		return
 	}
-	ok, untold := r.gate.told.take(r.Call.Source)
+	ok, untold := r.gate.refusalLog.take(r.Call.Source)
 	if !ok {
 		return
 	}
 	with := []any{"reason", kms.Printable(f.Reason), "source", r.Call.Source}
-	if auth.IsAccessKeyID(f.Identity) { // else it may be a secret in the wrong place
+	if auth.IsAccessKeyID(f.Identity) { // Any other value might be a secret that was sent in the wrong field.
 		with = append(with, "access_key", f.Identity)
 	}
 	if untold > 0 {

@@ -20,13 +20,13 @@ import (
 // The exported fields are all that an operation sees of the call. Operations only read them, except that the check of
 // an operation may set Key. Everything else is the gate's bookkeeping, which operations change through methods.
 type Request struct {
-	Ctx       context.Context // the context of Do; log lines name the request by it
+	Ctx       context.Context // Ctx is the context passed to Do. It identifies the request in log lines.
 	Call      *Call
 	Op        *kms.Operation
 	Principal *auth.Principal
 	Scope     kms.Scope     // the caller's account and the call's region
-	View      *catalog.View // changes between decisions only
-	Key       kms.KeyRef    // that the request is about
+	View      *catalog.View // View changes only between decisions.
+	Key       kms.KeyRef    // the key that the request is about
 	DryRun    bool          // the caller only asks whether the request would succeed
 
 	// These dependencies are the ones in Config. Methods return those that few operations need.
@@ -37,7 +37,7 @@ type Request struct {
 
 	gate    *Gate
 	handler *Handler
-	traced  trace.ID
+	traceID trace.ID
 	started time.Time
 
 	parsed
@@ -56,70 +56,73 @@ func (s *Gate) newRequest(ctx context.Context, c *Call) *Request {
 
 // parsed is what the operation's check has read from the message.
 type parsed struct {
-	checked   bool     // check has run
-	malformed error    // what check, or the door, found wrong
-	tokens    []string // grant tokens; their form was checked
+	checked   bool     // whether validation has run
+	malformed error    // validation error from the check or the door
+	tokens    []string // grant tokens, already checked for syntax
 }
 
-// decision has the state that a decision is based on, and what allowed it. When the view changes, the request is decided again.
+// decision has the state that a decision is based on, and what allowed it. When the view changes, the request is
+// decided again.
 type decision struct {
-	hold        catalog.Hold
-	held        bool
-	confirmed   bool  // the view has everything that was committed when the request arrived
-	unconfirmed error // why the view could not be confirmed, see OfItem
-	leased      bool  // the answer relies on the lease, not on a confirmed view
+	hold       catalog.Hold
+	held       bool
+	confirmed  bool  // The view includes everything that was committed when the request arrived.
+	confirmErr error // error from the failed attempt to confirm the view
+	leased     bool  // The response relies on the lease, not on a confirmed view.
 
-	work      policy.Work   // how much work decisions may still take
-	looped    policy.Work   // how much earlier ones took, see Another
-	turn      func()        // gives back the turn, see TakeTurn
-	overtaken bool          // the view is no longer the latest after the wait for the turn
-	query     auth.Query    // of the latest decision on a key
-	facts     Facts         // of the latest decision
-	effect    policy.Effect // of the latest decision
-	room      [2]keptValues // memory for Facts.kept, as long as they fit
+	work          policy.Work     // remaining budget for policy evaluation
+	loopWorkSpent policy.Work     // budget spent on earlier items; see NextItem
+	releaseTurn   func()          // releases the CPU turn; see TakeTurn
+	viewOutdated  bool            // A newer view appeared while the request waited for its turn.
+	query         auth.Query      // query of the latest decision on a key
+	facts         Facts           // facts of the latest decision
+	effect        policy.Effect   // effect of the latest decision
+	keptBuf       [2]cachedValues // initial storage for the values that Facts caches
 
-	sawContext bool // a policy or a grant has asked for the encryption context
+	sawContext bool // A policy or a grant has read the encryption context.
 
-	guarding bool             // keep the records that authorize the request: its transaction guards them
-	reads    []auth.Decision  // of a change: the decisions that authorized it
-	granted  []fsm.Guard      // of a change: the grants and accounts that authorized it
-	scanned  []fsm.ScopeGuard // of a change: the scopes that its authorization looked through
+	// Guarding makes the request collect the records that authorize it, so that its transaction can guard them.
+	guarding bool
+	reads    []auth.Decision  // policy decisions that authorized the change
+	granted  []fsm.Guard      // guards on the grants and accounts that authorized the change
+	scanned  []fsm.ScopeGuard // guards on the scopes that were scanned to authorize the change
 }
 
 // outcome is the result of the call.
 type outcome struct {
-	epoch, index uint64 // for the answer
-	applied      bool   // a change is done
-	brief        bool   // the change is remembered for fsm.ShortMemory only
-	answer       any    // given to leave; wiped if it is not sent
+	epoch, index uint64 // state position reported in the response
+	applied      bool   // whether a change was applied
+	shortMemory  bool   // The change is remembered only for fsm.ShortMemory.
+	answer       any    // response passed to finish; wiped if it is not sent
 
-	generated       secret.Bytes    // material of the key that is being made
-	used            [2]*catalog.Key // keys that were used if the call succeeds
+	generated       secret.Bytes    // material of the key being created
+	used            [2]*catalog.Key // keys to record as used if the call succeeds
 	usedKeys        int
-	pendingDeletion *catalog.Key // a key that was refused because it is to be deleted
+	pendingDeletion *catalog.Key // key that was refused because it is pending deletion
 
-	foundOut map[reflect.Type]any // see Once
-	redeemed *redeemed            // see KeyShares
+	onceCache map[reflect.Type]any // values cached by Once
+	redeemed  *redeemedShares      // shares redeemed by KeyShares
 }
 
-// Once calls find once for the request, however often the request is decided, and returns the same value each time. The type T
-// identifies the value.
+// Once calls find and caches a successful result for the rest of the request, so that repeated decisions see the same
+// value. The type T is the cache key.
 func Once[T any](r *Request, find func() (T, error)) (T, error) {
 	key := reflect.TypeFor[T]()
-	if before, ok := r.foundOut[key]; ok {
+	if before, ok := r.onceCache[key]; ok {
 		return before.(T), nil
 	}
 	now, err := find()
 	if err == nil {
-		if r.foundOut == nil {
-			r.foundOut = map[reflect.Type]any{}
+		if r.onceCache == nil {
+			r.onceCache = map[reflect.Type]any{}
 		}
-		r.foundOut[key] = now
+		r.onceCache[key] = now
 	}
 	return now, err
 }
 
-// Release lets go of the catalog, which cannot be sealed while a request holds it. It may be called more than once.
+// Release releases the request's hold on the catalog. The catalog cannot be sealed while a request holds it. Release
+// may be called more than once.
 func (r *Request) Release() {
 	r.endTurn()
 	if r.held {

@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// The types of audited resources, as CloudTrail has them.
+// The resource types in audit records, named in the style of CloudTrail.
 const (
 	TypeKey     = "AWS::KMS::Key"
 	TypeAlias   = "AWS::KMS::Alias"
@@ -20,7 +20,7 @@ const (
 	TypeMember  = "Lockstep::Member"
 )
 
-// ParseKey reads a key identifier. It refuses one that can name no key, whatever the state.
+// ParseKey parses a key identifier. It rejects an identifier that could never name a key here, regardless of the state.
 func (r *Request) ParseKey(s string) (kms.KeyRef, error) {
 	ref, err := kms.ParseKeyRef(s)
 	if err != nil {
@@ -38,7 +38,7 @@ func (r *Request) ParseKey(s string) (kms.KeyRef, error) {
 	return ref, nil
 }
 
-// ParseSubject reads the identifier of the one key that the request is about.
+// ParseSubject parses the identifier of the request's key into r.Key and records it for the audit trail.
 func (r *Request) ParseSubject(key string) (err error) {
 	if r.Key, err = r.ParseKey(key); err != nil {
 		return err
@@ -47,9 +47,11 @@ func (r *Request) ParseSubject(key string) (err error) {
 	return nil
 }
 
-// FindKey resolves an identifier in the call's region. It looks an alias up once, on the view that the whole decision uses.
-// It says that a key does not exist only if the key would be in the caller's account, and the caller might use it if it were there.
-// Otherwise the answer is the same as for a key that the caller may not use.
+// FindKey resolves a key identifier in the call's region. An alias is looked up once, in the view that the whole
+// decision uses.
+//
+// FindKey reports a key as missing only if the key would be in the caller's account and the caller would be allowed to
+// use it. Otherwise it returns the same error as for a key that the caller may not use.
 func (r *Request) FindKey(ref kms.KeyRef, action string) (*catalog.Key, error) {
 	s := r.Scope
 	if ref.Scope.Account != "" && ref.Scope.Account != s.Account {
@@ -59,33 +61,34 @@ func (r *Request) FindKey(ref kms.KeyRef, action string) (*catalog.Key, error) {
 	}
 	k, arn, err := r.LookUp(s, ref)
 	if err == nil && s.Account != r.Scope.Account {
-		err = r.Standing(s.Account)
+		err = r.RequireEnabledAccount(s.Account)
 	}
 	if err == nil {
 		r.Resource(k.ARN, TypeKey)
 		return k, nil
 	}
-	if NotFound(err, "") == err { // an error of another kind
+	if NotFound(err, "") == err { // any error other than catalog.ErrNotFound
 		return nil, err
 	}
 	if s.Account != r.Scope.Account {
 		return nil, r.DeniedKey(action, ref)
 	}
-	if err := r.MayHave(action, ref); err != nil {
+	if err := r.AllowMissingKey(action, ref); err != nil {
 		return nil, err
 	}
 	if ref.Alias != "" && arn == "" {
 		err := kms.Errorf(kms.CodeNotFound, "Alias %s is not found.", kms.ARN(r.Partition, s, ref.Alias))
-		if r.handler.First != nil {
-			return nil, r.handler.First(r, ref.Alias, err)
+		if r.handler.OnMissingAlias != nil {
+			return nil, r.handler.OnMissingAlias(r, ref.Alias, err)
 		}
 		return nil, err
 	}
 	return nil, kms.Errorf(kms.CodeNotFound, "Key '%s' does not exist", arn)
 }
 
-// Standing returns catalog.ErrNotFound for an account that is disabled: nobody can use its keys meanwhile.
-func (r *Request) Standing(account string) error {
+// RequireEnabledAccount returns catalog.ErrNotFound if the account is disabled. Nobody can use the keys of a disabled
+// account.
+func (r *Request) RequireEnabledAccount(account string) error {
 	a, err := r.View.Account(account)
 	if err == nil && a.Disabled {
 		err = catalog.ErrNotFound
@@ -96,8 +99,8 @@ func (r *Request) Standing(account string) error {
 	return err
 }
 
-// LookUp returns the key that an identifier names in a scope. With catalog.ErrNotFound it returns the ARN of the missing key, or ""
-// if the alias is missing.
+// LookUp returns the key that an identifier names in a scope, and its ARN. If the error is catalog.ErrNotFound, the ARN
+// is that of the missing key, or "" if the alias is missing.
 func (r *Request) LookUp(s kms.Scope, ref kms.KeyRef) (*catalog.Key, string, error) {
 	id := ref.ID
 	if ref.Alias != "" {
@@ -115,16 +118,16 @@ func (r *Request) LookUp(s kms.Scope, ref kms.KeyRef) (*catalog.Key, string, err
 	if err == nil && k.ID == id {
 		return k, k.ARN, nil
 	}
-	if err == nil { // the same bytes in the other form
+	if err == nil { // The id has the same bytes but is written in the other id format.
 		err = catalog.ErrNotFound
 	}
 	return nil, kms.ARN(r.Partition, s, "key/"+id), err
 }
 
-// MayHave decides whether a caller may learn that a key does not exist. It may if it could use the key, were there one in its account
-// with the default policy. Otherwise the error is the one for a key that the caller may not use. A missing alias could lead to any
-// key, so the decision is then about key/*.
-func (r *Request) MayHave(action string, ref kms.KeyRef) error {
+// AllowMissingKey checks whether the caller may learn that a key does not exist. The caller may if it could use such a
+// key in its own account under the default key policy. Otherwise the error is the same as for a key that the caller may
+// not use. A missing alias could point to any key, so the check then uses key/*.
+func (r *Request) AllowMissingKey(action string, ref kms.KeyRef) error {
 	guarding := r.guarding
 	r.guarding = false
 	defer func() { r.guarding = guarding }()
@@ -140,7 +143,8 @@ func (r *Request) MayHave(action string, ref kms.KeyRef) error {
 	return err
 }
 
-// DeniedKey is the refusal of a key that does not exist, in the same words as for one that does.
+// DeniedKey returns the access-denied error for a key that does not exist. The message is the same as for an existing
+// key.
 func (r *Request) DeniedKey(action string, ref kms.KeyRef) error {
 	s := r.Scope
 	if ref.Scope.Account != "" {
@@ -156,9 +160,10 @@ func resourceOf(ref kms.KeyRef) string {
 	return "key/" + ref.ID
 }
 
-// UseKey finds a key and checks that the caller may do action with it.
+// UseKey finds a key and checks that the caller may perform action on it.
 func (r *Request) UseKey(ref kms.KeyRef, action string, context map[string]string) (*catalog.Key, error) {
-	if err := r.OpenTokens(); err != nil { // before the key is looked up, so the refusal does not depend on it
+	// Check the grant tokens before the key lookup, so that this error does not depend on the key.
+	if err := r.OpenTokens(); err != nil {
 		return nil, err
 	}
 	k, err := r.FindKey(ref, action)
@@ -168,7 +173,7 @@ func (r *Request) UseKey(ref kms.KeyRef, action string, context map[string]strin
 	return k, r.AllowKey(k, action, ref.Alias, context)
 }
 
-// AllowKey checks that the caller may do action with a key.
+// AllowKey checks that the caller may perform action on a key.
 func (r *Request) AllowKey(k *catalog.Key, action, alias string, context map[string]string) error {
 	r.query = auth.Query{
 		Action: action, Resource: k.ARN, ResourceAccount: k.Scope.Account,
@@ -177,25 +182,26 @@ func (r *Request) AllowKey(k *catalog.Key, action, alias string, context map[str
 	return r.Allow(&r.query, Facts{Key: k, Alias: alias, EncryptionContext: context})
 }
 
-// AllowAlias checks that the caller may do the operation with an alias.
+// AllowAlias checks that the caller may perform the operation on an alias.
 func (r *Request) AllowAlias(name string) error {
 	return r.Allow(&auth.Query{Resource: kms.ARN(r.Partition, r.Scope, name), ResourceAccount: r.Scope.Account}, Facts{Alias: name})
 }
 
-// AllowAll checks the right to an operation that is about no single resource.
+// AllowAll checks that the caller may perform an operation that has no single resource.
 func (r *Request) AllowAll() error { return r.AllowAction(r.Op.Action) }
 
-// AllowAction is AllowAll for another action than the operation's.
+// AllowAction is like AllowAll, but checks the given action instead of the operation's action.
 func (r *Request) AllowAction(action string) error {
 	return r.AllowIn(r.Scope.Region, action)
 }
 
-// AllowIn is AllowAction for another region than the call's.
+// AllowIn is like AllowAction, but checks the given region instead of the call's region.
 func (r *Request) AllowIn(region, action string) error {
 	return r.Allow(&auth.Query{Action: action, Resource: "*", ResourceAccount: r.Scope.Account}, Facts{Region: region})
 }
 
-// Allow checks a right of the caller. For a change it keeps the records that the decision read, which the transaction guards.
+// Allow checks that the policies allow the caller to do what q describes. For a change, it also collects the records
+// that the decision read, so that the transaction can guard them.
 func (r *Request) Allow(q *auth.Query, f Facts) error {
 	if q.Action == "" {
 		q.Action = r.Op.Action
@@ -211,14 +217,14 @@ func (r *Request) Allow(q *auth.Query, f Facts) error {
 	if f.Region == "" {
 		f.Region = r.Scope.Region
 	}
-	f.kept = r.room[:0]
+	f.cached = r.keptBuf[:0]
 	r.facts, q.Context, q.Work = f, &r.facts, &r.work
 	d, err := r.evaluate(q)
 	if err != nil {
 		return err
 	}
 	r.effect = d.Effect
-	if r.facts.Err != nil { // a condition key could not be read
+	if r.facts.Err != nil { // A condition key could not be read.
 		return r.facts.Err
 	}
 	if !d.Allow() {
@@ -226,7 +232,7 @@ func (r *Request) Allow(q *auth.Query, f Facts) error {
 			return ErrWork()
 		}
 		resource := q.Resource
-		if f.Key != nil && f.Alias != "" { // do not tell which key the alias names
+		if f.Key != nil && f.Alias != "" { // Do not reveal which key the alias points to.
 			resource = kms.ARN(r.Partition, f.Key.Scope, f.Alias)
 		}
 		return r.Denied(q.Action, resource)
@@ -269,12 +275,12 @@ func (r *Request) suppose(p *auth.Principal) (restore func()) {
 	return func() { r.Principal, r.guarding = caller, guarding }
 }
 
-// Denied is the refusal of an action that the caller may not do.
+// Denied returns the access-denied error for an action on a resource.
 func (r *Request) Denied(action, resource string) error {
 	return kms.Errorf(kms.CodeAccessDenied, "User: %s is not authorized to perform: %s on resource: %s", r.Principal.ARN, action, kms.Printable(resource))
 }
 
-// Resource notes what the call acts on, for the audit record.
+// Resource adds a resource that the call acts on to the audit record.
 func (r *Request) Resource(arn, kind string) {
 	if r.found < len(r.resources) {
 		r.resources[r.found] = audit.Resource{ARN: arn, AccountID: r.ownerOf(arn), Type: kind}
@@ -298,7 +304,7 @@ func (r *Request) ownerOf(arn string) string {
 	return account
 }
 
-// ParsePolicy compiles a document. The error is CodeMalformedPolicy.
+// ParsePolicy compiles a policy document. A syntax error has the code CodeMalformedPolicy.
 func ParsePolicy(kind policy.Kind, document kms.PolicyDocument) (*policy.Document, error) {
 	d, err := policy.Parse(kind, string(document))
 	if err == nil {
@@ -311,7 +317,8 @@ func ParsePolicy(kind policy.Kind, document kms.PolicyDocument) (*policy.Documen
 	return nil, kms.Errorf(kms.CodeMalformedPolicy, "The policy is malformed at line %d, column %d: %s", at.Line, at.Column, at.Message)
 }
 
-// NotFound replaces catalog.ErrNotFound by a message for the caller. It returns other errors unchanged.
+// NotFound replaces catalog.ErrNotFound with a CodeNotFound error that has the given message. It returns other errors
+// unchanged.
 func NotFound(err error, format string, args ...any) error {
 	if errors.Is(err, catalog.ErrNotFound) {
 		return kms.Errorf(kms.CodeNotFound, format, args...)

@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// run serves the call up to the audit record.
+// run serves the call, up to but not including its audit record.
 func (r *Request) run(ctx context.Context) (any, error) {
 	hold, err := r.gate.Catalog.Hold()
 	if err != nil {
@@ -31,7 +31,7 @@ func (r *Request) run(ctx context.Context) (any, error) {
 	case r.Op.Crypto, r.Call.Stale && !r.handler.lasting:
 		r.leased = true
 		if err = r.gate.Node.Lease(); err == nil {
-			r.refreshView() // the lease vouches for what is opened now, not for the view taken before
+			r.refreshView() // The lease vouches for the current view, not for the view taken earlier.
 		}
 	default:
 		err = r.confirm(ctx)
@@ -42,23 +42,26 @@ func (r *Request) run(ctx context.Context) (any, error) {
 	if r.handler.Read != nil {
 		return r.decide(ctx, r.handler.Read)
 	}
-	return r.act(ctx)
+	return r.runAdmin(ctx)
 }
 
-// look takes the latest view.
+// refreshView switches the request to the latest view.
 func (r *Request) refreshView() {
 	r.View = r.hold.View()
 	r.epoch, r.index = r.View.Epoch(), r.View.Index()
 }
 
-// awaitIndex waits until the view has what the caller has seen. Every later epoch has all indexes of an earlier one.
+// awaitIndex waits until the view has reached the epoch and index that the caller has already seen. A later epoch
+// includes every index of an earlier epoch.
 func (r *Request) awaitIndex(ctx context.Context) error {
 	c := r.Call
 	if c.MinEpoch < r.epoch || c.MinEpoch == r.epoch && c.MinIndex <= r.index {
 		return nil
 	}
 	if r.authenticate() != nil || r.Principal.Account == "" {
-		return nil // do not wait for strangers; a caller whom this node does not know yet is confirmed before the refusal
+		// Do not wait for unauthenticated callers. If this node merely does not know the caller yet, decide confirms
+		// the view before it refuses.
+		return nil
 	}
 	if c.MinEpoch == r.epoch {
 		ctx, cancel := context.WithTimeout(ctx, indexWait)
@@ -75,12 +78,13 @@ func (r *Request) awaitIndex(ctx context.Context) error {
 	return kms.Errorf(kms.CodeIndexNotReached, "This node has not reached %d.%d yet; it is at %d.%d.", c.MinEpoch, c.MinIndex, r.epoch, r.View.Index())
 }
 
-// confirm takes a view that is not older than the request.
+// confirm switches to a view that is at least as recent as the request.
 func (r *Request) confirm(ctx context.Context) error {
 	if err := r.gate.Node.Confirm(ctx); err != nil {
 		return err
 	}
-	if err := r.hold.Sealing(); err != nil { // a sealed node confirms its records, not this view
+	// A node that is being sealed confirms its stored records, but not this view.
+	if err := r.hold.Sealing(); err != nil {
 		return err
 	}
 	r.refreshView()
@@ -88,17 +92,18 @@ func (r *Request) confirm(ctx context.Context) error {
 	return nil
 }
 
-// Unmade is the error of a decision that needs something which is made at its first use, such as the key of alias/aws/NAME.
-// decide makes it and decides again; callers never see this error.
+// NeedsCreate is an error that tells the gate to create a resource on first use, such as the managed key of
+// alias/aws/NAME, and decide again. Clients never see this error.
 type NeedsCreate struct {
-	Refusal error // the answer if it is not made
+	Refusal error // the error to return if the resource is not created
 	Make    func(context.Context) error
 }
 
 // Error implements error.
 func (u *NeedsCreate) Error() string { return u.Refusal.Error() }
 
-// AsItIs returns the refusal in place of an *Unmade, so that nothing is made.
+// WithoutCreate replaces a *NeedsCreate error with its Refusal, so that nothing is created. It returns other errors
+// unchanged.
 func WithoutCreate(err error) error {
 	if u, ok := err.(*NeedsCreate); ok {
 		return u.Refusal
@@ -106,28 +111,29 @@ func WithoutCreate(err error) error {
 	return err
 }
 
-// decide authenticates the caller and decides. A refusal may be wrong because the view is stale. So it does both again on a
-// confirmed view, and only that decision counts. If an *Unmade is in the way, it makes that and decides again.
+// decide authenticates the caller and calls verdict. A refusal may be caused by a stale view, so decide repeats both
+// steps on a confirmed view, and only that result counts. If verdict returns a *NeedsCreate, decide creates the
+// resource and tries again.
 func (r *Request) decide(ctx context.Context, verdict func(*Request) (any, error)) (any, error) {
-	for met := false; ; {
+	for created := false; ; {
 		answer, err := r.attempt(verdict)
 		if !r.confirmed && kms.IsRefusal(err) && err != r.malformed {
-			if r.unconfirmed = r.confirm(ctx); r.unconfirmed == nil || r.handler.itemized && r.gate.Node.Lease() == nil {
-				r.refreshView() // a lease vouches for what is opened now
+			if r.confirmErr = r.confirm(ctx); r.confirmErr == nil || r.handler.itemized && r.gate.Node.Lease() == nil {
+				r.refreshView() // A lease vouches only for the current view.
 				answer, err = r.attempt(verdict)
 			}
-			if err != nil && r.unconfirmed != nil {
-				return nil, r.unconfirmed
+			if err != nil && r.confirmErr != nil {
+				return nil, r.confirmErr
 			}
 		}
 		first, ok := err.(*NeedsCreate)
 		if !ok {
 			return answer, err
 		}
-		if !r.confirmed { // it may be made already
+		if !r.confirmed { // The resource may already exist in a newer view.
 			err = r.confirm(ctx)
-		} else if !met {
-			met, err = true, first.Make(ctx)
+		} else if !created {
+			created, err = true, first.Make(ctx)
 		} else {
 			err = errContended()
 		}
@@ -139,8 +145,9 @@ func (r *Request) decide(ctx context.Context, verdict func(*Request) (any, error
 
 // attempt authenticates and decides once, on the current view.
 func (r *Request) attempt(verdict func(*Request) (any, error)) (any, error) {
-	r.reads, r.granted, r.scanned = r.reads[:0], r.granted[:0], r.scanned[:0] // of the previous decision
-	r.work, r.looped = policy.MaxWork, 0
+	// Discard the guards of the previous decision.
+	r.reads, r.granted, r.scanned = r.reads[:0], r.granted[:0], r.scanned[:0]
+	r.work, r.loopWorkSpent = policy.MaxWork, 0
 	r.found, r.usedKeys, r.pendingDeletion, r.parts = 0, 0, nil, nil
 	if err := r.authenticate(); err != nil {
 		return nil, err
@@ -159,16 +166,17 @@ func (r *Request) attempt(verdict func(*Request) (any, error)) (any, error) {
 	}
 	defer r.endTurn()
 	answer, err := verdict(r)
-	if !r.overtaken {
+	if !r.viewOutdated {
 		return answer, err
 	}
 	WipeAnswer(answer)
-	r.overtaken = false
+	r.viewOutdated = false
 	r.refreshView()
-	return r.attempt(verdict) // which has the turn already
+	return r.attempt(verdict) // The request still holds its turn.
 }
 
-// authenticate finds out who calls. A web identity has no name here until the operation has verified the token in the request.
+// authenticate identifies the caller. A web identity stays anonymous until the operation has verified the token in the
+// request.
 func (r *Request) authenticate() error {
 	if r.Op.Open {
 		r.Principal = &auth.Principal{Type: auth.TypeWebIdentity}
@@ -180,7 +188,9 @@ func (r *Request) authenticate() error {
 	}
 	if s := p.Session; s != nil {
 		if err := s.CheckIssued(r.started.UnixMilli()); err != nil && s.CheckIssued(r.LogNow()) != nil {
-			return err // by this node's clock and by the voters', so that one wrong clock ends no session
+			// Both this node's clock and the voters' log time must reject the session, so that one wrong clock ends no
+			// session.
+			return err
 		}
 	}
 	r.Principal, r.Scope.Account = p, p.Account
@@ -194,7 +204,7 @@ func (r *Request) takeQuota() error {
 		id = s.RoleID
 	}
 	if id == "" {
-		return nil // nobody yet
+		return nil // The caller has no identity yet.
 	}
 	ok, retry := r.gate.Quota.Take(id)
 	if ok {
@@ -203,9 +213,9 @@ func (r *Request) takeQuota() error {
 	return kms.Errorf(kms.CodeThrottled, "The identity makes more requests than it may; try again later.").RetryIn(retry)
 }
 
-// act authorizes an operation of the cluster itself and carries it out. It releases the view first, since sealing waits for
-// everybody who holds one.
-func (r *Request) act(ctx context.Context) (any, error) {
+// runAdmin authorizes and performs an operation on the cluster itself. It releases the view before acting, because
+// sealing waits for all holders of a view.
+func (r *Request) runAdmin(ctx context.Context) (any, error) {
 	if !r.handler.urgent {
 		if err := r.gate.Audit.Healthy(); err != nil {
 			return nil, err

@@ -10,14 +10,14 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// Limits of tags, in characters.
+// Limits on the number of tags and on the length of their keys and values in characters.
 var (
 	MaxTags     = validate.Named("Tags").Most
 	maxTagKey   = validate.Named("TagKey").Most
 	maxTagValue = validate.Named("TagValue").Most
 )
 
-func takeTags(r *Request, m *validate.Field, v reflect.Value) error {
+func parseTags(r *Request, m *validate.Field, v reflect.Value) error {
 	tags := v.Interface().(map[string]string)
 	if len(tags) == 0 {
 		return validate.Refusal(m.Name, "not be null")
@@ -29,7 +29,7 @@ func takeTags(r *Request, m *validate.Field, v reflect.Value) error {
 	return nil
 }
 
-func takeTagKeys(r *Request, m *validate.Field, v reflect.Value) error {
+func parseTagKeys(r *Request, m *validate.Field, v reflect.Value) error {
 	keys := v.Interface().([]string)
 	if err := (&validate.Shape{Least: 1, Most: MaxTags}).Length(m.Name, len(keys)); err != nil {
 		return err
@@ -43,7 +43,7 @@ func takeTagKeys(r *Request, m *validate.Field, v reflect.Value) error {
 	return nil
 }
 
-// CheckTags refuses tags that nothing may have.
+// CheckTags validates tags against the rules that apply to every resource.
 func CheckTags(tags map[string]string) error {
 	if len(tags) > MaxTags {
 		return kms.Errorf(kms.CodeInvalidTag, "Too many tags")
@@ -77,8 +77,8 @@ func checkTagKey(key string) error {
 	return nil
 }
 
-// CheckCases refuses tags whose keys differ in case only: as condition keys they are one, so that a policy could not tell
-// them apart. AWS KMS takes them.
+// CheckCases rejects tags whose keys differ only in case. Condition keys ignore case, so a policy could not tell such
+// tags apart. AWS KMS accepts them.
 func CheckCases(tags map[string]string) error {
 	seen := make(map[string]bool, len(tags))
 	for key := range tags {

@@ -8,18 +8,19 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// loopWork is what the decisions of one request may cost together when it decides on many things.
-const loopWork = 4 * policy.MaxWork
+// maxLoopWork is the total policy evaluation budget of a request that decides on many items.
+const maxLoopWork = 4 * policy.MaxWork
 
-// quickWork is what a decision may cost without a turn.
-const quickWork = policy.MaxWork / 20
+// maxQuickWork is the policy evaluation budget that a decision may use without taking a CPU turn.
+const maxQuickWork = policy.MaxWork / 20
 
-// evaluate asks the policies. If that turns out to be costly, it begins again when the account has its turn.
+// evaluate evaluates the policies. If the evaluation exceeds maxQuickWork, it waits for the account's CPU turn and
+// starts over with the full budget.
 func (r *Request) evaluate(q *auth.Query) (auth.Decision, error) {
-	if all := r.work; r.turn == nil && all > quickWork {
-		r.work = quickWork
+	if all := r.work; r.releaseTurn == nil && all > maxQuickWork {
+		r.work = maxQuickWork
 		if d := auth.Decide(q); r.work >= 0 {
-			r.work += all - quickWork
+			r.work += all - maxQuickWork
 			return d, nil
 		}
 		r.work = all
@@ -31,50 +32,52 @@ func (r *Request) evaluate(q *auth.Query) (auth.Decision, error) {
 	return auth.Decide(q), nil
 }
 
-// ErrWork refuses a request whose decision would hold a processor for long. What it names is the caller's to change, or its
-// administrator's.
+// ErrWork returns the error for a request whose policy evaluation would use too much CPU time. The message lists the
+// causes that the caller or an administrator can fix.
 func ErrWork() error {
 	return kms.Errorf(kms.CodeLimitExceeded, "The policies that apply to this request take more work than one request may cost: "+
 		"use fewer values with wildcards and policy variables in them, or less context, fewer tags or claims in the request.")
 }
 
-// Another lets a loop decide on one thing more, which may cost as much as any decision; false when all of them took as much as they
-// may. It fails when nobody waits for the answer any longer.
+// NextItem lets a loop decide on one more item, with the full budget of a single decision. It returns false once the
+// items together have used up maxLoopWork. It returns an error if the request's context has ended.
 func (r *Request) NextItem() (bool, error) {
 	if r.Ctx.Err() != nil {
-		return false, r.errEnded()
+		return false, r.errContextEnded()
 	}
 	if err := r.TakeTurn(); err != nil {
 		return false, err
 	}
-	r.looped += policy.MaxWork - r.work
+	r.loopWorkSpent += policy.MaxWork - r.work
 	r.work = policy.MaxWork
-	return r.looped < loopWork, nil
+	return r.loopWorkSpent < maxLoopWork, nil
 }
 
-// TakeTurn comes before work that holds a processor much longer than an encryption does, see turns.Cores. The turn lasts until
-// the decision ends, which must wait for nothing else from here on.
+// TakeTurn waits for the account's turn on a CPU core; see fairqueue.Cores. Call it before work that takes much longer
+// than an encryption. The turn lasts until the decision ends, so the decision must not block on anything else
+// afterwards.
 func (r *Request) TakeTurn() error {
-	if r.turn != nil {
+	if r.releaseTurn != nil {
 		return nil
 	}
 	var ok bool
-	if r.turn, ok = r.gate.cores.Wait(r.Ctx, r.Principal.Account); !ok {
-		return r.errEnded()
+	if r.releaseTurn, ok = r.gate.cores.Wait(r.Ctx, r.Principal.Account); !ok {
+		return r.errContextEnded()
 	}
-	if r.overtaken = r.Op.Crypto && r.leased && r.hold.View() != r.View; r.overtaken { // the line can be seconds long: attempt begins again
+	// the line can be seconds long: attempt begins again
+	if r.viewOutdated = r.Op.Crypto && r.leased && r.hold.View() != r.View; r.viewOutdated {
 		return kms.Errorf(kms.CodeUnavailable, "The state changed while the request waited; try again.")
 	}
-	return r.hold.Err() // sealed while it waited
+	return r.hold.Err() // The node may have been sealed during the wait.
 }
 
 func (r *Request) endTurn() {
-	if r.turn != nil {
-		r.turn()
-		r.turn = nil
+	if r.releaseTurn != nil {
+		r.releaseTurn()
+		r.releaseTurn = nil
 	}
 }
 
-func (r *Request) errEnded() error {
+func (r *Request) errContextEnded() error {
 	return kms.Errorf(kms.CodeUnavailable, "The request ended before it was answered.").RetryIn(time.Second).WithCause(r.Ctx.Err())
 }

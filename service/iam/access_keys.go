@@ -12,15 +12,16 @@ import (
 )
 
 func accessKeyHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpCreateAccessKey] = gate.Write(nil, createAccessKey, replayAccessKey, gate.AuditResponse(accessKeyElements))
+	all[kms.OpCreateAccessKey] = gate.Write(nil, createAccessKey, replayAccessKey, gate.AuditResponse(accessKeyAudit))
 	all[kms.OpListAccessKeys] = gate.Read(nil, listAccessKeys)
 	all[kms.OpUpdateAccessKey] = gate.Write(nil, updateAccessKey, replayAccessKey)
-	all[kms.OpDeleteAccessKey] = gate.Write(nil, deleteAccessKey, replayNoAccessKey)
+	all[kms.OpDeleteAccessKey] = gate.Write(nil, deleteAccessKey, replayDeleteAccessKey)
 	all[kms.OpGetAccessKeyLastUsed] = gate.Read(nil, accessKeyLastUsed)
 }
 
-// self returns whose access keys a request is about: the caller's when it names nobody, as at AWS.
-func self(r *gate.Request, name string) (string, error) {
+// holderNameOrCaller returns the name of the identity whose access keys a request is about. As at AWS, an empty name
+// means the caller.
+func holderNameOrCaller(r *gate.Request, name string) (string, error) {
 	switch {
 	case name != "":
 		return name, nil
@@ -32,24 +33,24 @@ func self(r *gate.Request, name string) (string, error) {
 	return "", kms.Errorf(kms.CodeValidation, "Must specify userName when calling with non-User credentials")
 }
 
-func takeHolder(r *gate.Request, _, name string) error {
+func parseHolderName(r *gate.Request, _, name string) error {
 	r.Note("userName", name)
-	name, err := self(r, name)
+	name, err := holderNameOrCaller(r, name)
 	if err != nil || name == kms.RootName {
 		return err
 	}
-	return user.name.Refuse("userName", name)
+	return user.nameShape.Refuse("userName", name)
 }
 
-// holder finds who holds access keys: a user, or the account's root. Those of the root are for the root alone, whatever a
-// policy says: otherwise who may make access keys could become it.
-func holder(r *gate.Request, name string) (*catalog.Identity, error) {
-	name, err := self(r, name)
+// findHolder finds and authorizes the holder of access keys: a user or the account's root. Only the root may manage the
+// root's access keys, regardless of policies. Otherwise anyone allowed to create access keys could become the root.
+func findHolder(r *gate.Request, name string) (*catalog.Identity, error) {
+	name, err := holderNameOrCaller(r, name)
 	if err != nil {
 		return nil, err
 	}
 	if name != kms.RootName {
-		return identity(r, user, name)
+		return findIdentity(r, user, name)
 	}
 	root, err := r.View.Identity(r.Scope.Account, kms.IdentityKey(kms.TypeRoot, ""))
 	if err != nil {
@@ -79,7 +80,7 @@ func accessKeyEntry(c *kms.Credential, holder string) kms.AccessKeyEntry {
 }
 
 func createAccessKey(r *gate.Request, q *kms.IdentityRequest) (*gate.Change, error) {
-	i, err := holder(r, q.Name)
+	i, err := findHolder(r, q.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -94,13 +95,14 @@ func createAccessKey(r *gate.Request, q *kms.IdentityRequest) (*gate.Change, err
 	}
 	body := &kms.Credential{Schema: 1, AccessKeyID: id, Account: i.Account, Identity: i.ID, Holder: i.Key(), Secret: kms.Sensitive(sec), Created: r.LogNow()}
 	defer sec.Wipe()
-	// The first access key of a root is in no scope: that the others are unchanged is guarded beside their number.
+	// The first access key of a root belongs to no scope, so the count guard alone is not enough. Also guard that the
+	// scope is unchanged.
 	c := &gate.Change{Event: "access_key.created", Guards: []fsm.Guard{i.Guard()}, Below: []fsm.ScopeGuard{r.View.Unchanged(scope), {Scope: scope, Below: maxAccessKeys}}}
 	c.Answer = accessKeyAnswer(r, body, holderName(i), true)
 	return c, c.Put(r, ids.Credential(id), body, scope)
 }
 
-// accessKeyAnswer carries an access key; its secret only where it was just made.
+// accessKeyAnswer returns the response for an access key. It includes the secret only if the key was just created.
 func accessKeyAnswer(r *gate.Request, c *kms.Credential, holder string, made bool) *kms.AccessKeyAnswer {
 	answer := &kms.AccessKeyAnswer{AccessKey: accessKeyEntry(c, holder)}
 	if made {
@@ -109,14 +111,16 @@ func accessKeyAnswer(r *gate.Request, c *kms.Credential, holder string, made boo
 	return answer
 }
 
-// replayAccessKey answers the access key that an earlier request wrote: the secret too if that made it.
+// replayAccessKey returns the access key that an earlier request wrote. It includes the secret if that request created
+// the key.
 func replayAccessKey(r *gate.Request, rs *gate.Records) (any, error) {
-	i, err := holder(r, gate.MemberOf[string](r.Call.Request, "Name"))
+	i, err := findHolder(r, gate.FieldOf[string](r.Call.Request, "Name"))
 	if err != nil {
 		return nil, err
 	}
 	c, err := gate.Record[kms.Credential](rs, fsm.KindCredential)
-	if err == nil && r.Op == kms.OpCreateAccessKey && len(c.Secret) == 0 { // a tombstone has none
+	// The tombstone of a deleted key has no secret.
+	if err == nil && r.Op == kms.OpCreateAccessKey && len(c.Secret) == 0 {
 		err = kms.Errorf(kms.CodeNotFound, "The access key that the first request made was deleted.")
 	}
 	if err != nil {
@@ -125,15 +129,15 @@ func replayAccessKey(r *gate.Request, rs *gate.Records) (any, error) {
 	return accessKeyAnswer(r, c, holderName(i), r.Op == kms.OpCreateAccessKey), nil
 }
 
-func replayNoAccessKey(r *gate.Request, _ *gate.Records) (any, error) {
-	if _, err := holder(r, gate.MemberOf[string](r.Call.Request, "Name")); err != nil {
+func replayDeleteAccessKey(r *gate.Request, _ *gate.Records) (any, error) {
+	if _, err := findHolder(r, gate.FieldOf[string](r.Call.Request, "Name")); err != nil {
 		return nil, err
 	}
 	return &kms.Empty{}, nil
 }
 
 func listAccessKeys(r *gate.Request, q *kms.IdentityRequest) (any, error) {
-	i, err := holder(r, q.Name)
+	i, err := findHolder(r, q.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -144,9 +148,9 @@ func listAccessKeys(r *gate.Request, q *kms.IdentityRequest) (any, error) {
 	return answer, nil
 }
 
-// accessKeyOf finds an access key of a holder.
-func accessKeyOf(r *gate.Request, name, id string) (*catalog.Credential, *catalog.Identity, error) {
-	i, err := holder(r, name)
+// findAccessKey finds an access key of the named holder.
+func findAccessKey(r *gate.Request, name, id string) (*catalog.Credential, *catalog.Identity, error) {
+	i, err := findHolder(r, name)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -158,7 +162,7 @@ func accessKeyOf(r *gate.Request, name, id string) (*catalog.Credential, *catalo
 }
 
 func updateAccessKey(r *gate.Request, q *kms.UpdateAccessKeyRequest) (*gate.Change, error) {
-	old, i, err := accessKeyOf(r, q.Name, q.AccessKeyID)
+	old, i, err := findAccessKey(r, q.Name, q.AccessKeyID)
 	if err != nil {
 		return nil, err
 	}
@@ -166,16 +170,16 @@ func updateAccessKey(r *gate.Request, q *kms.UpdateAccessKeyRequest) (*gate.Chan
 	body.Disabled = q.Status == kms.AccessKeyInactive
 	c := &gate.Change{Event: "access_key.changed", Guards: []fsm.Guard{old.Guard()}, Answer: accessKeyAnswer(r, &body, holderName(i), false)}
 	if body.Disabled {
-		if err := keepsRoot(r, c, i, old); err != nil {
+		if err := checkRootKeepsAccessKey(r, c, i, old); err != nil {
 			return nil, err
 		}
 	}
 	return c, c.Put(r, fsm.Ref{Kind: fsm.KindCredential, ID: old.Record}, &body, r.View.IDs().CredentialsOf(i.Account, i.ID))
 }
 
-// keepsRoot refuses to take away the last access key by which a root can act: nobody else could make it another. The one
-// that is left is guarded.
-func keepsRoot(r *gate.Request, c *gate.Change, i *catalog.Identity, gone *catalog.Credential) error {
+// checkRootKeepsAccessKey refuses to delete or deactivate a root's last active access key, because nobody else could
+// create a new key for the root. It adds a guard on the key that remains.
+func checkRootKeepsAccessKey(r *gate.Request, c *gate.Change, i *catalog.Identity, gone *catalog.Credential) error {
 	if i.Type != kms.TypeRoot {
 		return nil
 	}
@@ -189,18 +193,18 @@ func keepsRoot(r *gate.Request, c *gate.Change, i *catalog.Identity, gone *catal
 }
 
 func deleteAccessKey(r *gate.Request, q *kms.DeleteAccessKeyRequest) (*gate.Change, error) {
-	old, i, err := accessKeyOf(r, q.Name, q.AccessKeyID)
+	old, i, err := findAccessKey(r, q.Name, q.AccessKeyID)
 	if err != nil {
 		return nil, err
 	}
 	c := &gate.Change{Event: "access_key.deleted", Answer: &kms.Empty{}}
-	if err := keepsRoot(r, c, i, old); err != nil {
+	if err := checkRootKeepsAccessKey(r, c, i, old); err != nil {
 		return nil, err
 	}
 	return c, dropAccessKey(r, c, old)
 }
 
-// accessKeyLastUsed tells what the members remember of an access key's use.
+// accessKeyLastUsed reports the last use of an access key that the members know of.
 func accessKeyLastUsed(r *gate.Request, q *kms.AccessKeyRequest) (any, error) {
 	c, err := r.View.AccessKey(q.AccessKeyID)
 	if err == nil && c.Account != r.Scope.Account {
@@ -217,11 +221,11 @@ func accessKeyLastUsed(r *gate.Request, q *kms.AccessKeyRequest) (any, error) {
 		return nil, gate.NotFound(err, "The holder of the access key cannot be found.")
 	}
 	if i.Type == kms.TypeRoot {
-		i, err = holder(r, kms.RootName)
+		i, err = findHolder(r, kms.RootName)
 	} else {
 		err = allowIdentity(r, i.ARN(r.Partition), gate.Facts{Tags: i.Tags})
 	}
-	if kms.CodeOf(err) == kms.CodeAccessDenied { // whose it is, is not told
+	if kms.CodeOf(err) == kms.CodeAccessDenied { // Do not reveal who holds the key.
 		err = r.Denied(r.Op.Action, "*")
 	}
 	if err != nil {
@@ -236,12 +240,13 @@ func accessKeyLastUsed(r *gate.Request, q *kms.AccessKeyRequest) (any, error) {
 
 const questionAccessKey = 2
 
-// answerAccessKey answers what this node remembers of an access key's use.
-func answerAccessKey(_ context.Context, _ *gate.Gate, v *catalog.View, id *string) (any, error) {
+// handleAccessKeyQuestion tells another member when this node last saw an access key used.
+func handleAccessKeyQuestion(_ context.Context, _ *gate.Gate, v *catalog.View, id *string) (any, error) {
 	return v.AccessKeyUsed(*id), nil
 }
 
-// lastUseOf returns the last use of an access key that the records or any member that answers know of.
+// lastUseOf returns the latest use of an access key that the stored record or any responding member knows of. It also
+// returns the number of members that did not respond.
 func lastUseOf(r *gate.Request, c *catalog.Credential) (last catalog.AccessKeyUse, silent int, err error) {
 	last = r.View.AccessKeyUsed(c.AccessKeyID)
 	switch written, err := r.View.AccessKeyUsage(c); {

@@ -8,15 +8,15 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// An alias names an account to its own people and tools. It is no name in the cluster: that another account has the same is
-// nobody's business, so no refusal tells it.
+// accountAliasHandlers registers the account alias operations. An alias is only a label for the account's own users and
+// tools. Aliases need not be unique in the cluster, so no error reveals that another account has the same alias.
 func accountAliasHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpCreateAccountAlias] = gate.Write(nil, createAccountAlias, replayAccountAlias)
 	all[kms.OpListAccountAliases] = gate.Read(nil, listAccountAliases)
 	all[kms.OpDeleteAccountAlias] = gate.Write(nil, deleteAccountAlias, replayAccountAlias)
 }
 
-// callersAccount returns the account of an allowed caller.
+// callersAccount authorizes the operation and returns the caller's account.
 func callersAccount(r *gate.Request) (*catalog.Account, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
@@ -24,7 +24,7 @@ func callersAccount(r *gate.Request) (*catalog.Account, error) {
 	return r.View.Account(r.Scope.Account)
 }
 
-// createAccountAlias replaces an alias that there is, as at AWS: an account has one at most.
+// createAccountAlias replaces any existing alias. As at AWS, an account has at most one alias.
 func createAccountAlias(r *gate.Request, q *kms.AccountAliasRequest) (*gate.Change, error) {
 	a, err := callersAccount(r)
 	if err != nil {

@@ -17,9 +17,10 @@ import (
 func accountHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetCallerIdentity] = gate.Read(nil, callerIdentity)
 	all[kms.OpGetCallerIdentity].Or(gate.Read(nil, describeToken))
-	all[kms.OpCreateAccount] = gate.Write(nil, createAccount, replayCreateAccount, gate.AuditResponse(createdAccountElements))
+	all[kms.OpCreateAccount] = gate.Write(nil, createAccount, replayCreateAccount,
+		gate.AuditResponse(createAccountAudit))
 	all[kms.OpListAccounts] = gate.Read(nil, listAccounts)
-	all[kms.OpDisableAccount] = gate.Write(nil, disableAccount, replayAccount, gate.AuditResponse(accountElements))
+	all[kms.OpDisableAccount] = gate.Write(nil, disableAccount, replayAccount, gate.AuditResponse(accountAudit))
 }
 
 func callerIdentity(r *gate.Request, _ *kms.Empty) (any, error) {
@@ -29,11 +30,11 @@ func callerIdentity(r *gate.Request, _ *kms.Empty) (any, error) {
 	return &kms.CallerIdentityAnswer{Account: r.Principal.Account, ARN: r.Principal.ARN, UserID: r.Principal.UserID}, nil
 }
 
-func createdAccountElements(_ *gate.Request, a *kms.CreateAccountAnswer) []audit.Pair {
+func createAccountAudit(_ *gate.Request, a *kms.CreateAccountAnswer) []audit.Pair {
 	return audit.Texts("accountId", a.Account.AccountID, "accessKeyId", a.AccessKeyID)
 }
 
-func accountElements(_ *gate.Request, a *kms.AccountAnswer) []audit.Pair {
+func accountAudit(_ *gate.Request, a *kms.AccountAnswer) []audit.Pair {
 	return audit.Texts("accountId", a.Account.AccountID)
 }
 
@@ -41,20 +42,20 @@ func accountEntry(a *kms.Account) kms.AccountEntry {
 	return kms.AccountEntry{AccountID: a.ID, Name: a.Name, Operator: a.Operator, Disabled: a.Disabled, CreatedAt: kms.Time(a.Created)}
 }
 
-// account describes one account, its root and the root's first access key.
-type account struct {
+// accountRecords holds the records of a new account: the account, its root and the root's first access key.
+type accountRecords struct {
 	account    kms.Account
 	identity   kms.Identity
 	credential kms.Credential
 }
 
-// newAccount makes an account. The caller wipes the credential's secret.
-func newAccount(id, name string, operator bool, stamp int64) (*account, error) {
+// newAccount builds the records of a new account. The caller must wipe the credential's secret.
+func newAccount(id, name string, operator bool, stamp int64) (*accountRecords, error) {
 	accessKeyID, sec, err := auth.NewAccessKey(rand.Reader)
 	if err != nil {
 		return nil, err
 	}
-	return &account{
+	return &accountRecords{
 		account:  kms.Account{Schema: 1, ID: id, Name: name, Operator: operator, Created: stamp},
 		identity: kms.Identity{Schema: 1, Account: id, ID: id, Type: kms.TypeRoot, Created: stamp},
 		credential: kms.Credential{Schema: 1, AccessKeyID: accessKeyID, Account: id, Identity: id,
@@ -62,8 +63,8 @@ func newAccount(id, name string, operator bool, stamp int64) (*account, error) {
 	}, nil
 }
 
-// write writes the three records.
-func (a *account) write(ids catalog.IDs, put func(ref fsm.Ref, body any) error) error {
+// write passes each of the three records to put.
+func (a *accountRecords) write(ids catalog.IDs, put func(ref fsm.Ref, body any) error) error {
 	if err := put(ids.Account(a.account.ID), &a.account); err != nil {
 		return err
 	}
@@ -102,15 +103,15 @@ func createAccount(r *gate.Request, q *kms.CreateAccountRequest) (*gate.Change, 
 	return c, nil
 }
 
-// accountAnswer is the one answer that tells a secret access key.
+// accountAnswer returns the response to CreateAccount, which includes the root's secret access key.
 func accountAnswer(r *gate.Request, a *kms.Account, c *kms.Credential) *kms.CreateAccountAnswer {
 	if !r.HasResource() {
-		accountResource(r, a.ID)
+		noteAccountResource(r, a.ID)
 	}
 	return &kms.CreateAccountAnswer{Account: accountEntry(a), AccessKeyID: c.AccessKeyID, SecretAccessKey: kms.SensitiveString(c.Secret)}
 }
 
-func accountResource(r *gate.Request, id string) { r.Resource(r.RootARN(id), gate.TypeAccount) }
+func noteAccountResource(r *gate.Request, id string) { r.Resource(r.RootARN(id), gate.TypeAccount) }
 
 func replayCreateAccount(r *gate.Request, rs *gate.Records) (any, error) {
 	if err := r.AllowAll(); err != nil {
@@ -135,7 +136,7 @@ func disableAccount(r *gate.Request, q *kms.AccountRequest) (*gate.Change, error
 	if err != nil {
 		return nil, gate.NotFound(err, "The account %s does not exist.", q.AccountID)
 	}
-	accountResource(r, old.ID)
+	noteAccountResource(r, old.ID)
 	if old.Operator {
 		return nil, kms.Errorf(kms.CodeInvalidState, "The operator account cannot be disabled.")
 	}
@@ -153,7 +154,7 @@ func replayAccount(r *gate.Request, rs *gate.Records) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	accountResource(r, a.ID)
+	noteAccountResource(r, a.ID)
 	return &kms.AccountAnswer{Account: accountEntry(a)}, nil
 }
 

@@ -8,17 +8,17 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// First is what a cluster begins with.
-type First struct {
+// Bootstrap holds the initial records of a cluster and the access key of its operator.
+type Bootstrap struct {
 	Writes      []fsm.Write
 	AccessKeyID string
-	Secret      secret.Bytes // the caller wipes it
+	Secret      secret.Bytes // The caller must wipe Secret.
 }
 
-// FirstRecords makes the operator account, its root and the root's access key, for init: account has
-// 12 digits, stamp is log time in ms, index that of the state the transaction is based on. The
-// errors are CodeValidation and the barrier's.
-func FirstRecords(b *seal.Barrier, id string, stamp int64, index uint64) (*First, error) {
+// FirstRecords builds the operator account, its root and the root's access key when a cluster is initialized. id is the
+// 12-digit account id, stamp is the log time in milliseconds, and index is the index of the state that the transaction
+// is based on. It returns a CodeValidation error or an error from the barrier.
+func FirstRecords(b *seal.Barrier, id string, stamp int64, index uint64) (*Bootstrap, error) {
 	if err := validate.AccountID(id); err != nil {
 		return nil, err
 	}
@@ -26,7 +26,7 @@ func FirstRecords(b *seal.Barrier, id string, stamp int64, index uint64) (*First
 	if err != nil {
 		return nil, err
 	}
-	first := &First{AccessKeyID: a.credential.AccessKeyID, Secret: secret.Bytes(a.credential.Secret)}
+	first := &Bootstrap{AccessKeyID: a.credential.AccessKeyID, Secret: secret.Bytes(a.credential.Secret)}
 	err = a.write(catalog.NewIDs(b), func(ref fsm.Ref, body any) error {
 		w, err := catalog.Write(b, ref, index+1, body)
 		first.Writes = append(first.Writes, w)

@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// An account has one alias, which no other account learns of: it may have the same.
+// An account has one alias. Other accounts cannot see it and may use the same alias.
 func TestAccountAliases(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	make := func(who servicetest.Credentials, alias string) error {
@@ -18,7 +18,8 @@ func TestAccountAliases(t *testing.T) {
 	}
 	aliases := func(who servicetest.Credentials, want ...string) {
 		t.Helper()
-		if got := w.Must(t, who, kms.OpListAccountAliases, &kms.Empty{}).(*kms.ListAccountAliasesAnswer).AccountAliases; !slices.Equal(got, want) {
+		if got := w.Must(t, who, kms.OpListAccountAliases,
+			&kms.Empty{}).(*kms.ListAccountAliasesAnswer).AccountAliases; !slices.Equal(got, want) {
 			t.Errorf("the aliases are %q, want %q", got, want)
 		}
 	}

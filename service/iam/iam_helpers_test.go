@@ -13,7 +13,7 @@ func forbid(actions, resources string) kms.PolicyDocument {
 	return servicetest.Policy(servicetest.Statement("Deny", actions, resources))
 }
 
-// entryOf returns the identity that an answer carries.
+// entryOf returns the identity in a response.
 func entryOf(answer any) kms.IdentityEntry {
 	switch a := answer.(type) {
 	case *kms.UserAnswer:
@@ -28,7 +28,7 @@ func entryOf(answer any) kms.IdentityEntry {
 	return kms.IdentityEntry{}
 }
 
-// fill writes as many records into a scope as are asked for, behind the node's back.
+// fill writes n records into a scope directly, bypassing the service.
 func (w *world) fill(t *testing.T, n int, scope func(catalog.IDs) fsm.ScopeID, ref func(catalog.IDs, int) (fsm.Ref, any)) {
 	t.Helper()
 	b := w.Barrier()

@@ -12,8 +12,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// A secret access key is told when it is made, and to whoever asks the same again with the same idempotency key, while
-// there is the access key: nowhere else.
+// A secret access key is returned only at creation, and on a retry with the same idempotency key while the access key
+// exists.
 func TestAccessKeySecret(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	second := w.Cluster.Node(servicetest.Options{})
@@ -86,7 +86,7 @@ func TestAccessKeySecretIsWiped(t *testing.T) {
 	servicetest.Want(t, "sealed", err, kms.CodeSealed)
 }
 
-// A user that is made anew has nothing of the one of its name before, not even an access key that was left.
+// A recreated user inherits nothing from the earlier user with the same name, not even a leftover access key.
 func TestAccessKeyOfAnotherOfTheName(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	old := w.NewUser(t, "u", "")
@@ -99,9 +99,12 @@ func TestAccessKeyOfAnotherOfTheName(t *testing.T) {
 	_, err := w.Do(old, kms.OpListKeys, &kms.ListRequest{})
 	servicetest.Want(t, "the old access key", err, kms.CodeUnauthenticated)
 	left := servicetest.Credentials{AccessKeyID: "AKIALEFTLEFTLEFTLEFT", Secret: strings.Repeat("s", 40)}
-	w.fill(t, 1, func(ids catalog.IDs) fsm.ScopeID { return ids.CredentialsOf(servicetest.AliceID, was.ID) }, func(ids catalog.IDs, _ int) (fsm.Ref, any) {
-		return ids.Credential(left.AccessKeyID), &kms.Credential{Schema: 1, AccessKeyID: left.AccessKeyID, Account: servicetest.AliceID, Identity: was.ID, Holder: kms.IdentityKey(kms.TypeUser, "u"), Secret: kms.Sensitive(left.Secret)}
-	})
+	w.fill(t, 1, func(ids catalog.IDs) fsm.ScopeID { return ids.CredentialsOf(servicetest.AliceID, was.ID) },
+		func(ids catalog.IDs, _ int) (fsm.Ref, any) {
+			return ids.Credential(left.AccessKeyID), &kms.Credential{Schema: 1, AccessKeyID: left.AccessKeyID,
+				Account: servicetest.AliceID, Identity: was.ID, Holder: kms.IdentityKey(kms.TypeUser, "u"),
+				Secret: kms.Sensitive(left.Secret)}
+		})
 	_, err = w.Do(left, kms.OpListKeys, &kms.ListRequest{})
 	servicetest.Want(t, "an access key that was left", err, kms.CodeUnauthenticated)
 	if a := w.Must(t, w.Alice, kms.OpListAccessKeys, byName).(*kms.ListAccessKeysAnswer); len(a.AccessKeys) != 0 {
@@ -111,7 +114,7 @@ func TestAccessKeyOfAnotherOfTheName(t *testing.T) {
 	servicetest.Want(t, "as the new user's", err, kms.CodeNotFound)
 }
 
-// A root deletes its own access keys, the others stay.
+// A root can delete one of its own access keys without affecting the others.
 func TestAccessKeysOfTheRoot(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	root := &kms.IdentityRequest{Name: kms.RootName}
@@ -119,7 +122,8 @@ func TestAccessKeysOfTheRoot(t *testing.T) {
 	second := servicetest.Credentials{AccessKeyID: a.AccessKey.AccessKeyID, Secret: string(a.SecretAccessKey)}
 	_, err := w.Do(w.Alice, kms.OpCreateAccessKey, root)
 	servicetest.Want(t, "a third", err, kms.CodeLimitExceeded)
-	w.Must(t, second, kms.OpDeleteAccessKey, &kms.DeleteAccessKeyRequest{Name: kms.RootName, AccessKeyID: w.Alice.AccessKeyID})
+	w.Must(t, second, kms.OpDeleteAccessKey, &kms.DeleteAccessKeyRequest{Name: kms.RootName,
+		AccessKeyID: w.Alice.AccessKeyID})
 	_, err = w.Do(w.Alice, kms.OpListKeys, &kms.ListRequest{})
 	servicetest.Want(t, "the first", err, kms.CodeUnauthenticated)
 	w.Must(t, second, kms.OpListKeys, &kms.ListRequest{})
@@ -127,7 +131,7 @@ func TestAccessKeysOfTheRoot(t *testing.T) {
 	w.Must(t, who, kms.OpListAccessKeys, root)
 }
 
-// The last use of an access key is known on every node, as far as the members answer.
+// Every node reports the last use of an access key, as far as the other members respond.
 func TestAccessKeyLastUsed(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	second, third := w.Cluster.Node(servicetest.TwoRegions), w.Cluster.Node(servicetest.TwoRegions)
@@ -148,7 +152,8 @@ func TestAccessKeyLastUsed(t *testing.T) {
 	_, err := second.Service.Do(t.Context(), call)
 	servicetest.Want(t, "use", err, "")
 	for _, n := range []*servicetest.Node{w.Node, second, third} {
-		if a := ask(n); a.LastUsedDate == nil || a.ServiceName != "kms" || a.Region != servicetest.FirstRegion || a.SilentNodes != 0 {
+		if a := ask(n); a.LastUsedDate == nil || a.ServiceName != "kms" || a.Region != servicetest.FirstRegion ||
+			a.SilentNodes != 0 {
 			t.Errorf("on %s: %+v", n.Name, a)
 		}
 	}
@@ -166,14 +171,14 @@ func TestAccessKeyLastUsed(t *testing.T) {
 	}
 }
 
-// alias gives a key of alice's an alias.
+// alias creates an alias for one of alice's keys.
 func (w *world) alias(t testing.TB, key string) string {
 	t.Helper()
 	w.Must(t, w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/used", TargetKeyID: key})
 	return "alias/used"
 }
 
-// A root keeps an access key by which it can act, also when two requests take away one each.
+// A root always keeps one usable access key, even if two concurrent requests each remove one.
 func TestTheLastAccessKeyOfARootStays(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	first := w.Alice.AccessKeyID
@@ -191,7 +196,7 @@ func TestTheLastAccessKeyOfARootStays(t *testing.T) {
 	second := servicetest.Credentials{AccessKeyID: made.AccessKey.AccessKeyID, Secret: string(made.SecretAccessKey)}
 	met := false
 	w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
-		if !met { // the one that comes between proposes too
+		if !met { // The interfering request makes a proposal too.
 			met = true
 			_, err := w.Do(second, kms.OpUpdateAccessKey, off(second.AccessKeyID))
 			servicetest.Want(t, "deactivate the other meanwhile", err, "")
@@ -200,23 +205,25 @@ func TestTheLastAccessKeyOfARootStays(t *testing.T) {
 	_, err = w.Do(w.Alice, kms.OpDeleteAccessKey, drop(first))
 	servicetest.Want(t, "delete one", err, kms.CodeInvalidState)
 	w.Break(servicetest.Faults{})
-	w.Must(t, w.Alice, kms.OpUpdateAccessKey, &kms.UpdateAccessKeyRequest{Name: kms.RootName, AccessKeyID: second.AccessKeyID, Status: kms.AccessKeyActive})
+	w.Must(t, w.Alice, kms.OpUpdateAccessKey, &kms.UpdateAccessKeyRequest{Name: kms.RootName,
+		AccessKeyID: second.AccessKeyID, Status: kms.AccessKeyActive})
 	w.Must(t, second, kms.OpDeleteAccessKey, drop(first))
 	_, err = w.Do(w.Alice, kms.OpListKeys, &kms.ListRequest{})
 	servicetest.Want(t, "the deleted one", err, kms.CodeUnauthenticated)
 }
 
-// What the records know of the use of access keys outlasts every node's memory, and goes with the access key.
+// The stored usage of an access key survives the loss of every node's memory, and is deleted with the access key.
 func TestLastUseOfAnAccessKeyIsWritten(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	var ids []string
-	for i := range 70 { // more than one transaction takes
+	for i := range 70 { // more than fit into one transaction
 		name := fmt.Sprintf("u%d", i/2)
 		if i%2 == 0 {
 			w.Must(t, w.Alice, kms.OpCreateUser, &kms.CreateUserRequest{Name: name})
 		}
 		made := w.Must(t, w.Alice, kms.OpCreateAccessKey, &kms.IdentityRequest{Name: name}).(*kms.AccessKeyAnswer)
-		w.Must(t, servicetest.Credentials{AccessKeyID: made.AccessKey.AccessKeyID, Secret: string(made.SecretAccessKey)}, kms.OpGetCallerIdentity, &kms.Empty{})
+		w.Must(t, servicetest.Credentials{AccessKeyID: made.AccessKey.AccessKeyID,
+			Secret: string(made.SecretAccessKey)}, kms.OpGetCallerIdentity, &kms.Empty{})
 		ids = append(ids, made.AccessKey.AccessKeyID)
 	}
 	servicetest.Want(t, "write", w.WriteUsage(t.Context()), "")
@@ -228,7 +235,8 @@ func TestLastUseOfAnAccessKeyIsWritten(t *testing.T) {
 	w.Catalog.Seal()
 	w.Unseal()
 	for _, id := range ids {
-		a := w.Must(t, w.Alice, kms.OpGetAccessKeyLastUsed, &kms.AccessKeyRequest{AccessKeyID: id}).(*kms.AccessKeyLastUsedAnswer)
+		a := w.Must(t, w.Alice, kms.OpGetAccessKeyLastUsed,
+			&kms.AccessKeyRequest{AccessKeyID: id}).(*kms.AccessKeyLastUsedAnswer)
 		if a.LastUsedDate == nil || a.ServiceName != "sts" || a.Region != servicetest.FirstRegion {
 			t.Fatalf("%s: %+v", id, a)
 		}
@@ -243,7 +251,7 @@ func TestLastUseOfAnAccessKeyIsWritten(t *testing.T) {
 		t.Error("the record is left")
 	}
 
-	// One that is deleted while its use is written leaves nothing either.
+	// An access key that is deleted while its usage is being written leaves no record either.
 	w.Must(t, w.Alice, kms.OpCreateUser, &kms.CreateUserRequest{Name: "late"})
 	late := w.NewAccessKey(t, "late")
 	w.Must(t, late, kms.OpGetCallerIdentity, &kms.Empty{})
@@ -251,7 +259,8 @@ func TestLastUseOfAnAccessKeyIsWritten(t *testing.T) {
 	w.Break(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
 		if txn.Event == "access_key.usage_noted" && !met {
 			met = true
-			w.Must(t, w.Alice, kms.OpDeleteAccessKey, &kms.DeleteAccessKeyRequest{Name: "late", AccessKeyID: late.AccessKeyID})
+			w.Must(t, w.Alice, kms.OpDeleteAccessKey,
+				&kms.DeleteAccessKeyRequest{Name: "late", AccessKeyID: late.AccessKeyID})
 		}
 	}})
 	servicetest.Want(t, "write", w.WriteUsage(t.Context()), "")
@@ -261,7 +270,8 @@ func TestLastUseOfAnAccessKeyIsWritten(t *testing.T) {
 	}
 
 	w.Spoil(t, func(i catalog.IDs) fsm.Ref { return i.AccessKeyUsage(servicetest.AliceID, ids[1]) })
-	a := w.Must(t, w.Alice, kms.OpGetAccessKeyLastUsed, &kms.AccessKeyRequest{AccessKeyID: ids[1]}).(*kms.AccessKeyLastUsedAnswer)
+	a := w.Must(t, w.Alice, kms.OpGetAccessKeyLastUsed,
+		&kms.AccessKeyRequest{AccessKeyID: ids[1]}).(*kms.AccessKeyLastUsedAnswer)
 	if a.LastUsedDate != nil {
 		t.Errorf("of a record that does not open: %+v", a)
 	}

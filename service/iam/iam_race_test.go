@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// A change fails when anything that allowed it was changed between its decision and its commit.
+// A change fails if any record that allowed it is modified between the decision and the commit.
 func TestDecisionsGuardWhatAllowedThem(t *testing.T) {
 	const create, nothing = "kms:CreateKey", "kms:Encrypt"
 	inline := func(name string, d kms.PolicyDocument) any {
@@ -19,18 +19,23 @@ func TestDecisionsGuardWhatAllowedThem(t *testing.T) {
 	attach := func(name string) any {
 		return &kms.AttachPolicyRequest{Name: name, PolicyARN: servicetest.IAMARN(servicetest.AliceID, "policy/p")}
 	}
-	version := &kms.CreatePolicyVersionRequest{PolicyARN: servicetest.IAMARN(servicetest.AliceID, "policy/p"), PolicyDocument: servicetest.Permit(nothing, "*"), SetAsDefault: true}
+	version := &kms.CreatePolicyVersionRequest{PolicyARN: servicetest.IAMARN(servicetest.AliceID, "policy/p"),
+		PolicyDocument: servicetest.Permit(nothing, "*"), SetAsDefault: true}
 	rows := []struct {
 		what   string
-		op     *kms.Operation // changes what allows it
+		op     *kms.Operation // the operation that removes the permission
 		change func(who servicetest.Credentials) any
 		code   kms.Code
-		by     string // what allows it
+		by     string // the source of the permission
 	}{
-		{"user", kms.OpPutUserPolicy, func(servicetest.Credentials) any { return inline("u", servicetest.Permit(nothing, "*")) }, kms.CodeAccessDenied, "inline"},
+		{"user", kms.OpPutUserPolicy, func(servicetest.Credentials) any {
+			return inline("u", servicetest.Permit(nothing, "*"))
+		}, kms.CodeAccessDenied, "inline"},
 		{"policy", kms.OpCreatePolicyVersion, func(servicetest.Credentials) any { return version }, kms.CodeAccessDenied, "attached"},
 		{"detached", kms.OpDetachUserPolicy, func(servicetest.Credentials) any { return attach("u") }, kms.CodeAccessDenied, "attached"},
-		{"group", kms.OpPutGroupPolicy, func(servicetest.Credentials) any { return inline("g", servicetest.Permit(nothing, "*")) }, kms.CodeAccessDenied, "group"},
+		{"group", kms.OpPutGroupPolicy, func(servicetest.Credentials) any {
+			return inline("g", servicetest.Permit(nothing, "*"))
+		}, kms.CodeAccessDenied, "group"},
 		{"group that denies", kms.OpPutGroupPolicy, func(servicetest.Credentials) any { return inline("g", forbid("*", "*")) }, kms.CodeAccessDenied, "inline and group"},
 		{"policy of a group", kms.OpCreatePolicyVersion, func(servicetest.Credentials) any { return version }, kms.CodeAccessDenied, "group's policy"},
 		{"boundary", kms.OpCreatePolicyVersion, func(servicetest.Credentials) any { return version }, kms.CodeAccessDenied, "boundary"},
@@ -61,7 +66,8 @@ func TestDecisionsGuardWhatAllowedThem(t *testing.T) {
 				w.Must(t, w.Alice, kms.OpAttachGroupPolicy, attach("g"))
 			case "boundary":
 				w.PutPolicy(t, "user/", "u", servicetest.AllowAll)
-				w.Must(t, w.Alice, kms.OpPutUserPermissionsBoundary, &kms.PutBoundaryRequest{Name: "u", PermissionsBoundary: servicetest.IAMARN(servicetest.AliceID, "policy/p")})
+				w.Must(t, w.Alice, kms.OpPutUserPermissionsBoundary, &kms.PutBoundaryRequest{Name: "u",
+					PermissionsBoundary: servicetest.IAMARN(servicetest.AliceID, "policy/p")})
 			}
 			_, err := w.Do(who, kms.OpCreateKey, &kms.CreateKeyRequest{})
 			servicetest.Want(t, "before", err, "")
@@ -79,8 +85,8 @@ func TestDecisionsGuardWhatAllowedThem(t *testing.T) {
 	}
 }
 
-// Whoever refers to something and whoever deletes it, on two nodes and in both orders: nothing is left that refers to
-// what is gone.
+// One node adds a reference to an object while another node deletes the object, in both orders. No dangling reference
+// may remain.
 func TestNoDanglingReferences(t *testing.T) {
 	arn := servicetest.IAMARN(servicetest.AliceID, "policy/p")
 	byName := &kms.IdentityRequest{Name: "n"}
@@ -90,7 +96,7 @@ func TestNoDanglingReferences(t *testing.T) {
 		request      any
 		remove       *kms.Operation
 		of           any
-		late, failed kms.Code // when the other one came first: of refer, of remove
+		late, failed kms.Code // codes for the reference and the removal, if the other request came first
 	}
 	const missing, conflict = kms.CodeNotFound, kms.CodeDeleteConflict
 	deletion := &kms.PolicyRequest{PolicyARN: arn}
@@ -102,12 +108,17 @@ func TestNoDanglingReferences(t *testing.T) {
 		{kms.OpPutUserPermissionsBoundary, bound, kms.OpDeletePolicy, deletion, missing, conflict},
 		{kms.OpPutRolePermissionsBoundary, bound, kms.OpDeletePolicy, deletion, missing, conflict},
 		{kms.OpCreateUser, &kms.CreateUserRequest{Name: "bounded", PermissionsBoundary: arn}, kms.OpDeletePolicy, deletion, missing, conflict},
-		{kms.OpCreateRole, &kms.CreateRoleRequest{Name: "bounded", PermissionsBoundary: arn, AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))}, kms.OpDeletePolicy, deletion, missing, conflict},
-		{kms.OpCreatePolicyVersion, &kms.CreatePolicyVersionRequest{PolicyARN: arn, PolicyDocument: servicetest.AllowAll}, kms.OpDeletePolicy, deletion, missing, conflict},
+		{kms.OpCreateRole, &kms.CreateRoleRequest{Name: "bounded", PermissionsBoundary: arn,
+			AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))},
+			kms.OpDeletePolicy, deletion, missing, conflict},
+		{kms.OpCreatePolicyVersion, &kms.CreatePolicyVersionRequest{PolicyARN: arn,
+			PolicyDocument: servicetest.AllowAll}, kms.OpDeletePolicy, deletion, missing, conflict},
 	}
 	for _, k := range servicetest.IdentityKinds {
-		pairs = append(pairs, pair{k.Attach, attach, kms.OpDeletePolicy, deletion, missing, conflict}, pair{k.Attach, attach, k.Remove, byName, missing, conflict},
-			pair{k.Put, &kms.PutInlinePolicyRequest{Name: "n", PolicyName: "p", PolicyDocument: servicetest.AllowAll}, k.Remove, byName, missing, conflict})
+		pairs = append(pairs, pair{k.Attach, attach, kms.OpDeletePolicy, deletion, missing, conflict},
+			pair{k.Attach, attach, k.Remove, byName, missing, conflict},
+			pair{k.Put, &kms.PutInlinePolicyRequest{Name: "n", PolicyName: "p", PolicyDocument: servicetest.AllowAll},
+				k.Remove, byName, missing, conflict})
 	}
 	for _, p := range pairs {
 		for _, removedFirst := range []bool{true, false} {
@@ -135,14 +146,15 @@ func TestNoDanglingReferences(t *testing.T) {
 	}
 }
 
-// nothingDangles looks through everybody of alice's account.
+// nothingDangles checks all identities in alice's account for dangling references.
 func (w *world) nothingDangles(t *testing.T) {
 	t.Helper()
 	servicetest.Want(t, "catch up", w.CatchUp(t.Context()), "")
 	v := w.Catalog.View()
 	ids := []string{servicetest.AliceID}
 	policyThere := func(arn string) bool {
-		return slices.ContainsFunc(v.ManagedPolicies(servicetest.AliceID, "", 1000), func(p *catalog.ManagedPolicy) bool { return p.ARN("aws") == arn })
+		return slices.ContainsFunc(v.ManagedPolicies(servicetest.AliceID, "", 1000),
+			func(p *catalog.ManagedPolicy) bool { return p.ARN("aws") == arn })
 	}
 	for _, kind := range []string{kms.TypeUser, kms.TypeGroup, kms.TypeRole} {
 		for _, i := range v.Identities(servicetest.AliceID, kind, "", 1000) {
@@ -165,15 +177,16 @@ func (w *world) nothingDangles(t *testing.T) {
 			t.Errorf("open a credential: %v", err)
 			return true
 		}
-		if c := body.(*kms.Credential); c.Account == servicetest.AliceID && len(c.Secret) > 0 && !slices.Contains(ids, c.Identity) {
+		if c := body.(*kms.Credential); c.Account == servicetest.AliceID && len(c.Secret) > 0 &&
+			!slices.Contains(ids, c.Identity) {
 			t.Errorf("the access key %s belongs to nobody", c.AccessKeyID)
 		}
 		return true
 	})
 }
 
-// Two changes of one identity on two nodes are both made, one after the other. The one that is first may have the lower
-// revision, from an older view: then the guard alone tells them apart.
+// Two concurrent changes to one identity on two nodes both succeed, one after the other. The first change may come from
+// an older view and have the lower revision, in which case only the guard detects the conflict.
 func TestChangesOfOneIdentityMeet(t *testing.T) {
 	for _, lagging := range []bool{false, true} {
 		w := newWorld(t, servicetest.Options{})
@@ -189,13 +202,14 @@ func TestChangesOfOneIdentityMeet(t *testing.T) {
 			servicetest.Want(t, "first", err, "")
 		}))
 		w.Must(t, w.Alice, kms.OpAddUserToGroup, &kms.GroupMemberRequest{Name: "b", UserName: "u"})
-		if a := w.Must(t, w.Alice, kms.OpListGroupsForUser, &kms.IdentityRequest{Name: "u"}).(*kms.ListGroupsAnswer); len(a.Groups) != 2 {
+		if a := w.Must(t, w.Alice, kms.OpListGroupsForUser,
+			&kms.IdentityRequest{Name: "u"}).(*kms.ListGroupsAnswer); len(a.Groups) != 2 {
 			t.Errorf("groups %+v", a.Groups)
 		}
 	}
 }
 
-// Of access keys a user has two at most, and so has a root, however many nodes make them at once.
+// A user or root has at most two access keys, however many nodes create them concurrently.
 func TestAccessKeyLimitUnderRace(t *testing.T) {
 	for _, name := range []string{"u", kms.RootName} {
 		w := newWorld(t, servicetest.Options{})
@@ -207,7 +221,8 @@ func TestAccessKeyLimitUnderRace(t *testing.T) {
 		}))
 		_, err := w.Do(w.Alice, kms.OpCreateAccessKey, &kms.IdentityRequest{Name: name})
 		servicetest.Want(t, "the third of "+name, err, kms.CodeLimitExceeded)
-		if a := w.Must(t, w.Alice, kms.OpListAccessKeys, &kms.IdentityRequest{Name: name}).(*kms.ListAccessKeysAnswer); len(a.AccessKeys) != 2 {
+		if a := w.Must(t, w.Alice, kms.OpListAccessKeys,
+			&kms.IdentityRequest{Name: name}).(*kms.ListAccessKeysAnswer); len(a.AccessKeys) != 2 {
 			t.Errorf("%s has %d access keys", name, len(a.AccessKeys))
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// What somebody may is what all of its policies say together, and every change of them takes effect with the next
-// request, on every node. One that can take rights away waits for the members.
+// A caller's permissions come from all of its policies together, and every policy change takes effect with the next
+// request, on every node. A change that can revoke permissions waits for the members.
 func TestRightsFollowEveryChange(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	nodes := []*servicetest.Node{w.Node, w.Cluster.Node(servicetest.Options{}), w.Cluster.Node(servicetest.Options{})}
@@ -75,7 +75,8 @@ func TestRightsFollowEveryChange(t *testing.T) {
 		}
 		for _, n := range nodes {
 			servicetest.Want(t, "catch up", n.CatchUp(t.Context()), "")
-			servicetest.Want(t, fmt.Sprintf("%s, on %s", row.what, n.Name), servicetest.TryEncrypt(n, who, key), row.code)
+			servicetest.Want(t, fmt.Sprintf("%s, on %s", row.what, n.Name), servicetest.TryEncrypt(n, who, key),
+				row.code)
 		}
 	}
 	servicetest.Want(t, "delete", deleteUser(w, "u"), kms.CodeDeleteConflict)
@@ -88,17 +89,22 @@ func deleteUser(w *world, name string) error {
 	return err
 }
 
-// An administrator who may make users with one boundary only makes none without it, and cannot take it off.
+// An administrator who may only create users with a given boundary cannot create a user without it, and cannot remove
+// it.
 func TestDelegatedAdministrator(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
-	bound, other := w.NewPolicy(t, "bound", servicetest.Permit("kms:Encrypt iam:Get*", "*")), w.NewPolicy(t, "other", servicetest.AllowAll)
+	bound, other := w.NewPolicy(t, "bound", servicetest.Permit("kms:Encrypt iam:Get*", "*")),
+		w.NewPolicy(t, "other", servicetest.AllowAll)
 	admin := w.NewUser(t, "admin", servicetest.Policy(
-		servicetest.Statement("Allow", "iam:CreateUser iam:CreateRole iam:PutUserPolicy iam:DeleteUserPolicy iam:AttachUserPolicy iam:DetachUserPolicy iam:PutUserPermissionsBoundary iam:PutRolePolicy", "*",
+		servicetest.Statement("Allow", "iam:CreateUser iam:CreateRole iam:PutUserPolicy iam:DeleteUserPolicy "+
+			"iam:AttachUserPolicy iam:DetachUserPolicy iam:PutUserPermissionsBoundary iam:PutRolePolicy", "*",
 			`{"StringEquals":{"iam:PermissionsBoundary":"`+bound+`"}}`),
-		servicetest.Statement("Allow", "iam:CreateAccessKey iam:Get* iam:List*", servicetest.IAMARN(servicetest.AliceID, "*")),
+		servicetest.Statement("Allow", "iam:CreateAccessKey iam:Get* iam:List*",
+			servicetest.IAMARN(servicetest.AliceID, "*")),
 		servicetest.Statement("Deny", "iam:DeleteUserPermissionsBoundary iam:DeleteRolePermissionsBoundary", "*"),
-		servicetest.Statement("Deny", "iam:CreatePolicyVersion iam:DeletePolicy iam:SetDefaultPolicyVersion iam:DeletePolicyVersion", bound)))
+		servicetest.Statement("Deny",
+			"iam:CreatePolicyVersion iam:DeletePolicy iam:SetDefaultPolicyVersion iam:DeletePolicyVersion", bound)))
 	w.NewUser(t, "free", "") // without a boundary
 	trust := servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))
 	for _, row := range []struct {
@@ -109,19 +115,24 @@ func TestDelegatedAdministrator(t *testing.T) {
 	}{
 		{"without a boundary", kms.OpCreateUser, &kms.CreateUserRequest{Name: "x"}, kms.CodeAccessDenied},
 		{"with another one", kms.OpCreateUser, &kms.CreateUserRequest{Name: "x", PermissionsBoundary: other}, kms.CodeAccessDenied},
-		{"with another's", kms.OpCreateUser, &kms.CreateUserRequest{Name: "x", PermissionsBoundary: servicetest.IAMARN(servicetest.BobID, "policy/bound")}, kms.CodeAccessDenied},
+		{"with another's", kms.OpCreateUser, &kms.CreateUserRequest{Name: "x",
+			PermissionsBoundary: servicetest.IAMARN(servicetest.BobID, "policy/bound")}, kms.CodeAccessDenied},
 		{"with it", kms.OpCreateUser, &kms.CreateUserRequest{Name: "x", PermissionsBoundary: bound}, ""},
 		{"a role without", kms.OpCreateRole, &kms.CreateRoleRequest{Name: "x", AssumeRolePolicyDocument: trust}, kms.CodeAccessDenied},
 		{"a role with it", kms.OpCreateRole, &kms.CreateRoleRequest{Name: "x", AssumeRolePolicyDocument: trust, PermissionsBoundary: bound}, ""},
-		{"every right", kms.OpPutUserPolicy, &kms.PutInlinePolicyRequest{Name: "x", PolicyName: "p", PolicyDocument: servicetest.AllowAll}, ""},
-		{"to who has no boundary", kms.OpPutUserPolicy, &kms.PutInlinePolicyRequest{Name: "free", PolicyName: "p", PolicyDocument: servicetest.AllowAll}, kms.CodeAccessDenied},
-		{"to oneself", kms.OpPutUserPolicy, &kms.PutInlinePolicyRequest{Name: "admin", PolicyName: "p", PolicyDocument: servicetest.AllowAll}, kms.CodeAccessDenied},
+		{"every right", kms.OpPutUserPolicy, &kms.PutInlinePolicyRequest{Name: "x", PolicyName: "p",
+			PolicyDocument: servicetest.AllowAll}, ""},
+		{"to who has no boundary", kms.OpPutUserPolicy, &kms.PutInlinePolicyRequest{Name: "free", PolicyName: "p",
+			PolicyDocument: servicetest.AllowAll}, kms.CodeAccessDenied},
+		{"to oneself", kms.OpPutUserPolicy, &kms.PutInlinePolicyRequest{Name: "admin", PolicyName: "p",
+			PolicyDocument: servicetest.AllowAll}, kms.CodeAccessDenied},
 		{"attach", kms.OpAttachUserPolicy, &kms.AttachPolicyRequest{Name: "x", PolicyARN: other}, ""},
 		{"attach to who has no boundary", kms.OpAttachUserPolicy, &kms.AttachPolicyRequest{Name: "free", PolicyARN: other}, kms.CodeAccessDenied},
 		{"another boundary", kms.OpPutUserPermissionsBoundary, &kms.PutBoundaryRequest{Name: "x", PermissionsBoundary: other}, kms.CodeAccessDenied},
 		{"the boundary again", kms.OpPutUserPermissionsBoundary, &kms.PutBoundaryRequest{Name: "x", PermissionsBoundary: bound}, ""},
 		{"no boundary", kms.OpDeleteUserPermissionsBoundary, &kms.IdentityRequest{Name: "x"}, kms.CodeAccessDenied},
-		{"another text of the boundary", kms.OpCreatePolicyVersion, &kms.CreatePolicyVersionRequest{PolicyARN: bound, PolicyDocument: servicetest.AllowAll, SetAsDefault: true}, kms.CodeAccessDenied},
+		{"another text of the boundary", kms.OpCreatePolicyVersion, &kms.CreatePolicyVersionRequest{PolicyARN: bound,
+			PolicyDocument: servicetest.AllowAll, SetAsDefault: true}, kms.CodeAccessDenied},
 		{"delete the boundary", kms.OpDeletePolicy, &kms.PolicyRequest{PolicyARN: bound}, kms.CodeAccessDenied},
 	} {
 		_, err := w.Do(admin, row.op, row.request)
@@ -138,11 +149,13 @@ func TestDelegatedAdministrator(t *testing.T) {
 	}
 }
 
-// iam:PolicyARN says which policies may be attached and detached.
+// The iam:PolicyARN condition limits which policies may be attached and detached.
 func TestPolicyARNCondition(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	mine, other := w.NewPolicy(t, "mine", servicetest.Permit("kms:Encrypt", "*")), w.NewPolicy(t, "other", servicetest.AllowAll)
-	who := w.NewUser(t, "u", servicetest.Permit("iam:Attach* iam:Detach*", "*", `{"ArnEquals":{"iam:PolicyARN":"`+mine+`"}}`))
+	mine, other := w.NewPolicy(t, "mine", servicetest.Permit("kms:Encrypt", "*")),
+		w.NewPolicy(t, "other", servicetest.AllowAll)
+	who := w.NewUser(t, "u", servicetest.Permit("iam:Attach* iam:Detach*", "*",
+		`{"ArnEquals":{"iam:PolicyARN":"`+mine+`"}}`))
 	for _, k := range servicetest.IdentityKinds {
 		if k.Noun != "user/" {
 			w.Must(t, w.Alice, k.Create, k.CreateRequest("u", ""))
@@ -156,16 +169,20 @@ func TestPolicyARNCondition(t *testing.T) {
 	}
 }
 
-// Whoever administers a part does not come to the rest.
+// An administrator of one part of an account cannot gain access to the rest.
 func TestEscalation(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	users := w.NewUser(t, "users", servicetest.Permit("iam:*", servicetest.IAMARN(servicetest.AliceID, "user/team/*")))
 	all := w.NewUser(t, "all", servicetest.Permit("iam:*", "*"))
-	own := w.NewUser(t, "own", servicetest.Policy(servicetest.Statement("Allow", "iam:*AccessKey*", servicetest.IAMARN(servicetest.AliceID, "user/own")), servicetest.Statement("Allow", "iam:AddUserToGroup", servicetest.IAMARN(servicetest.AliceID, "group/own"))))
+	own := w.NewUser(t, "own",
+		servicetest.Policy(servicetest.Statement("Allow", "iam:*AccessKey*",
+			servicetest.IAMARN(servicetest.AliceID, "user/own")), servicetest.Statement("Allow", "iam:AddUserToGroup",
+			servicetest.IAMARN(servicetest.AliceID, "group/own"))))
 	w.NewGroup(t, "own", "")
 	w.NewGroup(t, "admins", servicetest.AllowAll)
 	arn := w.NewPolicy(t, "p", servicetest.AllowAll)
-	w.Must(t, w.Alice, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "r", AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "user/nobody"))})
+	w.Must(t, w.Alice, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "r",
+		AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "user/nobody"))})
 	root := &kms.IdentityRequest{Name: kms.RootName}
 	rootKey := w.Alice.AccessKeyID
 	const denied = kms.CodeAccessDenied
@@ -180,15 +197,22 @@ func TestEscalation(t *testing.T) {
 		{"of another team", users, kms.OpCreateUser, &kms.CreateUserRequest{Name: "t2", Path: "/teams/"}, denied},
 		{"of no team", users, kms.OpCreateUser, &kms.CreateUserRequest{Name: "t2"}, denied},
 		{"with tags", users, kms.OpTagUser, &kms.TagIdentityRequest{Name: "t", Tags: map[string]string{"a": "b"}}, ""},
-		{"itself", users, kms.OpPutUserPolicy, &kms.PutInlinePolicyRequest{Name: "users", PolicyName: "p", PolicyDocument: servicetest.AllowAll}, denied},
+		{"itself", users, kms.OpPutUserPolicy, &kms.PutInlinePolicyRequest{Name: "users", PolicyName: "p",
+			PolicyDocument: servicetest.AllowAll}, denied},
 		{"into a group", users, kms.OpAddUserToGroup, &kms.GroupMemberRequest{Name: "admins", UserName: "t"}, denied},
 		{"itself into a group", users, kms.OpAddUserToGroup, &kms.GroupMemberRequest{Name: "admins", UserName: "users"}, denied},
 		{"a group", users, kms.OpCreateGroup, &kms.CreateGroupRequest{Name: "t"}, denied},
-		{"a role", users, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "t", AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))}, denied},
-		{"a trust policy", users, kms.OpUpdateAssumeRolePolicy, &kms.UpdateAssumeRolePolicyRequest{Name: "r", PolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))}, denied},
-		{"a policy", users, kms.OpCreatePolicyVersion, &kms.CreatePolicyVersionRequest{PolicyARN: arn, PolicyDocument: servicetest.AllowAll}, denied},
-		{"a provider", users, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: servicetest.IssuerURL, ClientIDList: []string{"a"}, JWKS: servicetest.UnusedKeys}, denied},
-		{"an anchor", all, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: servicetest.Authority, Mappings: []kms.CertificateMapping{{Role: "r", CommonName: "c"}}}, denied},
+		{"a role", users, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "t",
+			AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))}, denied},
+		{"a trust policy", users, kms.OpUpdateAssumeRolePolicy, &kms.UpdateAssumeRolePolicyRequest{Name: "r",
+			PolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))}, denied},
+		{"a policy", users, kms.OpCreatePolicyVersion, &kms.CreatePolicyVersionRequest{PolicyARN: arn,
+			PolicyDocument: servicetest.AllowAll}, denied},
+		{"a provider", users, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: servicetest.IssuerURL,
+			ClientIDList: []string{"a"}, JWKS: servicetest.UnusedKeys}, denied},
+		{"an anchor", all, kms.OpCreateTrustAnchor,
+			&kms.CreateTrustAnchorRequest{Name: "a", Certificate: servicetest.Authority,
+				Mappings: []kms.CertificateMapping{{Role: "r", CommonName: "c"}}}, denied},
 		{"an access key of the team", users, kms.OpCreateAccessKey, &kms.IdentityRequest{Name: "t"}, ""},
 		{"an access key of another", users, kms.OpCreateAccessKey, &kms.IdentityRequest{Name: "all"}, denied},
 		{"the last use of another's", users, kms.OpGetAccessKeyLastUsed, &kms.AccessKeyRequest{AccessKeyID: all.AccessKeyID}, denied},
@@ -199,9 +223,12 @@ func TestEscalation(t *testing.T) {
 		{"the root's deleted", all, kms.OpDeleteAccessKey, &kms.DeleteAccessKeyRequest{Name: kms.RootName, AccessKeyID: rootKey}, denied},
 		{"the root's, as one's own", all, kms.OpDeleteAccessKey, &kms.DeleteAccessKeyRequest{Name: "all", AccessKeyID: rootKey}, kms.CodeNotFound},
 		{"the root's last use", all, kms.OpGetAccessKeyLastUsed, &kms.AccessKeyRequest{AccessKeyID: rootKey}, denied},
-		{"the root's, by the root", w.Alice, kms.OpGetAccessKeyLastUsed, &kms.AccessKeyRequest{AccessKeyID: rootKey}, ""},
-		{"another account's", w.Alice, kms.OpGetAccessKeyLastUsed, &kms.AccessKeyRequest{AccessKeyID: w.Bob.AccessKeyID}, kms.CodeNotFound},
-		{"another account's", w.Alice, kms.OpDeleteAccessKey, &kms.DeleteAccessKeyRequest{Name: kms.RootName, AccessKeyID: w.Bob.AccessKeyID}, kms.CodeNotFound},
+		{"the root's, by the root", w.Alice, kms.OpGetAccessKeyLastUsed, &kms.AccessKeyRequest{AccessKeyID: rootKey},
+			""},
+		{"another account's", w.Alice, kms.OpGetAccessKeyLastUsed,
+			&kms.AccessKeyRequest{AccessKeyID: w.Bob.AccessKeyID}, kms.CodeNotFound},
+		{"another account's", w.Alice, kms.OpDeleteAccessKey, &kms.DeleteAccessKeyRequest{Name: kms.RootName,
+			AccessKeyID: w.Bob.AccessKeyID}, kms.CodeNotFound},
 		{"a cluster operation", all, kms.OpCreateAccount, &kms.CreateAccountRequest{}, denied},
 
 		{"one's own access key", own, kms.OpCreateAccessKey, &kms.IdentityRequest{Name: "OWN"}, ""},
@@ -210,14 +237,15 @@ func TestEscalation(t *testing.T) {
 		{"into the own group", own, kms.OpAddUserToGroup, &kms.GroupMemberRequest{Name: "own", UserName: "own"}, ""},
 		{"into another group", own, kms.OpAddUserToGroup, &kms.GroupMemberRequest{Name: "admins", UserName: "own"}, denied},
 		{"out of another group", own, kms.OpRemoveUserFromGroup, &kms.GroupMemberRequest{Name: "admins", UserName: "own"}, denied},
-		{"rights for the own group", own, kms.OpPutGroupPolicy, &kms.PutInlinePolicyRequest{Name: "own", PolicyName: "p", PolicyDocument: servicetest.AllowAll}, denied},
+		{"rights for the own group", own, kms.OpPutGroupPolicy,
+			&kms.PutInlinePolicyRequest{Name: "own", PolicyName: "p", PolicyDocument: servicetest.AllowAll}, denied},
 		{"who there is", own, kms.OpGetUser, &kms.IdentityRequest{Name: "all"}, denied},
 		{"who there is not", own, kms.OpGetUser, &kms.IdentityRequest{Name: "nobody"}, denied},
 	} {
 		_, err := w.Do(row.who, row.op, row.request)
 		servicetest.Want(t, row.what, err, row.code)
 	}
-	// The message for who is there is that for who is not.
+	// The error must not reveal whether the identity exists.
 	for _, op := range []*kms.Operation{kms.OpGetUser, kms.OpListAccessKeys, kms.OpCreateAccessKey, kms.OpDeleteUser} {
 		_, there := w.Do(own, op, &kms.IdentityRequest{Name: "all"})
 		_, not := w.Do(own, op, &kms.IdentityRequest{Name: "alk"})

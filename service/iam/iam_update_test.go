@@ -12,14 +12,16 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// The keys of an issuer that no node can reach are replaced while its tokens are taken: with the old and the new ones in the
-// set, no login fails.
+// The keys of an issuer that no node can reach are replaced while its tokens are in use. No login fails while the set
+// has both the old and the new keys.
 func TestKeysOfAnIssuerAreReplaced(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	issuer := oidctest.New(t)
-	arn := w.Must(t, w.Alice, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: issuer.URL(), ClientIDList: []string{"lockstep"}, JWKS: issuer.Keys(),
+	arn := w.Must(t, w.Alice, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: issuer.URL(),
+		ClientIDList: []string{"lockstep"}, JWKS: issuer.Keys(),
 		ThumbprintList: []string{strings.Repeat("0a", 20)}, Tags: map[string]string{"k": "v"}}).(*kms.OIDCProviderAnswer).Provider.ARN
-	w.NewRole(t, "pod", servicetest.WebTrust(servicetest.AliceID, issuer.URL(), `{"StringEquals":{"ISSUER:aud":"lockstep"}}`), "")
+	w.NewRole(t, "pod", servicetest.WebTrust(servicetest.AliceID, issuer.URL(),
+		`{"StringEquals":{"ISSUER:aud":"lockstep"}}`), "")
 	claims := map[string]any{"aud": "lockstep", "sub": "s"}
 	logins := func(what string, codes map[string]kms.Code) {
 		t.Helper()
@@ -53,8 +55,9 @@ func TestKeysOfAnIssuerAreReplaced(t *testing.T) {
 	if p.ARN != arn || p.JWKS != issuer.Keys() || len(p.ClientIDList) != 1 || len(p.ThumbprintList) != 1 || p.Tags["k"] != "v" {
 		t.Errorf("the rest did not stay: %+v", p)
 	}
-	// The issuer can be reached by now.
-	if p := update(&kms.UpdateOIDCProviderRequest{JWKS: new(""), CACertificate: new(issuer.CA())}); p.JWKS != "" || p.CACertificate != issuer.CA() {
+	// The issuer has now become reachable.
+	if p := update(&kms.UpdateOIDCProviderRequest{JWKS: new(""), CACertificate: new(issuer.CA())}); p.JWKS != "" ||
+		p.CACertificate != issuer.CA() {
 		t.Errorf("%+v", p)
 	}
 	logins("fetched", map[string]kms.Code{old: kms.CodeInvalidIdentityToken, young: ""})
@@ -65,8 +68,10 @@ func TestKeysOfAnIssuerAreReplaced(t *testing.T) {
 	}{
 		"nothing":           {kms.UpdateOIDCProviderRequest{Provider: arn}, kms.CodeValidation},
 		"keys that are not": {kms.UpdateOIDCProviderRequest{Provider: arn, JWKS: new("{}")}, kms.CodeValidation},
-		"a CA that is none": {kms.UpdateOIDCProviderRequest{Provider: arn, CACertificate: new("x")}, kms.CodeValidation},
-		"another issuer":    {kms.UpdateOIDCProviderRequest{Provider: "other.example", JWKS: new("")}, kms.CodeNotFound},
+		"a CA that is none": {kms.UpdateOIDCProviderRequest{Provider: arn, CACertificate: new("x")},
+			kms.CodeValidation},
+		"another issuer": {kms.UpdateOIDCProviderRequest{Provider: "other.example", JWKS: new("")},
+			kms.CodeNotFound},
 	} {
 		_, err := w.Do(w.Alice, kms.OpUpdateOIDCProvider, &row.q)
 		servicetest.Want(t, what, err, row.code)
@@ -74,18 +79,21 @@ func TestKeysOfAnIssuerAreReplaced(t *testing.T) {
 	logins("still", map[string]kms.Code{young: ""})
 }
 
-// The authority of a trust anchor is replaced by one of the same name while clients with certificates of both come, and so
-// are its mappings.
+// A trust anchor's CA is replaced by a CA with the same name while clients use certificates from both. The anchor's
+// mappings are replaced too.
 func TestTrustAnchorIsReplaced(t *testing.T) {
 	c := servicetest.NewClock()
 	w := newWorld(t, servicetest.Options{Now: c.Now})
 	first, second := servicetest.NewIssuingCA(t, c.Now()), servicetest.NewIssuingCA(t, c.Now())
 	w.NewRole(t, "shop", servicetest.AnchorTrust("a", ""), "")
 	w.NewRole(t, "till", servicetest.AnchorTrust("a", ""), "")
-	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: first.PEM(), Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
-	old, young := servicetest.ByCertificate(servicetest.AliceID, first.Client(t, "x", nil)), servicetest.ByCertificate(servicetest.AliceID, second.Client(t, "x", nil))
+	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: first.PEM(),
+		Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
+	old, young := servicetest.ByCertificate(servicetest.AliceID, first.Client(t, "x", nil)),
+		servicetest.ByCertificate(servicetest.AliceID, second.Client(t, "x", nil))
 	damaged := strings.Replace(first.PEM(), "\nM", "\n?", 1) + second.PEM()
-	if _, err := w.Do(w.Alice, kms.OpUpdateTrustAnchor, &kms.UpdateTrustAnchorRequest{Provider: "a", Certificate: damaged}); kms.CodeOf(err) != kms.CodeValidation {
+	if _, err := w.Do(w.Alice, kms.OpUpdateTrustAnchor, &kms.UpdateTrustAnchorRequest{Provider: "a",
+		Certificate: damaged}); kms.CodeOf(err) != kms.CodeValidation {
 		t.Errorf("a bundle whose first authority is damaged: %v", err)
 	}
 	const no = kms.CodeUnauthenticated
@@ -98,7 +106,8 @@ func TestTrustAnchorIsReplaced(t *testing.T) {
 		{"both authorities", kms.UpdateTrustAnchorRequest{Certificate: first.PEM() + second.PEM()}, "", "", "shop"},
 		{"another mapping", kms.UpdateTrustAnchorRequest{Mappings: []kms.CertificateMapping{{Role: "till", CommonName: "x"}}}, "", "", "till"},
 		{"the new authority", kms.UpdateTrustAnchorRequest{Certificate: second.PEM()}, no, "", "till"},
-		{"all at once", kms.UpdateTrustAnchorRequest{Certificate: first.PEM(), Mappings: []kms.CertificateMapping{{Role: "shop", Unit: "shop"}}}, "", no, "shop"},
+		{"all at once", kms.UpdateTrustAnchorRequest{Certificate: first.PEM(),
+			Mappings: []kms.CertificateMapping{{Role: "shop", Unit: "shop"}}}, "", no, "shop"},
 	} {
 		step.q.Provider = "a"
 		a := w.Must(t, w.Alice, kms.OpUpdateTrustAnchor, &step.q).(*kms.TrustAnchorAnswer).TrustAnchor
@@ -121,17 +130,20 @@ func TestTrustAnchorIsReplaced(t *testing.T) {
 		_, err := w.Do(w.Alice, kms.OpUpdateTrustAnchor, &q)
 		servicetest.Want(t, what, err, kms.CodeValidation)
 	}
-	_, err := w.Do(w.Alice, kms.OpUpdateTrustAnchor, &kms.UpdateTrustAnchorRequest{Provider: "b", Certificate: first.PEM()})
+	_, err := w.Do(w.Alice, kms.OpUpdateTrustAnchor, &kms.UpdateTrustAnchorRequest{Provider: "b",
+		Certificate: first.PEM()})
 	servicetest.Want(t, "another anchor", err, kms.CodeNotFound)
 }
 
-// Who may not delete or make a provider may not replace what it is trusted for either.
+// A caller that may not delete or create a provider may not replace the provider's trust settings either.
 func TestUpdateIsReplacement(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	issuer := oidctest.New(t)
-	arn := w.Must(t, w.Alice, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: issuer.URL(), ClientIDList: []string{"lockstep"}, JWKS: issuer.Keys(),
+	arn := w.Must(t, w.Alice, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: issuer.URL(),
+		ClientIDList: []string{"lockstep"}, JWKS: issuer.Keys(),
 		Tags: map[string]string{"team": "shop"}}).(*kms.OIDCProviderAnswer).Provider.ARN
-	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: servicetest.Authority, Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
+	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a",
+		Certificate: servicetest.Authority, Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
 	dora := w.NewUser(t, "dora", "")
 	const all = "iam:*OpenIDConnectProvider* rolesanywhere:*"
 	allow := servicetest.Statement("Allow", all, "*")
@@ -142,17 +154,23 @@ func TestUpdateIsReplacement(t *testing.T) {
 		issuer, anchor kms.Code
 	}{
 		{"all", servicetest.Policy(allow), "", ""},
-		{"nothing made", servicetest.Policy(allow, servicetest.Statement("Deny", "iam:Create* rolesanywhere:Create*", "*")), no, no},
-		{"nothing deleted", servicetest.Policy(allow, servicetest.Statement("Deny", "iam:Delete* rolesanywhere:Delete*", "*")), no, no},
+		{"nothing made", servicetest.Policy(allow, servicetest.Statement("Deny", "iam:Create* rolesanywhere:Create*",
+			"*")), no, no},
+		{"nothing deleted", servicetest.Policy(allow, servicetest.Statement("Deny", "iam:Delete* rolesanywhere:Delete*",
+			"*")), no, no},
 		{"updates only", servicetest.Permit("iam:Update* rolesanywhere:Update*", "*"), no, no},
 		{"its team's", servicetest.Permit(all, "*", `{"StringEquals":{"aws:RequestTag/team":"shop"}}`), no, no},
-		{"made with its team's tag", servicetest.Policy(servicetest.Statement("Allow", "iam:Update* iam:Delete*", "*", `{"StringEquals":{"aws:ResourceTag/team":"shop"}}`),
-			servicetest.Statement("Allow", "iam:Create*", "*", `{"StringEquals":{"aws:RequestTag/team":"shop"}}`)), "", no},
+		{"made with its team's tag", servicetest.Policy(servicetest.Statement("Allow", "iam:Update* iam:Delete*", "*",
+			`{"StringEquals":{"aws:ResourceTag/team":"shop"}}`),
+			servicetest.Statement("Allow", "iam:Create*", "*", `{"StringEquals":{"aws:RequestTag/team":"shop"}}`)), "",
+			no},
 	} {
 		w.PutPolicy(t, "user/", "dora", row.document)
-		_, err := w.Do(dora, kms.OpUpdateOIDCProvider, &kms.UpdateOIDCProviderRequest{Provider: arn, JWKS: new(issuer.Keys())})
+		_, err := w.Do(dora, kms.OpUpdateOIDCProvider, &kms.UpdateOIDCProviderRequest{Provider: arn,
+			JWKS: new(issuer.Keys())})
 		servicetest.Want(t, row.what+", an issuer", err, row.issuer)
-		_, err = w.Do(dora, kms.OpUpdateTrustAnchor, &kms.UpdateTrustAnchorRequest{Provider: "a", Certificate: servicetest.Authority})
+		_, err = w.Do(dora, kms.OpUpdateTrustAnchor, &kms.UpdateTrustAnchorRequest{Provider: "a",
+			Certificate: servicetest.Authority})
 		servicetest.Want(t, row.what+", an anchor", err, row.anchor)
 	}
 }

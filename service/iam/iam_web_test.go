@@ -16,17 +16,24 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// The claims of a token decide who it is for a role: those of a Kubernetes service account, and of a CI job.
+// A token's claims determine whether it may assume a role. The test uses the claims of a Kubernetes service account and
+// of a CI job.
 func TestWebIdentityClaims(t *testing.T) {
 	c := servicetest.NewClock()
 	w := newWorld(t, servicetest.Options{Now: c.Now})
 	issuer := oidctest.New(t)
 	issuer.SetNow(c.Now)
 	provider := w.TrustIssuer(t, issuer)
-	w.NewRole(t, "pod", servicetest.WebTrust(servicetest.AliceID, issuer.URL(), `{"StringEquals":{"ISSUER:aud":"lockstep","ISSUER:sub":"system:serviceaccount:shop:orders"}}`), servicetest.Permit("kms:CreateKey", "*"))
-	w.NewRole(t, "ci", servicetest.WebTrust(servicetest.AliceID, issuer.URL(), `{"StringEquals":{"ISSUER:aud":"lockstep","ISSUER:repository":"shop/orders"},"StringLike":{"ISSUER:sub":"repo:shop/*:ref:refs/heads/main"}}`), "")
-	w.NewRole(t, "space", servicetest.WebTrust(servicetest.AliceID, issuer.URL(), `{"StringEquals":{"ISSUER:kubernetes.io/namespace":"shop"}}`), "")
-	w.NewRole(t, "cased", servicetest.WebTrust(servicetest.AliceID, issuer.URL(), `{"StringEquals":{"ISSUER:Team":"a"}}`), "")
+	w.NewRole(t, "pod", servicetest.WebTrust(servicetest.AliceID, issuer.URL(),
+		`{"StringEquals":{"ISSUER:aud":"lockstep","ISSUER:sub":"system:serviceaccount:shop:orders"}}`),
+		servicetest.Permit("kms:CreateKey", "*"))
+	w.NewRole(t, "ci", servicetest.WebTrust(servicetest.AliceID, issuer.URL(),
+		`{"StringEquals":{"ISSUER:aud":"lockstep","ISSUER:repository":"shop/orders"},"StringLike":{`+
+			`"ISSUER:sub":"repo:shop/*:ref:refs/heads/main"}}`), "")
+	w.NewRole(t, "space", servicetest.WebTrust(servicetest.AliceID, issuer.URL(),
+		`{"StringEquals":{"ISSUER:kubernetes.io/namespace":"shop"}}`), "")
+	w.NewRole(t, "cased", servicetest.WebTrust(servicetest.AliceID, issuer.URL(),
+		`{"StringEquals":{"ISSUER:Team":"a"}}`), "")
 	pod := map[string]any{"aud": "lockstep", "sub": "system:serviceaccount:shop:orders", "kubernetes.io": map[string]any{"namespace": "shop", "pod": map[string]any{"name": "orders-1"}}}
 	job := map[string]any{"aud": []string{"lockstep"}, "sub": "repo:shop/orders:ref:refs/heads/main", "repository": "shop/orders", "workflow": "deploy"}
 	with := func(claims map[string]any, key string, value any) map[string]any {
@@ -70,7 +77,7 @@ func TestWebIdentityClaims(t *testing.T) {
 		}
 		servicetest.Want(t, what+", with the session", servicetest.WhoAmI(w.Node, s), "")
 	}
-	// Of claims that differ in case only, it is always the same one.
+	// If claims differ only in case, the same claim is chosen every time.
 	seen := map[kms.Code]bool{}
 	for range 20 {
 		_, err := w.Login(w.Node, "cased", issuer.Token(with(with(job, "Team", "b"), "team", "a")))
@@ -80,15 +87,18 @@ func TestWebIdentityClaims(t *testing.T) {
 		t.Errorf("one token is answered in different ways: %v", seen)
 	}
 
-	// A session of a web identity may what the role may, and no node needs the provider for it.
+	// A web identity's session has the role's permissions, and nodes do not need the provider to use it.
 	s, err := w.Login(w.Node, "pod", issuer.Token(pod))
 	servicetest.Want(t, "login", err, "")
 	records := w.Records()
 	last := records[len(records)-1]
-	if id := last["userIdentity"].(map[string]any); id["type"] != auth.TypeWebIdentity || last["recipientAccountId"] != servicetest.AliceID || !strings.Contains(fmt.Sprint(id), "serviceaccount:shop:orders") {
+	if id := last["userIdentity"].(map[string]any); id["type"] != auth.TypeWebIdentity ||
+		last["recipientAccountId"] != servicetest.AliceID ||
+		!strings.Contains(fmt.Sprint(id), "serviceaccount:shop:orders") {
 		t.Errorf("recorded %v", last)
 	}
-	_, err = servicetest.DoWithProof(w.Node, servicetest.Bearer(s.SessionToken), kms.OpCreateKey, &kms.CreateKeyRequest{})
+	_, err = servicetest.DoWithProof(w.Node, servicetest.Bearer(s.SessionToken), kms.OpCreateKey,
+		&kms.CreateKeyRequest{})
 	servicetest.Want(t, "create a key", err, "")
 	w.Must(t, w.Alice, kms.OpDeleteOIDCProvider, &kms.ProviderRequest{Provider: provider})
 	servicetest.Want(t, "the session lives on", servicetest.WhoAmI(w.Node, s), "")
@@ -99,14 +109,15 @@ func TestWebIdentityClaims(t *testing.T) {
 	}
 }
 
-// An issuer that does not answer is no fault of the token, and the first login after its return succeeds.
+// An unreachable issuer is not reported as an invalid token, and the first login after the issuer returns succeeds.
 func TestIssuerAway(t *testing.T) {
 	c := servicetest.NewClock()
 	w := newWorld(t, servicetest.Options{Now: c.Now})
 	issuer := oidctest.New(t)
 	issuer.SetNow(c.Now)
 	w.TrustIssuer(t, issuer)
-	w.NewRole(t, "r", servicetest.WebTrust(servicetest.AliceID, issuer.URL(), `{"StringEquals":{"ISSUER:sub":"s"}}`), "")
+	w.NewRole(t, "r", servicetest.WebTrust(servicetest.AliceID, issuer.URL(), `{"StringEquals":{"ISSUER:sub":"s"}}`),
+		"")
 	login := func(claims map[string]any) error {
 		_, err := w.Login(w.Node, "r", issuer.Token(claims))
 		return err
@@ -117,13 +128,14 @@ func TestIssuerAway(t *testing.T) {
 	})
 	good := map[string]any{"aud": "lockstep", "sub": "s"}
 	servicetest.Want(t, "away", login(good), kms.CodeIssuerUnreachable)
-	servicetest.Want(t, "away, with another audience", login(map[string]any{"aud": "other", "sub": "s"}), kms.CodeInvalidIdentityToken)
+	servicetest.Want(t, "away, with another audience", login(map[string]any{"aud": "other", "sub": "s"}),
+		kms.CodeInvalidIdentityToken)
 	issuer.Intercept(nil)
-	c.Advance(time.Second) // else the login waits for it
+	c.Advance(time.Second) // Without this, the login would have to wait for the second to pass.
 	servicetest.Want(t, "back", login(good), "")
 }
 
-// Whatever is wrong with a token, the answer is one.
+// Every invalid token gets the same response, whatever is wrong with it.
 func TestWebIdentityRefusals(t *testing.T) {
 	c := servicetest.NewClock()
 	w := newWorld(t, servicetest.Options{Now: c.Now})
@@ -132,11 +144,14 @@ func TestWebIdentityRefusals(t *testing.T) {
 		i.SetNow(c.Now)
 	}
 	w.TrustIssuer(t, issuer)
-	w.Must(t, w.Bob, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: bobs.URL(), ClientIDList: []string{"lockstep"}, CACertificate: bobs.CA()})
+	w.Must(t, w.Bob, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: bobs.URL(),
+		ClientIDList: []string{"lockstep"}, CACertificate: bobs.CA()})
 	for name, of := range map[string]*oidctest.Issuer{"r": issuer, "bobs": bobs} {
-		w.NewRole(t, name, servicetest.WebTrust(servicetest.AliceID, of.URL(), `{"StringEquals":{"ISSUER:sub":"s"}}`), servicetest.AllowAll)
+		w.NewRole(t, name, servicetest.WebTrust(servicetest.AliceID, of.URL(), `{"StringEquals":{"ISSUER:sub":"s"}}`),
+			servicetest.AllowAll)
 	}
-	w.NewRole(t, "foreign", servicetest.WebTrust(servicetest.BobID, bobs.URL(), `{"StringEquals":{"ISSUER:sub":"s"}}`), servicetest.AllowAll)
+	w.NewRole(t, "foreign", servicetest.WebTrust(servicetest.BobID, bobs.URL(), `{"StringEquals":{"ISSUER:sub":"s"}}`),
+		servicetest.AllowAll)
 	claims := func(change ...any) map[string]any {
 		all := map[string]any{"aud": "lockstep", "sub": "s"}
 		for i := 0; i+1 < len(change); i += 2 {
@@ -187,19 +202,20 @@ func TestWebIdentityRefusals(t *testing.T) {
 		_, err := w.Login(w.Node, "r", token)
 		servicetest.Want(t, what, err, kms.CodeValidation)
 	}
-	// A role that trusts another provider, of the same account.
+	// The role does not trust the account's other provider.
 	second := oidctest.New(t)
 	second.SetNow(c.Now)
 	w.TrustIssuer(t, second)
 	_, err = w.Login(w.Node, "r", second.Token(claims()))
 	servicetest.Want(t, "another provider's", err, kms.CodeAccessDenied)
-	// A user's role takes no token, and a token's role no user.
+	// A role that trusts users accepts no token, and a role that trusts tokens accepts no user.
 	w.NewRole(t, "users", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), "")
 	_, err = w.Login(w.Node, "users", right)
 	servicetest.Want(t, "a role of users", err, kms.CodeAccessDenied)
-	_, err = w.Do(w.Alice, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/r"), RoleSessionName: "session"})
+	_, err = w.Do(w.Alice, kms.OpAssumeRole,
+		&kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/r"), RoleSessionName: "session"})
 	servicetest.Want(t, "a role of tokens", err, kms.CodeAccessDenied)
-	// An audience that is taken away.
+	// A token is refused once its audience has been removed.
 	name := strings.TrimPrefix(issuer.URL(), "https://")
 	w.Must(t, w.Alice, kms.OpAddClientIDToOIDCProvider, &kms.ClientIDRequest{Provider: name, ClientID: "second"})
 	w.Must(t, w.Alice, kms.OpRemoveClientIDFromOIDCProvider, &kms.ClientIDRequest{Provider: name, ClientID: "lockstep"})
@@ -207,7 +223,7 @@ func TestWebIdentityRefusals(t *testing.T) {
 	servicetest.Want(t, "an audience that was taken away", err, kms.CodeInvalidIdentityToken)
 	_, err = w.Login(w.Node, "r", issuer.Token(claims("aud", "second")))
 	servicetest.Want(t, "the other audience", err, "")
-	// A disabled account has no role.
+	// The roles of a disabled account cannot be assumed.
 	w.Must(t, w.Root, kms.OpDisableAccount, &kms.AccountRequest{AccountID: servicetest.AliceID})
 	if _, err = w.Login(w.Node, "r", issuer.Token(claims("aud", "second"))); err == nil {
 		t.Error("a login to a disabled account")

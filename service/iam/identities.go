@@ -1,4 +1,5 @@
-// Package iam has the operations on callers: accounts, users, groups and roles, their policies and credentials, and sessions.
+// Package iam implements the operations on accounts, users, groups and roles, their policies and credentials, and
+// sessions.
 package iam
 
 import (
@@ -22,36 +23,36 @@ import (
 
 // Limits of AWS IAM. https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_iam-quotas.html
 const (
-	maxAttached       = 10
-	maxGroupsOfUser   = 10
-	maxTrust          = 4096
-	maxManagedPolicy  = 6144
-	maxPolicies       = 1500
-	maxVersions       = 5
-	maxAccessKeys     = 2
-	maxProviders      = 100
-	maxInlineOfAll    = 50 // policies
-	defaultIdentities = 100
+	maxAttachedPolicies  = 10
+	maxGroupsOfUser      = 10
+	maxTrustPolicySize   = 4096
+	maxManagedPolicySize = 6144
+	maxPolicies          = 1500
+	maxVersions          = 5
+	maxAccessKeys        = 2
+	maxProviders         = 100
+	maxInlinePolicies    = 50 // number of inline policies
+	defaultPageSize      = 100
 )
 
-// Bind binds what acts on accounts, identities, policies and providers, and what makes sessions.
+// Bind registers the operations on accounts, identities, policies, providers and sessions.
 func Bind(t *gate.Table) {
 	maps.Copy(t.Parsers, map[string]gate.FieldParser{
-		"UserName":         gate.Called("userName"),
-		"GroupName":        gate.Called("groupName"),
-		"RoleName":         gate.Called("roleName"),
-		"PolicyName":       gate.Called("policyName"),
-		"IdentityName":     gate.StringParser(takeHolder),
-		"Path":             gate.StringParser(takePath),
-		"PolicyARN":        gate.StringParser(takePolicyARN),
-		"Issuer":           takeIssuer,
-		"Authorities":      gate.StringParser(takeAuthorities),
-		"Mappings":         takeMappings,
-		"RoleARN":          gate.StringParser(takeRole),
-		"SessionName":      takeSessionName,
-		"SessionPolicy":    gate.StringParser(takeSessionPolicy),
-		"TransitiveTags":   takeTransitive,
-		"SimulatedContext": takeSimulatedContext,
+		"UserName":         gate.ParseAs("userName"),
+		"GroupName":        gate.ParseAs("groupName"),
+		"RoleName":         gate.ParseAs("roleName"),
+		"PolicyName":       gate.ParseAs("policyName"),
+		"IdentityName":     gate.StringParser(parseHolderName),
+		"Path":             gate.StringParser(parsePath),
+		"PolicyARN":        gate.StringParser(parsePolicyARN),
+		"Issuer":           parseIssuer,
+		"Authorities":      gate.StringParser(parseAuthorities),
+		"Mappings":         parseMappings,
+		"RoleARN":          gate.StringParser(parseRoleField),
+		"SessionName":      parseSessionName,
+		"SessionPolicy":    gate.StringParser(parseSessionPolicy),
+		"TransitiveTags":   parseTransitiveTagKeys,
+		"SimulatedContext": parseSimulatedContext,
 	})
 	accountHandlers(t.Handlers)
 	accountAliasHandlers(t.Handlers)
@@ -62,19 +63,19 @@ func Bind(t *gate.Table) {
 	sessionHandlers(t.Handlers)
 	awsHandlers(t.Handlers)
 	simulationHandlers(t.Handlers)
-	t.Answers[questionAccessKey] = gate.Answering(answerAccessKey)
+	t.Answers[questionAccessKey] = gate.Answering(handleAccessKeyQuestion)
 }
 
 var maxPath = validate.Named("Path").Most
 
 // identityType holds the names and limits that differ between users, groups and roles.
 type identityType struct {
-	kind, noun string
-	prefix     string // of unique ids
-	most       uint64 // in an account
-	name       *validate.Shape
-	inline     int    // characters of all inline policies together
-	resource   string // in audit records
+	kind, noun    string
+	prefix        string // prefix of unique ids
+	maxPerAccount uint64 // maximum number per account
+	nameShape     *validate.Shape
+	maxInlineSize int    // maximum total characters of an identity's inline policies
+	resource      string // resource type in audit records
 }
 
 var (
@@ -83,11 +84,13 @@ var (
 	role  = &identityType{kms.TypeRole, "role", "AROA", 1000, validate.Named("RoleName"), 10240, "AWS::IAM::Role"}
 )
 
-// takePath validates a path: "" stands for "/".
-func takePath(r *gate.Request, member, path string) error {
+// parsePath validates a path. An empty path stands for "/".
+func parsePath(r *gate.Request, member, path string) error {
 	r.Note(member, path)
 	if !isPath(path) {
-		return validate.Refusal(member, fmt.Sprintf("begin and end with '/', and hold names of letters, digits and _+=,.@- of at most %d characters", maxPath))
+		return validate.Refusal(member,
+			fmt.Sprintf("begin and end with '/', and hold names of letters, digits and _+=,.@- of at most %d "+
+				"characters", maxPath))
 	}
 	return nil
 }
@@ -103,17 +106,17 @@ func isPath(path string) bool {
 	return ok
 }
 
-// naming declares that the operation names an identity of the given type.
-func naming(s *identityType) gate.Option {
-	return gate.Takes("IdentityName", gate.StringParser(func(r *gate.Request, _, name string) error {
+// withIdentityName returns an option that validates the request's name as an identity of the given type.
+func withIdentityName(s *identityType) gate.Option {
+	return gate.WithFieldParser("IdentityName", gate.StringParser(func(r *gate.Request, _, name string) error {
 		r.Note(s.noun+"Name", name)
-		return s.name.Refuse(s.noun+"Name", name)
+		return s.nameShape.Refuse(s.noun+"Name", name)
 	}))
 }
 
-// identity finds an identity of the caller's account by name and asks whether the caller may do to it what the
-// operation does. That there is none is told to those only who might.
-func identity(r *gate.Request, s *identityType, name string) (*catalog.Identity, error) {
+// findIdentity finds an identity of the caller's account by name and authorizes the operation on it. Only an authorized
+// caller learns that the identity does not exist.
+func findIdentity(r *gate.Request, s *identityType, name string) (*catalog.Identity, error) {
 	i, err := r.View.Identity(r.Scope.Account, kms.IdentityKey(s.kind, name))
 	none := kms.Identity{Account: r.Scope.Account, Type: s.kind, Path: "/", Name: name}
 	switch {
@@ -127,8 +130,8 @@ func identity(r *gate.Request, s *identityType, name string) (*catalog.Identity,
 	}
 	arn := i.ARN(r.Partition)
 	r.Resource(arn, s.resource)
-	err = allowIdentity(r, arn, factsAbout(r.Op, &i.Identity))
-	if kms.CodeOf(err) == kms.CodeAccessDenied { // in the words for one that is not there
+	err = allowIdentity(r, arn, identityFacts(r.Op, &i.Identity))
+	if kms.CodeOf(err) == kms.CodeAccessDenied { // Use the same message as for an identity that does not exist.
 		err = r.Denied(r.Op.Action, none.ARN(r.Partition))
 	}
 	return i, err
@@ -136,29 +139,31 @@ func identity(r *gate.Request, s *identityType, name string) (*catalog.Identity,
 
 const permissionsBoundary = "iam:permissionsboundary"
 
-// bounding are the operations that know the permissions boundary of an identity as iam:PermissionsBoundary, beside those
-// that set it. https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_iam-condition-keys.html
-var bounding = map[*kms.Operation]bool{
+// boundaryConditionOps lists the operations for which the condition key iam:PermissionsBoundary is the identity's
+// current boundary. Operations that set a boundary also have the key.
+// https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_iam-condition-keys.html
+var boundaryConditionOps = map[*kms.Operation]bool{
 	kms.OpAttachUserPolicy: true, kms.OpDetachUserPolicy: true, kms.OpPutUserPolicy: true, kms.OpDeleteUserPolicy: true, kms.OpDeleteUserPermissionsBoundary: true,
 	kms.OpAttachRolePolicy: true, kms.OpDetachRolePolicy: true, kms.OpPutRolePolicy: true, kms.OpDeleteRolePolicy: true, kms.OpDeleteRolePermissionsBoundary: true,
 }
 
-// factsAbout are what policies may ask of an identity that is there.
-func factsAbout(op *kms.Operation, i *kms.Identity) gate.Facts {
+// identityFacts returns the facts about an existing identity that policies can test.
+func identityFacts(op *kms.Operation, i *kms.Identity) gate.Facts {
 	f := gate.Facts{Tags: i.Tags}
-	if bounding[op] && i.Boundary != "" {
+	if boundaryConditionOps[op] && i.Boundary != "" {
 		f.Known = gate.Known{permissionsBoundary: {i.Boundary}}
 	}
 	return f
 }
 
-// allowIdentity asks the gate about an identity, policy or provider of the caller's account.
+// allowIdentity authorizes the operation on an identity, policy or provider of the caller's account.
 func allowIdentity(r *gate.Request, arn string, f gate.Facts) error {
 	return r.Allow(&auth.Query{Resource: arn, ResourceAccount: r.Scope.Account}, f)
 }
 
-// allowNew is allowIdentity of what is made. To make it with tags is to tag it, too; as yet it has none.
-func allowNew(r *gate.Request, arn string, tags map[string]string) error {
+// allowCreate is like allowIdentity for a resource that is being created. Creating it with tags also requires the
+// permission to tag it. Both checks treat the resource as having no tags yet.
+func allowCreate(r *gate.Request, arn string, tags map[string]string) error {
 	if err := allowIdentity(r, arn, gate.Facts{}); err != nil || len(tags) == 0 {
 		return err
 	}
@@ -166,14 +171,14 @@ func allowNew(r *gate.Request, arn string, tags map[string]string) error {
 	return r.Allow(&auth.Query{Action: tag, Resource: arn, ResourceAccount: r.Scope.Account}, gate.Facts{})
 }
 
-// newIdentity writes an identity that was not there, within the account's limit.
+// newIdentity returns the change that creates an identity, subject to the account's limit.
 func newIdentity(r *gate.Request, s *identityType, i *kms.Identity) (*gate.Change, error) {
 	if i.Path == "" {
 		i.Path = "/"
 	}
 	i.Schema, i.Account, i.Type, i.Created = 1, r.Scope.Account, s.kind, r.LogNow()
 	arn := i.ARN(r.Partition)
-	if err := allowNew(r, arn, i.Tags); err != nil {
+	if err := allowCreate(r, arn, i.Tags); err != nil {
 		return nil, err
 	}
 	r.Resource(arn, s.resource)
@@ -184,7 +189,7 @@ func newIdentity(r *gate.Request, s *identityType, i *kms.Identity) (*gate.Chang
 	if err := c.Absent(err, ref, "A %s with name %s already exists.", s.noun, i.Name); err != nil {
 		return nil, err
 	}
-	if err := c.RequireBelow(r, scope, s.most, "The account", s.noun+"s"); err != nil {
+	if err := c.RequireBelow(r, scope, s.maxPerAccount, "The account", s.noun+"s"); err != nil {
 		return nil, err
 	}
 	if i.Boundary != "" {
@@ -206,7 +211,7 @@ func identityEntry(r *gate.Request, i *kms.Identity) kms.IdentityEntry {
 		MaxSessionDuration: int(i.MaxSession), SessionsValidFrom: kms.When(i.ValidFrom)}
 }
 
-// identityAnswer is the answer that carries an identity.
+// identityAnswer returns the response that carries a user, group or role.
 func identityAnswer(r *gate.Request, i *kms.Identity) any {
 	switch e := identityEntry(r, i); i.Type {
 	case kms.TypeUser, kms.TypeRoot:
@@ -218,15 +223,16 @@ func identityAnswer(r *gate.Request, i *kms.Identity) any {
 	}
 }
 
-// replayedIdentity returns the identity that an earlier request wrote, as it is now or was last.
+// replayedIdentity returns the identity that an earlier request wrote, in its current state or in its last state before
+// deletion.
 func replayedIdentity(r *gate.Request, rs *gate.Records) (*kms.Identity, error) {
 	i, err := gate.Record[kms.Identity](rs, fsm.KindIdentity)
 	if err != nil {
 		return nil, err
 	}
 	r.Resource(i.ARN(r.Partition), map[string]*identityType{kms.TypeUser: user, kms.TypeGroup: group, kms.TypeRole: role}[i.Type].resource)
-	f := factsAbout(r.Op, i)
-	if r.Op.Created { // it had none
+	f := identityFacts(r.Op, i)
+	if r.Op.Created { // The identity had no tags when its creation was authorized.
 		f.Tags = nil
 	}
 	return i, allowIdentity(r, i.ARN(r.Partition), f)
@@ -234,13 +240,13 @@ func replayedIdentity(r *gate.Request, rs *gate.Records) (*kms.Identity, error) 
 
 // Replays for changes that return the identity, and for changes with an empty response.
 var (
-	replayIdentity = gate.Replay(replayedIdentity, identityAnswer)
-	replayDone     = gate.Replay(replayedIdentity, gate.Nothing)
+	replayIdentity      = gate.Replay(replayedIdentity, identityAnswer)
+	replayIdentityEmpty = gate.Replay(replayedIdentity, gate.EmptyResponse)
 )
 
 func getIdentity(s *identityType) func(*gate.Request, *kms.IdentityRequest) (any, error) {
 	return func(r *gate.Request, q *kms.IdentityRequest) (any, error) {
-		i, err := identity(r, s, q.Name)
+		i, err := findIdentity(r, s, q.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -253,7 +259,7 @@ func listIdentities(r *gate.Request, s *identityType, q *kms.ListRequest) (all [
 	if err := r.AllowAll(); err != nil {
 		return nil, "", err
 	}
-	p, err := paging.Of(r, q.Marker, q.Limit, defaultIdentities)
+	p, err := paging.Of(r, q.Marker, q.Limit, defaultPageSize)
 	if err != nil {
 		return nil, "", err
 	}
@@ -265,17 +271,18 @@ func identityEntries(r *gate.Request, all []*catalog.Identity) []kms.IdentityEnt
 	return paging.Each(all, func(i *catalog.Identity) kms.IdentityEntry { return identityEntry(r, &i.Identity) })
 }
 
-// editIdentity changes a named identity. Unless edit gives the change an answer, it has none.
+// editIdentity changes the named identity. The response is empty unless edit sets one on the change.
 func editIdentity(r *gate.Request, s *identityType, name, event string, edit func(*gate.Change, *kms.Identity) error) (*gate.Change, error) {
-	old, err := identity(r, s, name)
+	old, err := findIdentity(r, s, name)
 	if err != nil {
 		return nil, err
 	}
-	return editFound(r, old, event, edit)
+	return editAuthorizedIdentity(r, old, event, edit)
 }
 
-// editFound is editIdentity of one that the caller may change.
-func editFound(r *gate.Request, old *catalog.Identity, event string, edit func(*gate.Change, *kms.Identity) error) (*gate.Change, error) {
+// editAuthorizedIdentity is like editIdentity for an identity that has already been found and authorized.
+func editAuthorizedIdentity(r *gate.Request, old *catalog.Identity, event string,
+	edit func(*gate.Change, *kms.Identity) error) (*gate.Change, error) {
 	c, i := &gate.Change{Event: event, Guards: []fsm.Guard{old.Guard()}, Answer: &kms.Empty{}}, old.Identity
 	if err := edit(c, &i); err != nil {
 		return nil, err
@@ -283,11 +290,11 @@ func editFound(r *gate.Request, old *catalog.Identity, event string, edit func(*
 	return c, c.Put(r, fsm.Ref{Kind: fsm.KindIdentity, ID: old.Record}, &i, r.View.IDs().IdentitiesOf(i.Account, i.Type))
 }
 
-// deleteIdentity deletes a user, group or role to which nothing belongs any more. What belongs to it is guarded: its
-// own record, the access keys of a user, the users that are in a group.
+// deleteIdentity returns the handler function that deletes a user, group or role once nothing belongs to it. The
+// transaction guards the identity's record, a user's access keys and a group's users against concurrent changes.
 func deleteIdentity(s *identityType) func(*gate.Request, *kms.IdentityRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.IdentityRequest) (*gate.Change, error) {
-		old, err := identity(r, s, q.Name)
+		old, err := findIdentity(r, s, q.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -319,9 +326,9 @@ func deleteIdentity(s *identityType) func(*gate.Request, *kms.IdentityRequest) (
 	}
 }
 
-// usersOf returns the users of a group, by name.
+// usersOf returns the users in the named group.
 func usersOf(r *gate.Request, name string) []*catalog.Identity {
-	all := r.View.Identities(r.Scope.Account, kms.TypeUser, "", int(user.most))
+	all := r.View.Identities(r.Scope.Account, kms.TypeUser, "", int(user.maxPerAccount))
 	return slices.DeleteFunc(all, func(i *catalog.Identity) bool { return !slices.Contains(i.Groups, name) })
 }
 
@@ -333,7 +340,7 @@ func tagIdentity(s *identityType) func(*gate.Request, *kms.TagIdentityRequest) (
 	}
 }
 
-// setTags sets some tags of all. Of keys that differ in case only there is one.
+// setTags merges the tags in some into *all. A new tag replaces an existing tag whose key differs only in case.
 func setTags(all *map[string]string, some map[string]string) error {
 	tags := maps.Clone(*all)
 	if tags == nil {
@@ -353,7 +360,7 @@ func setTags(all *map[string]string, some map[string]string) error {
 	return nil
 }
 
-// dropTags takes tags off.
+// dropTags removes the given keys from *all, ignoring case.
 func dropTags(all *map[string]string, keys []string) {
 	*all = maps.Clone(*all)
 	maps.DeleteFunc(*all, func(key, _ string) bool {
@@ -370,8 +377,9 @@ func untagIdentity(s *identityType) func(*gate.Request, *kms.UntagIdentityReques
 	}
 }
 
-// weight returns how many characters of a document count: blanks do not.
-func weight(document string) (n int) {
+// documentSize returns the number of characters in a policy document that count toward its size limit. Whitespace does
+// not count.
+func documentSize(document string) (n int) {
 	for _, c := range document {
 		if c != ' ' && c != '\n' && c != '\t' && c != '\r' {
 			n++
@@ -380,14 +388,15 @@ func weight(document string) (n int) {
 	return n
 }
 
-// takeDocument refuses a document that is not of its kind, or has more characters, or far more bytes, and notes the others.
-func takeDocument(r *gate.Request, key string, kind policy.Kind, document kms.PolicyDocument, highest int) error {
-	if !utf8.ValidString(string(document)) || len(document) > 4*highest || weight(string(document)) > highest {
+// parseDocument validates a policy document of the given kind and records it for the audit trail. It rejects a document
+// with more than limit characters, or more than four times as many bytes.
+func parseDocument(r *gate.Request, key string, kind policy.Kind, document kms.PolicyDocument, limit int) error {
+	if !utf8.ValidString(string(document)) || len(document) > 4*limit || documentSize(string(document)) > limit {
 		field := "policy"
 		if kind == policy.TrustPolicy {
 			field = "trust policy"
 		}
-		return kms.Errorf(kms.CodeLimitExceeded, "The %s has at most %d characters without blanks.", field, highest)
+		return kms.Errorf(kms.CodeLimitExceeded, "The %s has at most %d characters without blanks.", field, limit)
 	}
 	_, err := gate.ParsePolicy(kind, document)
 	if err == nil {

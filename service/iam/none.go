@@ -5,51 +5,52 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// awsUses binds the operations that only AWS's clients ask for, see kms.AWSOperations.
+// awsHandlers registers the operations that only AWS clients call; see kms.AWSOperations.
 func awsHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpListUserTags] = gate.Read(nil, getIdentity(user), naming(user))
-	all[kms.OpListRoleTags] = gate.Read(nil, getIdentity(role), naming(role))
+	all[kms.OpListUserTags] = gate.Read(nil, getIdentity(user), withIdentityName(user))
+	all[kms.OpListRoleTags] = gate.Read(nil, getIdentity(role), withIdentityName(role))
 	all[kms.OpListPolicyTags] = gate.Read(nil, getPolicy)
 	all[kms.OpListOIDCProviderTags] = gate.Read(nil, getProvider(kms.ProviderOIDC))
-	all[kms.OpUpdateRoleDescription] = gate.Write(nil, updateRole, replayIdentity, gate.AuditResponse(roleElements))
-	all[kms.OpListInstanceProfilesForRole] = gate.Read(nil, noneOf(role), naming(role))
+	all[kms.OpUpdateRoleDescription] = gate.Write(nil, updateRole, replayIdentity, gate.AuditResponse(roleAudit))
+	all[kms.OpListInstanceProfilesForRole] = gate.Read(nil, listNoneForIdentity(role), withIdentityName(role))
 	for _, op := range []*kms.Operation{kms.OpListMFADevices, kms.OpListSigningCertificates, kms.OpListSSHPublicKeys, kms.OpListServiceSpecificCredentials} {
-		all[op] = gate.Read(nil, noneOfUser)
+		all[op] = gate.Read(nil, listNoneForUser)
 	}
 	for _, op := range []*kms.Operation{kms.OpGetLoginProfile, kms.OpDeleteLoginProfile} {
 		all[op] = gate.Read(nil, noPassword)
 	}
-	all[kms.OpListVirtualMFADevices] = gate.Read(nil, none)
+	all[kms.OpListVirtualMFADevices] = gate.Read(nil, listNone)
 }
 
-// none answers that the account has nothing of the kind.
-func none(r *gate.Request, _ *kms.Empty) (any, error) {
+// listNone returns an empty listing for a kind of resource that accounts never have.
+func listNone(r *gate.Request, _ *kms.Empty) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
 	return &kms.Empty{}, nil
 }
 
-// noneOf answers that an identity has nothing of the kind.
-func noneOf(s *identityType) func(*gate.Request, *kms.IdentityRequest) (any, error) {
+// listNoneForIdentity returns a handler function that responds with an empty listing for a kind of resource that
+// identities never have.
+func listNoneForIdentity(s *identityType) func(*gate.Request, *kms.IdentityRequest) (any, error) {
 	return func(r *gate.Request, q *kms.IdentityRequest) (any, error) {
-		if _, err := identity(r, s, q.Name); err != nil {
+		if _, err := findIdentity(r, s, q.Name); err != nil {
 			return nil, err
 		}
 		return &kms.Empty{}, nil
 	}
 }
 
-func noneOfUser(r *gate.Request, q *kms.IdentityRequest) (any, error) {
-	if _, err := holder(r, q.Name); err != nil {
+func listNoneForUser(r *gate.Request, q *kms.IdentityRequest) (any, error) {
+	if _, err := findHolder(r, q.Name); err != nil {
 		return nil, err
 	}
 	return &kms.Empty{}, nil
 }
 
-// noPassword answers that a user has no password: there is nothing to log in to with one.
+// noPassword reports that a user has no login profile, because Lockstep has no password login.
 func noPassword(r *gate.Request, q *kms.IdentityRequest) (any, error) {
-	i, err := holder(r, q.Name)
+	i, err := findHolder(r, q.Name)
 	if err != nil {
 		return nil, err
 	}

@@ -22,11 +22,13 @@ import (
 const typePolicy = "AWS::IAM::Policy"
 
 func managedPolicyHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpCreatePolicy] = gate.Write(checkCreatePolicy, createPolicy, replayManaged, gate.AuditResponse(managedPolicyElements))
+	all[kms.OpCreatePolicy] = gate.Write(checkCreatePolicy, createPolicy, replayManaged,
+		gate.AuditResponse(managedPolicyAudit))
 	all[kms.OpGetPolicy] = gate.Read(nil, getPolicy)
-	all[kms.OpListPolicies] = gate.Read(nil, listManaged)
+	all[kms.OpListPolicies] = gate.Read(nil, listManagedPolicies)
 	all[kms.OpDeletePolicy] = gate.Write(nil, deletePolicy, replayManagedDone)
-	all[kms.OpCreatePolicyVersion] = gate.Write(checkNewVersion, createVersion, replayVersion, gate.AuditResponse(versionElements))
+	all[kms.OpCreatePolicyVersion] = gate.Write(checkNewVersion, createVersion, replayVersion,
+		gate.AuditResponse(policyVersionAudit))
 	all[kms.OpGetPolicyVersion] = gate.Read(nil, getVersion)
 	all[kms.OpListPolicyVersions] = gate.Read(nil, listVersions)
 	all[kms.OpSetDefaultPolicyVersion] = gate.Write(nil, setDefaultVersion, replayManagedDone)
@@ -36,27 +38,32 @@ func managedPolicyHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpListEntitiesForPolicy] = gate.Read(nil, policyEntities)
 	namesPolicy := gate.ConditionKey("iam:policyarn", func(q *kms.AttachPolicyRequest) string { return q.PolicyARN })
 	for s, of := range map[*identityType]*kms.PolicyOperations{user: &kms.UserPolicyOperations, group: &kms.GroupPolicyOperations, role: &kms.RolePolicyOperations} {
-		all[of.Attach] = gate.Write(nil, attachPolicy(s), replayDone, namesPolicy, naming(s))
-		all[of.Detach] = gate.Write(nil, detachPolicy(s), replayDone, namesPolicy, naming(s))
-		all[of.ListAttached] = gate.Read(nil, attachedPolicies(s), naming(s))
-		all[of.Put] = gate.Write(checkPutInline(s), putInline(s), replayDone, naming(s))
-		all[of.Get] = gate.Read(nil, getInline(s), naming(s))
-		all[of.Delete] = gate.Write(nil, deleteInline(s), replayDone, naming(s))
-		all[of.List] = gate.Read(nil, listInline(s), naming(s))
+		all[of.Attach] = gate.Write(nil, attachPolicy(s), replayIdentityEmpty, namesPolicy, withIdentityName(s))
+		all[of.Detach] = gate.Write(nil, detachPolicy(s), replayIdentityEmpty, namesPolicy, withIdentityName(s))
+		all[of.ListAttached] = gate.Read(nil, attachedPolicies(s), withIdentityName(s))
+		all[of.Put] = gate.Write(checkPutInline(s), putInline(s), replayIdentityEmpty, withIdentityName(s))
+		all[of.Get] = gate.Read(nil, getInline(s), withIdentityName(s))
+		all[of.Delete] = gate.Write(nil, deleteInline(s), replayIdentityEmpty, withIdentityName(s))
+		all[of.List] = gate.Read(nil, listInline(s), withIdentityName(s))
 		if of.PutBoundary != nil {
-			all[of.PutBoundary] = gate.Write(nil, putBoundary(s), replayDone, gate.ConditionKey(permissionsBoundary, func(q *kms.PutBoundaryRequest) string { return q.PermissionsBoundary }), naming(s))
-			all[of.DeleteBoundary] = gate.Write(nil, deleteBoundary(s), replayDone, naming(s))
+			all[of.PutBoundary] = gate.Write(nil, putBoundary(s), replayIdentityEmpty,
+				gate.ConditionKey(permissionsBoundary, func(q *kms.PutBoundaryRequest) string {
+					return q.PermissionsBoundary
+				}), withIdentityName(s))
+			all[of.DeleteBoundary] = gate.Write(nil, deleteBoundary(s), replayIdentityEmpty, withIdentityName(s))
 		}
 	}
 }
 
-// takePolicyARN refuses what is no ARN of a managed policy of the caller's account.
-func takePolicyARN(r *gate.Request, _, arn string) error {
+// parsePolicyARN checks that arn has the form of a managed policy's ARN in the caller's account, and adds it to the
+// audit record.
+func parsePolicyARN(r *gate.Request, _, arn string) error {
 	r.Note("policyArn", kms.Printable(arn))
 	name := policyNameOf(arn)
 	head, own := "arn:"+r.Partition+":iam::"+r.Scope.Account+":policy/", false
 	if own = strings.HasPrefix(arn, head); own {
-		own = validate.Named("PolicyName").Refuse("policyArn", name) == nil && isPath(arn[len(head)-1:len(arn)-len(name)])
+		own = validate.Named("PolicyName").Refuse("policyArn", name) == nil &&
+			isPath(arn[len(head)-1:len(arn)-len(name)])
 	}
 	if !own {
 		return kms.Errorf(kms.CodeInvalidARN, "%s is not the ARN of a managed policy of this account.", kms.Printable(arn))
@@ -66,8 +73,9 @@ func takePolicyARN(r *gate.Request, _, arn string) error {
 
 func policyNameOf(arn string) string { return arn[strings.LastIndexByte(arn, '/')+1:] }
 
-// managedPolicy finds a managed policy by its ARN, for a caller who may do with it what the operation does.
-func managedPolicy(r *gate.Request, arn string) (*catalog.ManagedPolicy, error) {
+// authorizePolicy looks up a managed policy by its ARN, and checks that the caller may perform the request's operation
+// on it.
+func authorizePolicy(r *gate.Request, arn string) (*catalog.ManagedPolicy, error) {
 	p, err := policyByARN(r, arn)
 	f := gate.Facts{}
 	if err == nil {
@@ -82,10 +90,10 @@ func managedPolicy(r *gate.Request, arn string) (*catalog.ManagedPolicy, error) 
 	return p, gate.NotFound(err, "Policy %s does not exist or is not attachable.", arn)
 }
 
-// mayAttach refuses a managed policy that is not there, and guards the one that is, so that none that is deleted meanwhile is attached.
-// Whether the caller may attach it is asked of the identity.
+// mayAttach checks that the policy exists, and guards it so that a concurrent delete fails the transaction. Permission
+// to attach is checked against the identity, not here.
 func mayAttach(r *gate.Request, c *gate.Change, arn string) error {
-	if err := takePolicyARN(r, "policyArn", arn); err != nil {
+	if err := parsePolicyARN(r, "policyArn", arn); err != nil {
 		return err
 	}
 	p, err := policyByARN(r, arn)
@@ -106,7 +114,7 @@ func policyByARN(r *gate.Request, arn string) (*catalog.ManagedPolicy, error) {
 }
 
 func checkCreatePolicy(r *gate.Request, q *kms.CreatePolicyRequest) error {
-	return takeDocument(r, "policyDocument", policy.IdentityPolicy, q.PolicyDocument, maxManagedPolicy)
+	return parseDocument(r, "policyDocument", policy.IdentityPolicy, q.PolicyDocument, maxManagedPolicySize)
 }
 
 func createPolicy(r *gate.Request, q *kms.CreatePolicyRequest) (*gate.Change, error) {
@@ -117,7 +125,7 @@ func createPolicy(r *gate.Request, q *kms.CreatePolicyRequest) (*gate.Change, er
 		p.Path = "/"
 	}
 	arn := p.ARN(r.Partition)
-	if err := allowNew(r, arn, p.Tags); err != nil {
+	if err := allowCreate(r, arn, p.Tags); err != nil {
 		return nil, err
 	}
 	r.Resource(arn, typePolicy)
@@ -134,31 +142,33 @@ func createPolicy(r *gate.Request, q *kms.CreatePolicyRequest) (*gate.Change, er
 	if p.ID, err = auth.NewUniqueID(rand.Reader, "ANPA"); err != nil {
 		return nil, err
 	}
-	c.Answer = policyOf(r, p)
+	c.Answer = policyAnswer(r, p)
 	return c, c.Put(r, ref, p, scope)
 }
 
-// policyOf is the answer that carries a managed policy.
-func policyOf(r *gate.Request, p *kms.ManagedPolicy) *kms.PolicyAnswer {
-	return &kms.PolicyAnswer{Policy: policyEntry(r, p, attachments(r))}
+// policyAnswer builds the response that carries a managed policy.
+func policyAnswer(r *gate.Request, p *kms.ManagedPolicy) *kms.PolicyAnswer {
+	return &kms.PolicyAnswer{Policy: policyEntry(r, p, policyUsages(r))}
 }
 
 func policyEntry(r *gate.Request, p *kms.ManagedPolicy, attachments map[string]policyUsage) kms.PolicyEntry {
 	arn := p.ARN(r.Partition)
 	return kms.PolicyEntry{Name: p.Name, ID: p.ID, ARN: arn, Path: p.Path, Description: p.Description,
-		DefaultVersionID: versionID(p.Default), AttachmentCount: attachments[arn].attached, BoundaryCount: attachments[arn].bounds, Tags: p.Tags,
+		DefaultVersionID: versionID(p.Default), AttachmentCount: attachments[arn].attached,
+		BoundaryCount: attachments[arn].asBoundary, Tags: p.Tags,
 		CreatedAt: kms.Time(p.Created), UpdatedAt: kms.Time(p.Updated)}
 }
 
 func versionID(n uint32) string { return "v" + strconv.FormatUint(uint64(n), 10) }
 
-// Replays for changes that return the policy, and for changes with an empty response.
+// replayManaged responds to a retried change that returns the policy, and replayManagedDone to a retried change with an
+// empty response.
 var (
-	replayManaged     = gate.Replay(replayedManaged, policyOf)
-	replayManagedDone = gate.Replay(replayedManaged, gate.Nothing)
+	replayManaged     = gate.Replay(replayedPolicyRecord, policyAnswer)
+	replayManagedDone = gate.Replay(replayedPolicyRecord, gate.EmptyResponse)
 )
 
-func replayedManaged(r *gate.Request, rs *gate.Records) (*kms.ManagedPolicy, error) {
+func replayedPolicyRecord(r *gate.Request, rs *gate.Records) (*kms.ManagedPolicy, error) {
 	p, err := gate.Record[kms.ManagedPolicy](rs, fsm.KindManagedPolicy)
 	if err != nil {
 		return nil, err
@@ -168,35 +178,36 @@ func replayedManaged(r *gate.Request, rs *gate.Records) (*kms.ManagedPolicy, err
 }
 
 func getPolicy(r *gate.Request, q *kms.PolicyRequest) (any, error) {
-	p, err := managedPolicy(r, q.PolicyARN)
+	p, err := authorizePolicy(r, q.PolicyARN)
 	if err != nil {
 		return nil, err
 	}
-	return policyOf(r, &p.ManagedPolicy), nil
+	return policyAnswer(r, &p.ManagedPolicy), nil
 }
 
-func listManaged(r *gate.Request, q *kms.ListRequest) (any, error) {
+func listManagedPolicies(r *gate.Request, q *kms.ListRequest) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
-	p, err := paging.Of(r, q.Marker, q.Limit, defaultIdentities)
+	p, err := paging.Of(r, q.Marker, q.Limit, defaultPageSize)
 	if err != nil {
 		return nil, err
 	}
 	shown, next := paging.Cut(p, r.View.ManagedPolicies(r.Scope.Account, p.After, p.Read), func(m *catalog.ManagedPolicy) string { return strings.ToLower(m.Name) })
-	attachments := attachments(r)
+	attachments := policyUsages(r)
 	return &kms.ListPoliciesAnswer{NextMarker: next,
 		Policies: paging.Each(shown, func(m *catalog.ManagedPolicy) kms.PolicyEntry { return policyEntry(r, &m.ManagedPolicy, attachments) })}, nil
 }
 
-// deletePolicy deletes a policy that nobody has: what was looked through is guarded.
+// deletePolicy deletes a policy that no identity uses. It guards the account's identities, so that a concurrent attach
+// fails the transaction.
 func deletePolicy(r *gate.Request, q *kms.PolicyRequest) (*gate.Change, error) {
-	p, err := managedPolicy(r, q.PolicyARN)
+	p, err := authorizePolicy(r, q.PolicyARN)
 	if err != nil {
 		return nil, err
 	}
 	switch {
-	case attachments(r)[q.PolicyARN] != policyUsage{}:
+	case policyUsages(r)[q.PolicyARN] != policyUsage{}:
 		return nil, kms.Errorf(kms.CodeDeleteConflict, "Cannot delete a policy attached to entities.")
 	case len(p.Versions) > 1:
 		return nil, kms.Errorf(kms.CodeDeleteConflict, "This policy has more than one version. Before you delete a policy, you must delete the policy's versions. The default version is deleted with the policy.")
@@ -210,12 +221,12 @@ func deletePolicy(r *gate.Request, q *kms.PolicyRequest) (*gate.Change, error) {
 
 func checkNewVersion(r *gate.Request, q *kms.CreatePolicyVersionRequest) error {
 	r.NotePair(audit.Bool("setAsDefault", q.SetAsDefault))
-	return takeDocument(r, "policyDocument", policy.IdentityPolicy, q.PolicyDocument, maxManagedPolicy)
+	return parseDocument(r, "policyDocument", policy.IdentityPolicy, q.PolicyDocument, maxManagedPolicySize)
 }
 
-// editPolicy changes a managed policy.
+// editPolicy authorizes the request and applies edit to a copy of the managed policy.
 func editPolicy(r *gate.Request, arn, event string, edit func(*gate.Change, *kms.ManagedPolicy) error) (*gate.Change, error) {
-	old, err := managedPolicy(r, arn)
+	old, err := authorizePolicy(r, arn)
 	if err != nil {
 		return nil, err
 	}
@@ -251,9 +262,10 @@ func versionEntry(p *kms.ManagedPolicy, v *kms.PolicyVersion, full bool) kms.Pol
 	return e
 }
 
-// replayVersion answers the newest version, which the earlier request made or a later one.
+// replayVersion responds to a retried request with the newest version that has the same document. Either the original
+// request or a later request created that version.
 func replayVersion(r *gate.Request, rs *gate.Records) (any, error) {
-	p, err := replayedManaged(r, rs)
+	p, err := replayedPolicyRecord(r, rs)
 	if err != nil {
 		return nil, err
 	}
@@ -263,11 +275,11 @@ func replayVersion(r *gate.Request, rs *gate.Records) (any, error) {
 			return &kms.PolicyVersionAnswer{PolicyVersion: versionEntry(p, v, true)}, nil
 		}
 	}
-	return nil, kms.Errorf(kms.CodeNotFound, "What the first request made is gone.")
+	return nil, kms.Errorf(kms.CodeNotFound, "The policy version that the first request created no longer exists.")
 }
 
-// version finds a version of a policy by its id.
-func version(p *kms.ManagedPolicy, id string) (int, error) {
+// findVersion returns the index in p.Versions of the version with the given id.
+func findVersion(p *kms.ManagedPolicy, id string) (int, error) {
 	n := slices.IndexFunc(p.Versions, func(v kms.PolicyVersion) bool { return versionID(v.Number) == id })
 	if n < 0 {
 		return 0, kms.Errorf(kms.CodeNotFound, "Policy %s version %s does not exist or is not attachable.", p.Name, kms.Printable(id))
@@ -276,7 +288,7 @@ func version(p *kms.ManagedPolicy, id string) (int, error) {
 }
 
 func getVersion(r *gate.Request, q *kms.GetPolicyVersionRequest) (any, error) {
-	p, err := managedPolicy(r, q.PolicyARN)
+	p, err := authorizePolicy(r, q.PolicyARN)
 	if err != nil {
 		return nil, err
 	}
@@ -284,7 +296,7 @@ func getVersion(r *gate.Request, q *kms.GetPolicyVersionRequest) (any, error) {
 	if id == "" {
 		id = versionID(p.ManagedPolicy.Default)
 	}
-	n, err := version(&p.ManagedPolicy, id)
+	n, err := findVersion(&p.ManagedPolicy, id)
 	if err != nil {
 		return nil, err
 	}
@@ -292,7 +304,7 @@ func getVersion(r *gate.Request, q *kms.GetPolicyVersionRequest) (any, error) {
 }
 
 func listVersions(r *gate.Request, q *kms.PolicyRequest) (any, error) {
-	p, err := managedPolicy(r, q.PolicyARN)
+	p, err := authorizePolicy(r, q.PolicyARN)
 	if err != nil {
 		return nil, err
 	}
@@ -305,7 +317,7 @@ func listVersions(r *gate.Request, q *kms.PolicyRequest) (any, error) {
 
 func setDefaultVersion(r *gate.Request, q *kms.PolicyVersionRequest) (*gate.Change, error) {
 	return editPolicy(r, q.PolicyARN, "managed_policy.changed", func(_ *gate.Change, p *kms.ManagedPolicy) error {
-		n, err := version(p, q.VersionID)
+		n, err := findVersion(p, q.VersionID)
 		if err == nil {
 			p.Default = p.Versions[n].Number
 		}
@@ -315,7 +327,7 @@ func setDefaultVersion(r *gate.Request, q *kms.PolicyVersionRequest) (*gate.Chan
 
 func deleteVersion(r *gate.Request, q *kms.PolicyVersionRequest) (*gate.Change, error) {
 	return editPolicy(r, q.PolicyARN, "managed_policy.changed", func(_ *gate.Change, p *kms.ManagedPolicy) error {
-		n, err := version(p, q.VersionID)
+		n, err := findVersion(p, q.VersionID)
 		switch {
 		case err != nil:
 			return err
@@ -337,8 +349,9 @@ func attachPolicy(s *identityType) func(*gate.Request, *kms.AttachPolicyRequest)
 				i.Attached = append(slices.Clone(i.Attached), q.PolicyARN)
 				slices.Sort(i.Attached)
 			}
-			if len(i.Attached) > maxAttached {
-				return kms.Errorf(kms.CodeLimitExceeded, "The %s %s has %d policies attached, which is the limit.", s.noun, i.Name, maxAttached)
+			if len(i.Attached) > maxAttachedPolicies {
+				return kms.Errorf(kms.CodeLimitExceeded, "The %s %s has %d policies attached, which is the limit.",
+					s.noun, i.Name, maxAttachedPolicies)
 			}
 			return nil
 		})
@@ -359,7 +372,7 @@ func detachPolicy(s *identityType) func(*gate.Request, *kms.AttachPolicyRequest)
 
 func attachedPolicies(s *identityType) func(*gate.Request, *kms.IdentityRequest) (any, error) {
 	return func(r *gate.Request, q *kms.IdentityRequest) (any, error) {
-		i, err := identity(r, s, q.Name)
+		i, err := findIdentity(r, s, q.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -373,7 +386,7 @@ func attachedPolicies(s *identityType) func(*gate.Request, *kms.IdentityRequest)
 
 func checkPutInline(s *identityType) func(*gate.Request, *kms.PutInlinePolicyRequest) error {
 	return func(r *gate.Request, q *kms.PutInlinePolicyRequest) error {
-		return takeDocument(r, "policyDocument", policy.IdentityPolicy, q.PolicyDocument, s.inline)
+		return parseDocument(r, "policyDocument", policy.IdentityPolicy, q.PolicyDocument, s.maxInlineSize)
 	}
 }
 
@@ -386,10 +399,12 @@ func putInline(s *identityType) func(*gate.Request, *kms.PutInlinePolicyRequest)
 			i.Inline[q.PolicyName] = string(q.PolicyDocument)
 			all, bytes := 0, 0
 			for _, text := range i.Inline {
-				all, bytes = all+weight(text), bytes+len(text)
+				all, bytes = all+documentSize(text), bytes+len(text)
 			}
-			if all > s.inline || bytes > 4*s.inline || len(i.Inline) > maxInlineOfAll {
-				return kms.Errorf(kms.CodeLimitExceeded, "The inline policies of the %s %s may be %d, of %d characters without blanks together.", s.noun, i.Name, maxInlineOfAll, s.inline)
+			if all > s.maxInlineSize || bytes > 4*s.maxInlineSize || len(i.Inline) > maxInlinePolicies {
+				return kms.Errorf(kms.CodeLimitExceeded,
+					"The inline policies of the %s %s may be %d, of %d characters without blanks together.", s.noun,
+					i.Name, maxInlinePolicies, s.maxInlineSize)
 			}
 			return nil
 		})
@@ -402,7 +417,7 @@ func errNoInline(s *identityType, name string) error {
 
 func getInline(s *identityType) func(*gate.Request, *kms.GetInlinePolicyRequest) (any, error) {
 	return func(r *gate.Request, q *kms.GetInlinePolicyRequest) (any, error) {
-		i, err := identity(r, s, q.Name)
+		i, err := findIdentity(r, s, q.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -429,7 +444,7 @@ func deleteInline(s *identityType) func(*gate.Request, *kms.DeleteInlinePolicyRe
 
 func listInline(s *identityType) func(*gate.Request, *kms.IdentityRequest) (any, error) {
 	return func(r *gate.Request, q *kms.IdentityRequest) (any, error) {
-		i, err := identity(r, s, q.Name)
+		i, err := findIdentity(r, s, q.Name)
 		if err != nil {
 			return nil, err
 		}

@@ -6,13 +6,16 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// policyUsage is by how many identities a managed policy is used, and how.
-type policyUsage struct{ attached, bounds int }
+// policyUsage counts the identities that have a managed policy attached, and the identities that have it as their
+// permissions boundary.
+type policyUsage struct{ attached, asBoundary int }
 
-// eachUse calls back for each identity of the account that has a managed policy attached or is bounded by one.
-func eachUse(r *gate.Request, found func(s *identityType, i *catalog.Identity, arn string, attached, bounds bool)) {
+// forEachPolicyUse calls found for each identity of the account and each managed policy that is attached to the
+// identity or is its permissions boundary.
+func forEachPolicyUse(r *gate.Request, found func(s *identityType, i *catalog.Identity, arn string, attached,
+	bounds bool)) {
 	for _, s := range []*identityType{user, group, role} {
-		for _, i := range r.View.Identities(r.Scope.Account, s.kind, "", int(s.most)) {
+		for _, i := range r.View.Identities(r.Scope.Account, s.kind, "", int(s.maxPerAccount)) {
 			bounded := i.Boundary == ""
 			for _, arn := range i.Attached {
 				found(s, i, arn, true, arn == i.Boundary)
@@ -25,30 +28,30 @@ func eachUse(r *gate.Request, found func(s *identityType, i *catalog.Identity, a
 	}
 }
 
-// attachments returns the uses of each policy of the account.
-func attachments(r *gate.Request) map[string]policyUsage {
+// policyUsages returns the usage counts of the account's managed policies, by ARN.
+func policyUsages(r *gate.Request) map[string]policyUsage {
 	all := map[string]policyUsage{}
-	eachUse(r, func(_ *identityType, _ *catalog.Identity, arn string, attached, bounds bool) {
+	forEachPolicyUse(r, func(_ *identityType, _ *catalog.Identity, arn string, attached, bounds bool) {
 		n := all[arn]
 		if attached {
 			n.attached++
 		}
 		if bounds {
-			n.bounds++
+			n.asBoundary++
 		}
 		all[arn] = n
 	})
 	return all
 }
 
-// policyEntities lists who has a policy.
+// policyEntities lists the users, groups and roles that use a policy.
 func policyEntities(r *gate.Request, q *kms.PolicyRequest) (any, error) {
-	if _, err := managedPolicy(r, q.PolicyARN); err != nil {
+	if _, err := authorizePolicy(r, q.PolicyARN); err != nil {
 		return nil, err
 	}
 	answer := &kms.ListEntitiesForPolicyAnswer{Users: []kms.PolicyEntity{}, Groups: []kms.PolicyEntity{}, Roles: []kms.PolicyEntity{}}
 	into := map[*identityType]*[]kms.PolicyEntity{user: &answer.Users, group: &answer.Groups, role: &answer.Roles}
-	eachUse(r, func(s *identityType, i *catalog.Identity, arn string, attached, bounds bool) {
+	forEachPolicyUse(r, func(s *identityType, i *catalog.Identity, arn string, attached, bounds bool) {
 		if arn == q.PolicyARN {
 			*into[s] = append(*into[s], kms.PolicyEntity{Name: i.Name, ID: i.ID, Path: i.Path, Attached: attached, Bounds: bounds})
 		}

@@ -25,35 +25,37 @@ const (
 	typeTrustAnchor  = "AWS::RolesAnywhere::TrustAnchor"
 
 	maxAnchorPEM = 32 << 10
-	maxOfOneName = 2 // authorities of a trust anchor: the one in use and the one that is to replace it
+	// A trust anchor may have two CA certificates per subject: the current certificate and its replacement.
+	maxCertsPerSubject = 2
 )
 
 func providerHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpCreateOIDCProvider] = gate.Write(nil, createOIDC, replayProvider, gate.AuditResponse(providerElements))
+	all[kms.OpCreateOIDCProvider] = gate.Write(nil, createOIDC, replayProvider, gate.AuditResponse(providerAudit))
 	all[kms.OpGetOIDCProvider] = gate.Read(nil, getProvider(kms.ProviderOIDC))
 	all[kms.OpUpdateOIDCProvider] = gate.Write(checkUpdateOIDC, updateOIDC, replayProvider)
 	all[kms.OpListOIDCProviders] = gate.Read(nil, listOIDC)
-	all[kms.OpDeleteOIDCProvider] = gate.Write(nil, deleteProvider(kms.ProviderOIDC), replayNoProvider)
-	all[kms.OpAddClientIDToOIDCProvider] = gate.Write(nil, addClientID, replayNoProvider)
-	all[kms.OpRemoveClientIDFromOIDCProvider] = gate.Write(nil, removeClientID, replayNoProvider)
-	all[kms.OpUpdateOIDCThumbprint] = gate.Write(nil, updateThumbprint, replayNoProvider)
-	all[kms.OpTagOIDCProvider] = gate.Write(nil, tagProvider, replayNoProvider)
-	all[kms.OpUntagOIDCProvider] = gate.Write(nil, untagProvider, replayNoProvider)
-	all[kms.OpCreateTrustAnchor] = gate.Write(nil, createAnchor, replayProvider, gate.AuditResponse(trustAnchorElements))
+	all[kms.OpDeleteOIDCProvider] = gate.Write(nil, deleteProvider(kms.ProviderOIDC), replayProviderDone)
+	all[kms.OpAddClientIDToOIDCProvider] = gate.Write(nil, addClientID, replayProviderDone)
+	all[kms.OpRemoveClientIDFromOIDCProvider] = gate.Write(nil, removeClientID, replayProviderDone)
+	all[kms.OpUpdateOIDCThumbprint] = gate.Write(nil, updateThumbprint, replayProviderDone)
+	all[kms.OpTagOIDCProvider] = gate.Write(nil, tagProvider, replayProviderDone)
+	all[kms.OpUntagOIDCProvider] = gate.Write(nil, untagProvider, replayProviderDone)
+	all[kms.OpCreateTrustAnchor] = gate.Write(nil, createAnchor, replayProvider, gate.AuditResponse(trustAnchorAudit))
 	all[kms.OpGetTrustAnchor] = gate.Read(nil, getProvider(kms.ProviderTrustAnchor))
 	all[kms.OpUpdateTrustAnchor] = gate.Write(checkUpdateAnchor, updateAnchor, replayProvider)
 	all[kms.OpListTrustAnchors] = gate.Read(nil, listAnchors)
-	all[kms.OpDeleteTrustAnchor] = gate.Write(nil, deleteProvider(kms.ProviderTrustAnchor), replayNoProvider)
+	all[kms.OpDeleteTrustAnchor] = gate.Write(nil, deleteProvider(kms.ProviderTrustAnchor), replayProviderDone)
 }
 
-// providerName returns the name of a provider that a request names by its ARN or name.
+// providerName returns the name of a provider, given either its ARN or its name.
 func providerName(r *gate.Request, kind, given string) string {
 	one := kms.Provider{Account: r.Scope.Account, Type: kind}
 	return strings.TrimPrefix(given, one.ARN(r.Partition))
 }
 
-// provider finds an identity provider for a caller who may do with it what the operation does.
-func provider(r *gate.Request, kind, given string) (*catalog.Provider, error) {
+// authorizeProvider looks up an identity provider, and checks that the caller may perform the request's operation on
+// it.
+func authorizeProvider(r *gate.Request, kind, given string) (*catalog.Provider, error) {
 	none := kms.Provider{Account: r.Scope.Account, Type: kind, Name: providerName(r, kind, given)}
 	p, err := r.View.Provider(none.Account, kind, none.Name)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
@@ -77,7 +79,7 @@ func providerType(kind string) string {
 	return typeTrustAnchor
 }
 
-// providerAnswer is the answer that carries a provider.
+// providerAnswer builds the response that carries a provider.
 func providerAnswer(r *gate.Request, p *kms.Provider) any {
 	if p.Type == kms.ProviderOIDC {
 		return &kms.OIDCProviderAnswer{Provider: oidcEntry(r, p)}
@@ -85,7 +87,8 @@ func providerAnswer(r *gate.Request, p *kms.Provider) any {
 	return &kms.TrustAnchorAnswer{TrustAnchor: anchorEntry(r, p), Warnings: missingRoles(r, p)}
 }
 
-// missingRoles names the roles of an anchor's mappings that there are not: it may be made before them, or be misspelled.
+// missingRoles returns a warning for each role in a trust anchor's mappings that does not exist. The role may be
+// created later, or its name may be misspelled.
 func missingRoles(r *gate.Request, p *kms.Provider) (warnings []string) {
 	for _, m := range p.Mappings {
 		_, err := r.View.Identity(p.Account, kms.IdentityKey(kms.TypeRole, m.Role))
@@ -106,11 +109,12 @@ func anchorEntry(r *gate.Request, p *kms.Provider) kms.TrustAnchorEntry {
 	return kms.TrustAnchorEntry{Name: p.Name, ARN: p.ARN(r.Partition), Certificate: p.CA, Mappings: p.Mappings, CreatedAt: kms.Time(p.Created)}
 }
 
-// newProvider writes a provider that was not there, within the account's limit.
+// newProvider returns the change that creates a provider. It fails if the provider exists or the account has reached
+// its limit.
 func newProvider(r *gate.Request, p *kms.Provider) (*gate.Change, error) {
 	p.Schema, p.Account, p.Created = 1, r.Scope.Account, r.LogNow()
 	arn := p.ARN(r.Partition)
-	if err := allowNew(r, arn, p.Tags); err != nil {
+	if err := allowCreate(r, arn, p.Tags); err != nil {
 		return nil, err
 	}
 	r.Resource(arn, providerType(p.Type))
@@ -128,20 +132,21 @@ func newProvider(r *gate.Request, p *kms.Provider) (*gate.Change, error) {
 	return c, c.Put(r, ref, p, scope)
 }
 
-// Replays for changes that return the provider, and for changes with an empty response.
+// replayProvider responds to a retried change that returns the provider, and replayProviderDone to a retried change
+// with an empty response.
 var (
-	replayProvider   = gate.Replay(replayedProvider, providerAnswer)
-	replayNoProvider = gate.Replay(replayedProvider, gate.Nothing)
+	replayProvider     = gate.Replay(replayedProviderRecord, providerAnswer)
+	replayProviderDone = gate.Replay(replayedProviderRecord, gate.EmptyResponse)
 )
 
-func replayedProvider(r *gate.Request, rs *gate.Records) (*kms.Provider, error) {
+func replayedProviderRecord(r *gate.Request, rs *gate.Records) (*kms.Provider, error) {
 	p, err := gate.Record[kms.Provider](rs, fsm.KindProvider)
 	if err != nil {
 		return nil, err
 	}
 	r.Resource(p.ARN(r.Partition), providerType(p.Type))
 	f := gate.Facts{Tags: p.Tags}
-	if r.Op.Created { // it had none then
+	if r.Op.Created { // The provider had no tags when the original request was authorized.
 		f.Tags = nil
 	}
 	return p, allowIdentity(r, p.ARN(r.Partition), f)
@@ -149,7 +154,7 @@ func replayedProvider(r *gate.Request, rs *gate.Records) (*kms.Provider, error) 
 
 func getProvider(kind string) func(*gate.Request, *kms.ProviderRequest) (any, error) {
 	return func(r *gate.Request, q *kms.ProviderRequest) (any, error) {
-		p, err := provider(r, kind, q.Provider)
+		p, err := authorizeProvider(r, kind, q.Provider)
 		if err != nil {
 			return nil, err
 		}
@@ -159,7 +164,7 @@ func getProvider(kind string) func(*gate.Request, *kms.ProviderRequest) (any, er
 
 func deleteProvider(kind string) func(*gate.Request, *kms.ProviderRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.ProviderRequest) (*gate.Change, error) {
-		p, err := provider(r, kind, q.Provider)
+		p, err := authorizeProvider(r, kind, q.Provider)
 		if err != nil {
 			return nil, err
 		}
@@ -168,7 +173,7 @@ func deleteProvider(kind string) func(*gate.Request, *kms.ProviderRequest) (*gat
 	}
 }
 
-// oidcProvider is a provider as package oidc checks it.
+// oidcProvider converts p to the type that package oidc uses.
 func oidcProvider(p *kms.Provider) *oidc.Provider {
 	return &oidc.Provider{Owner: p.Account, Issuer: p.URL, Audiences: p.Audiences, CA: p.CA, Keys: p.Keys}
 }
@@ -180,7 +185,7 @@ func checkOIDC(r *gate.Request, p *kms.Provider) error {
 	return nil
 }
 
-// issuerName is what an issuer is called: its URL without the scheme.
+// issuerName returns the name of an issuer, which is its URL without the scheme.
 func issuerName(url string) string {
 	_, name, found := strings.Cut(url, "://")
 	if !found {
@@ -189,15 +194,17 @@ func issuerName(url string) string {
 	return name
 }
 
-// takeIssuer takes the members that say who the issuer is and how its keys are known.
-func takeIssuer(r *gate.Request, m *validate.Field, _ reflect.Value) error {
+// parseIssuer validates the request fields that identify the issuer and say how its keys are obtained.
+func parseIssuer(r *gate.Request, m *validate.Field, _ reflect.Value) error {
 	q := r.Call.Request.(*kms.CreateOIDCProviderRequest)
 	r.Note("url", kms.Printable(q.URL))
-	return cmp.Or(checkOIDC(r, &kms.Provider{URL: q.URL, Audiences: q.ClientIDList, CA: q.CACertificate, Keys: q.JWKS}), wholeBundle(q.CACertificate))
+	return cmp.Or(checkOIDC(r, &kms.Provider{URL: q.URL, Audiences: q.ClientIDList, CA: q.CACertificate, Keys: q.JWKS}),
+		validateCABundle(q.CACertificate))
 }
 
-// wholeBundle refuses new CA certificates of which one is damaged: it would be skipped without a word.
-func wholeBundle(pems string) error {
+// validateCABundle rejects a new bundle of CA certificates that contains a damaged certificate, which would otherwise
+// be skipped silently.
+func validateCABundle(pems string) error {
 	if _, err := text.WholePEM([]byte(pems)); err != nil {
 		return kms.Errorf(kms.CodeValidation, "The bundle of CA certificates %v.", err)
 	}
@@ -220,9 +227,10 @@ func listOIDC(r *gate.Request, _ *kms.Empty) (any, error) {
 	return answer, nil
 }
 
-// editProvider changes a named provider in one step: who logs in meanwhile is judged by the old or by the new one.
+// editProvider applies edit to a provider atomically, so that a concurrent login is checked against either the old or
+// the new provider.
 func editProvider(r *gate.Request, kind, given string, edit func(*kms.Provider) error) (*gate.Change, error) {
-	old, err := provider(r, kind, given)
+	old, err := authorizeProvider(r, kind, given)
 	if err != nil {
 		return nil, err
 	}
@@ -234,7 +242,7 @@ func editProvider(r *gate.Request, kind, given string, edit func(*kms.Provider) 
 	return c, c.Put(r, fsm.Ref{Kind: fsm.KindProvider, ID: old.Record}, &p, r.View.IDs().ProvidersOf(p.Account))
 }
 
-// editOIDC changes a named issuer for an operation that answers nothing.
+// editOIDC is editProvider for OIDC operations that have an empty response.
 func editOIDC(r *gate.Request, given string, edit func(*kms.Provider) error) (*gate.Change, error) {
 	c, err := editProvider(r, kms.ProviderOIDC, given, edit)
 	if err != nil {
@@ -253,15 +261,17 @@ func checkUpdateOIDC(r *gate.Request, q *kms.UpdateOIDCProviderRequest) error {
 	return nil
 }
 
-// mayReplace asks for the rights to delete a provider and to make it anew, with its tags, beside the one to update it: policies that
-// deny one of these mean that whose word the account takes stays as it is.
+// mayReplace checks that the caller may also delete the provider and create it again with its tags, in addition to
+// updating it. A policy that denies either action is meant to stop the caller from changing which providers the account
+// trusts.
 func mayReplace(r *gate.Request, p *kms.Provider, remove, create *kms.Operation) error {
 	arn := p.ARN(r.Partition)
 	err := r.Allow(&auth.Query{Action: remove.Action, Resource: arn, ResourceAccount: p.Account}, gate.Facts{Tags: p.Tags})
 	if err != nil {
 		return err
 	}
-	return r.Allow(&auth.Query{Action: create.Action, Resource: arn, ResourceAccount: p.Account}, gate.Facts{Message: &kms.CreateOIDCProviderRequest{Tags: p.Tags}})
+	return r.Allow(&auth.Query{Action: create.Action, Resource: arn, ResourceAccount: p.Account},
+		gate.Facts{Message: &kms.CreateOIDCProviderRequest{Tags: p.Tags}})
 }
 
 func updateOIDC(r *gate.Request, q *kms.UpdateOIDCProviderRequest) (*gate.Change, error) {
@@ -271,7 +281,7 @@ func updateOIDC(r *gate.Request, q *kms.UpdateOIDCProviderRequest) (*gate.Change
 		}
 		if q.CACertificate != nil {
 			p.CA = *q.CACertificate
-			if err := wholeBundle(p.CA); err != nil {
+			if err := validateCABundle(p.CA); err != nil {
 				return err
 			}
 		}
@@ -316,14 +326,14 @@ func untagProvider(r *gate.Request, q *kms.UntagProviderRequest) (*gate.Change, 
 	})
 }
 
-// takeMappings refuses what maps no certificate to a role, and notes the others.
-func takeMappings(r *gate.Request, m *validate.Field, v reflect.Value) error {
+// parseMappings validates the mappings from certificates to roles, and adds them to the audit record.
+func parseMappings(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	all := v.Interface().([]kms.CertificateMapping)
 	if err := m.Shape.Length(m.Name, len(all)); err != nil {
 		return err
 	}
 	for _, m := range all {
-		if err := role.name.Refuse("role", m.Role); err != nil {
+		if err := role.nameShape.Refuse("role", m.Role); err != nil {
 			return err
 		}
 		asked := 0
@@ -374,9 +384,10 @@ func noteMappings(r *gate.Request, all []kms.CertificateMapping) {
 	r.NoteEntries("mappings", entries)
 }
 
-// takeAuthorities refuses what is not one or more certificates of authorities, in PEM (RFC 7468).
-func takeAuthorities(_ *gate.Request, _, pems string) error {
-	bad := kms.Errorf(kms.CodeValidation, "A trust anchor has one or more certificates of certificate authorities in PEM, at most %d of one subject, %d bytes at most.", maxOfOneName, maxAnchorPEM)
+// parseAuthorities checks that pems holds one or more CA certificates in PEM format (RFC 7468).
+func parseAuthorities(_ *gate.Request, _, pems string) error {
+	bad := kms.Errorf(kms.CodeValidation, "A trust anchor has one or more certificates of certificate authorities in "+
+		"PEM, at most %d of one subject, %d bytes at most.", maxCertsPerSubject, maxAnchorPEM)
 	if len(pems) > maxAnchorPEM {
 		return bad
 	}
@@ -392,10 +403,11 @@ func takeAuthorities(_ *gate.Request, _, pems string) error {
 			if strings.TrimSpace(string(rest)) != "" || n == 0 {
 				return bad
 			}
-			return wholeBundle(pems)
+			return validateCABundle(pems)
 		}
 		cert, err := x509.ParseCertificate(block.Bytes)
-		if err != nil || block.Type != "CERTIFICATE" || !cert.IsCA || !cert.BasicConstraintsValid || seen[string(cert.RawSubject)] == maxOfOneName {
+		if err != nil || block.Type != "CERTIFICATE" || !cert.IsCA || !cert.BasicConstraintsValid ||
+			seen[string(cert.RawSubject)] == maxCertsPerSubject {
 			return bad
 		}
 		seen[string(cert.RawSubject)]++

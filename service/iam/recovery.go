@@ -12,9 +12,9 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// NewRootAccessKey gives the root of an account an access key, for callers with a threshold of the cluster's key shares. It takes the
-// place of all that the root had: one that is lost may have been found. The caller wipes the secret. Errors are those of
-// seal.Barrier.Prove, and CodeSealed.
+// NewRootAccessKey creates an access key for the root of an account. The caller needs a threshold of the cluster's key
+// shares. The new key replaces all of the root's access keys, because somebody else may have found a lost key. The
+// caller must wipe the secret. The errors are those of seal.Barrier.Prove, and CodeSealed.
 func NewRootAccessKey(ctx context.Context, s *gate.Gate, account string, shares []string) (id string, sec secret.Bytes, err error) {
 	r, err := s.Background(ctx)
 	if err != nil {
@@ -32,7 +32,8 @@ func NewRootAccessKey(ctx context.Context, s *gate.Gate, account string, shares 
 	return id, sec, nil
 }
 
-// replaceRootKeys decides on the view whether the shares are the present ones, and guards that.
+// replaceRootKeys returns the change that replaces the root's access keys. It verifies the shares against the view's
+// seal configuration, and guards that configuration against a concurrent change.
 func replaceRootKeys(r *gate.Request, account string, shares []string, id string, sec secret.Bytes) (*gate.Change, error) {
 	config, guard, err := r.View.SealConfig()
 	if err != nil {
@@ -56,7 +57,7 @@ func replaceRootKeys(r *gate.Request, account string, shares []string, id string
 	return c, c.Put(r, ids.Credential(id), &kms.Credential{Schema: 1, AccessKeyID: id, Account: root.Account, Identity: root.ID, Holder: root.Key(), Secret: kms.Sensitive(sec), Created: r.LogNow()}, scope)
 }
 
-// dropAccessKey deletes an access key and what is known of its use. No secret is left in the tombstone.
+// dropAccessKey deletes an access key and its usage record. The tombstone does not keep the secret.
 func dropAccessKey(r *gate.Request, c *gate.Change, old *catalog.Credential) error {
 	body := old.Credential
 	body.Secret = nil

@@ -8,7 +8,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// Who has a threshold of the present shares gets a root access key, and those that the root had are void.
+// A caller with a threshold of the current shares gets a root access key, and the root's previous access keys stop
+// working.
 func TestNewRootAccessKey(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	second, err := w.Do(w.Root, kms.OpCreateAccessKey, &kms.IdentityRequest{})
@@ -43,7 +44,7 @@ func TestNewRootAccessKey(t *testing.T) {
 		t.Error("the secret is on the audit trail")
 	}
 
-	// Again, while the root has the new one only; and not on a sealed node.
+	// It works again when the root has only the new key, but not on a sealed node.
 	_, _, err = w.NewRootAccessKey(t.Context(), servicetest.Operator, []string{string(w.KeyShare())})
 	servicetest.Want(t, "again", err, "")
 	w.Catalog.Seal()

@@ -24,29 +24,32 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// Sessions of roles are stateless: the token is all there is of one, so a login writes nothing, and any unsealed node
-// takes it. https://docs.aws.amazon.com/STS/latest/APIReference/API_AssumeRole.html
+// Role sessions are stateless. The token holds the whole session, so a login writes nothing and any unsealed node
+// accepts the token. See https://docs.aws.amazon.com/STS/latest/APIReference/API_AssumeRole.html.
 
 const (
-	defaultDuration = 3600
-	maxChained      = 3600  // seconds that a session lasts that another session's caller asked for
-	defaultOwn      = 43200 // seconds that a user's own session lasts
-	maxRootOwn      = 3600
+	defaultRoleSessionSeconds = 3600
+	maxChainedSessionSeconds  = 3600  // limit for a session that is requested from another session (role chaining)
+	defaultUserSessionSeconds = 43200 // default duration of a session from GetSessionToken
+	maxRootSessionSeconds     = 3600
 
-	tagSession = "sts:TagSession" // what a trust policy allows besides, for a session with tags
+	tagSessionAction = "sts:TagSession" // A trust policy must also allow this action for a session with tags.
 )
 
 func sessionHandlers(all map[*kms.Operation]*gate.Handler) {
 	l := &logins{fairqueue.NewTurns(64, 8), fairqueue.NewTurns(64, 4)}
-	all[kms.OpAssumeRole] = gate.Read(nil, assumeRole, gate.Lasting, gate.RequestConditions(ofAssumeRole), gate.AuditResponse(sessionElements))
-	all[kms.OpAssumeRoleWithWebIdentity] = gate.Read(nil, l.assumeRole, gate.Lasting, gate.RequestConditions(ofAssumeRole), gate.AuditResponse(sessionElements))
-	all[kms.OpAssumeRoleWithWebIdentity].Or(gate.Read(nil, l.finishSignIn, gate.Lasting, gate.RequestConditions(ofAssumeRole), gate.AuditResponse(sessionElements)))
+	all[kms.OpAssumeRole] = gate.Read(nil, assumeRole, gate.Lasting, gate.RequestConditions(assumeRoleConditions),
+		gate.AuditResponse(sessionAudit))
+	all[kms.OpAssumeRoleWithWebIdentity] = gate.Read(nil, l.assumeRole, gate.Lasting,
+		gate.RequestConditions(assumeRoleConditions), gate.AuditResponse(sessionAudit))
+	all[kms.OpAssumeRoleWithWebIdentity].Or(gate.Read(nil, l.finishSignIn, gate.Lasting,
+		gate.RequestConditions(assumeRoleConditions), gate.AuditResponse(sessionAudit)))
 	all[kms.OpBeginSignIn] = gate.Read(nil, l.beginSignIn)
-	all[kms.OpGetSessionToken] = gate.Read(nil, getSessionToken, gate.Lasting, gate.AuditResponse(tokenElements))
+	all[kms.OpGetSessionToken] = gate.Read(nil, getSessionToken, gate.Lasting, gate.AuditResponse(sessionTokenAudit))
 }
 
-// ofAssumeRole are the condition keys of every session that is asked for, see Facts.Asks.
-func ofAssumeRole(_ *gate.Facts, q *kms.AssumeRoleRequest, name string) (policy.Values, bool) {
+// assumeRoleConditions returns the value of a condition key for any request for a role session. See gate.Facts.
+func assumeRoleConditions(_ *gate.Facts, q *kms.AssumeRoleRequest, name string) (policy.Values, bool) {
 	switch name {
 	case "sts:transitivetagkeys":
 		return gate.Many(q.TransitiveTagKeys)
@@ -56,8 +59,8 @@ func ofAssumeRole(_ *gate.Facts, q *kms.AssumeRoleRequest, name string) (policy.
 	return gate.When(name, "sts:externalid", q.ExternalID)
 }
 
-func sessionElements(_ *gate.Request, a *kms.SessionAnswer) []audit.Pair {
-	all := []audit.Pair{credentialElements(a.AccessKeyID, a.Expiration),
+func sessionAudit(_ *gate.Request, a *kms.SessionAnswer) []audit.Pair {
+	all := []audit.Pair{credentialsAudit(a.AccessKeyID, a.Expiration),
 		audit.Members("assumedRoleUser", audit.Texts("assumedRoleId", a.AssumedRoleID, "arn", a.AssumedRoleARN)...)}
 	if a.PackedPolicySize > 0 {
 		all = append(all, audit.Int("packedPolicySize", int64(a.PackedPolicySize)))
@@ -65,23 +68,25 @@ func sessionElements(_ *gate.Request, a *kms.SessionAnswer) []audit.Pair {
 	return append(all, audit.Texts("subjectFromWebIdentityToken", a.Subject, "provider", a.Provider, "audience", a.Audience)...)
 }
 
-func tokenElements(_ *gate.Request, a *kms.SessionTokenAnswer) []audit.Pair {
-	return []audit.Pair{credentialElements(a.AccessKeyID, a.Expiration)}
+func sessionTokenAudit(_ *gate.Request, a *kms.SessionTokenAnswer) []audit.Pair {
+	return []audit.Pair{credentialsAudit(a.AccessKeyID, a.Expiration)}
 }
 
-// credentialElements tell which credentials were given, and leave out the secret and the token.
-func credentialElements(id string, until time.Time) audit.Pair {
+// credentialsAudit returns the audit fields that identify the issued credentials. It leaves out the secret and the
+// token.
+func credentialsAudit(id string, until time.Time) audit.Pair {
 	return audit.Members("credentials", audit.Texts("accessKeyId", id, "expiration", audit.Stamp(until))...)
 }
 
-// logins are web identities that are being verified: an issuer that is slow must not take every place, nor one account all.
+// logins limits how many web identities are verified at once, so that neither a slow issuer nor a single account can
+// take all the slots.
 type logins struct {
 	fairqueue.Turns
-	browsers fairqueue.Turns // that wait for an identity provider
+	consoleSignIns fairqueue.Turns // console sign-ins that are waiting for an identity provider
 }
 
-// wanted is what a session is asked to be.
-type wanted struct {
+// sessionParams holds the requested properties of a session.
+type sessionParams struct {
 	role     string // ARN
 	name     string
 	duration *int
@@ -90,21 +95,22 @@ type wanted struct {
 	tags     map[string]string
 }
 
-func takeRole(r *gate.Request, member, arn string) error {
+func parseRoleField(r *gate.Request, member, arn string) error {
 	r.Note(member, kms.Printable(arn))
 	_, _, err := parseRole(r, arn)
 	return err
 }
 
-// takeSessionName takes no name of a client certificate that asks for its own role: it has one, the serial number.
-func takeSessionName(r *gate.Request, m *validate.Field, v reflect.Value) error {
-	if v.String() == "" && isCertificates(r, gate.MemberOf[string](r.Call.Request, "RoleARN")) {
+// parseSessionName validates the session name. A client certificate that asks for its own role may omit the name,
+// because the session is named after the certificate's serial number.
+func parseSessionName(r *gate.Request, m *validate.Field, v reflect.Value) error {
+	if v.String() == "" && isCertificateRole(r, gate.FieldOf[string](r.Call.Request, "RoleARN")) {
 		return nil
 	}
-	return gate.TakeShape(r, m, v)
+	return gate.ParseShape(r, m, v)
 }
 
-func takeSessionPolicy(r *gate.Request, member, text string) error {
+func parseSessionPolicy(r *gate.Request, member, text string) error {
 	if n := utf8.RuneCountInString(text); n > auth.MaxSessionPolicy {
 		return kms.Errorf(kms.CodeLimitExceeded, "A session policy has at most %d characters.", auth.MaxSessionPolicy)
 	}
@@ -116,18 +122,19 @@ func takeSessionPolicy(r *gate.Request, member, text string) error {
 	return err
 }
 
-// parseRole returns the account and name of a role's ARN.
+// parseRole returns the account and the role name in a role's ARN.
 func parseRole(r *gate.Request, arn string) (account, name string, err error) {
 	p := strings.SplitN(arn, ":", 6)
-	if len(p) == 6 && p[0] == "arn" && p[1] == r.Partition && p[2] == "iam" && p[3] == "" && validate.AccountID(p[4]) == nil && strings.HasPrefix(p[5], "role/") {
-		if name = policyNameOf(arn); role.name.Refuse("roleArn", name) == nil {
+	if len(p) == 6 && p[0] == "arn" && p[1] == r.Partition && p[2] == "iam" && p[3] == "" &&
+		validate.AccountID(p[4]) == nil && strings.HasPrefix(p[5], "role/") {
+		if name = policyNameOf(arn); role.nameShape.Refuse("roleArn", name) == nil {
 			return p[4], name, nil
 		}
 	}
 	return "", "", kms.Errorf(kms.CodeInvalidARN, "%s is not the ARN of a role.", kms.Printable(arn))
 }
 
-func takeTransitive(r *gate.Request, m *validate.Field, v reflect.Value) error {
+func parseTransitiveTagKeys(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	keys := v.Interface().([]string)
 	if err := checkTransitive(r.Call.Request.(*kms.AssumeRoleRequest).Tags, keys); err != nil {
 		return err
@@ -136,7 +143,7 @@ func takeTransitive(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	return nil
 }
 
-// checkTransitive refuses keys that are not those of the tags.
+// checkTransitive checks that every transitive key is one of the keys of tags.
 func checkTransitive(tags map[string]string, keys []string) error {
 	if len(keys) > gate.MaxTags {
 		return kms.Errorf(kms.CodeInvalidTag, "Too many transitive tag keys")
@@ -149,11 +156,12 @@ func checkTransitive(tags map[string]string, keys []string) error {
 	return nil
 }
 
-// assumeRole asks the role's trust policy and, unless that names the caller itself, the caller's policies too. A client
-// certificate may have a session of the role that it is unless a policy denies it. What is not there is refused in the same words.
+// assumeRole issues a session if the role's trust policy allows it. The caller's own policies must allow it too, unless
+// the trust policy names the caller directly. A client certificate may get a session of its own role unless a policy
+// denies it. A missing role gives the same error as a denial.
 func assumeRole(r *gate.Request, q *kms.AssumeRoleRequest) (any, error) {
-	w := wanted{q.RoleARN, q.RoleSessionName, q.DurationSeconds, q.Policy, q.PolicyARNs, q.Tags}
-	asks, err := inherit(r, *q)
+	w := sessionParams{q.RoleARN, q.RoleSessionName, q.DurationSeconds, q.Policy, q.PolicyARNs, q.Tags}
+	asks, err := inheritTransitiveTags(r, *q)
 	if err != nil {
 		return nil, err
 	}
@@ -164,18 +172,20 @@ func assumeRole(r *gate.Request, q *kms.AssumeRoleRequest) (any, error) {
 	switch {
 	case i == nil:
 	case w.name != "" && mayAssume(r, i, "sts:AssumeRole", asks) == nil:
-		if len(asks.Tags) > 0 && mayAssume(r, i, tagSession, asks) != nil {
-			return nil, r.Denied(tagSession, w.role)
+		if len(asks.Tags) > 0 && mayAssume(r, i, tagSessionAction, asks) != nil {
+			return nil, r.Denied(tagSessionAction, w.role)
 		}
-		return issue(r, i, w, &auth.Session{Issuer: r.Principal.ARN, Tags: asks.Tags, Transitive: asks.TransitiveTagKeys})
-	case isCertificates(r, w.role) && len(q.Tags) == 0 && !deniesLasting(r, i, *q):
-		return lastingSession(r, i, w)
+		return issueRoleSession(r, i, w, &auth.Session{Issuer: r.Principal.ARN, Tags: asks.Tags,
+			Transitive: asks.TransitiveTagKeys})
+	case isCertificateRole(r, w.role) && len(q.Tags) == 0 && !deniesCertificateSession(r, i, *q):
+		return issueCertificateSession(r, i, w)
 	}
 	return nil, r.Denied("sts:AssumeRole", w.role)
 }
 
-// inherit adds the transitive tags of the caller's session to those that are asked for. Policies see both as asked for.
-func inherit(r *gate.Request, q kms.AssumeRoleRequest) (*kms.AssumeRoleRequest, error) {
+// inheritTransitiveTags adds the transitive tags of the caller's session to the requested tags. Policies see both as
+// request tags.
+func inheritTransitiveTags(r *gate.Request, q kms.AssumeRoleRequest) (*kms.AssumeRoleRequest, error) {
 	if s := r.Principal.Session; s != nil && len(s.Transitive) > 0 {
 		tags := s.Inherited()
 		r.NoteMap("incomingTransitiveTags", tags)
@@ -194,19 +204,20 @@ func inherit(r *gate.Request, q kms.AssumeRoleRequest) (*kms.AssumeRoleRequest, 
 	return &q, nil
 }
 
-// mayAssume asks the gate about a role, whose trust policy is its resource-based policy.
+// mayAssume authorizes action on a role, using the role's trust policy as its resource-based policy.
 func mayAssume(r *gate.Request, i *catalog.Identity, action string, asks *kms.AssumeRoleRequest) error {
 	if i.TrustPolicy() == nil {
 		return r.Denied(action, i.ARN(r.Partition))
 	}
-	return r.Allow(assumption(r, i, action), gate.Facts{Message: asks, Tags: i.Tags})
+	return r.Allow(assumeRoleQuery(r, i, action), gate.Facts{Message: asks, Tags: i.Tags})
 }
 
-func assumption(r *gate.Request, i *catalog.Identity, action string) *auth.Query {
+func assumeRoleQuery(r *gate.Request, i *catalog.Identity, action string) *auth.Query {
 	return &auth.Query{Action: action, Resource: i.ARN(r.Partition), ResourceAccount: i.Account, Policy: i.TrustPolicy()}
 }
 
-// roleByARN returns a role of any account that is there and not disabled, nil when there is none.
+// roleByARN returns the role with the given ARN, in any account. It returns nil if the role does not exist, or if the
+// role or its account is disabled.
 func roleByARN(r *gate.Request, arn string) (*catalog.Identity, error) {
 	account, name, err := parseRole(r, arn)
 	if err != nil {
@@ -225,10 +236,11 @@ func roleByARN(r *gate.Request, arn string) (*catalog.Identity, error) {
 	return i, nil
 }
 
-// issue makes the session of a role that the caller may assume.
-func issue(r *gate.Request, i *catalog.Identity, w wanted, s *auth.Session) (any, error) {
-	seconds := gate.OrElse(w.duration, defaultDuration)
-	if r.Principal.Type == auth.TypeAssumedRole && s.Issuer == r.Principal.ARN && seconds > maxChained { // as AWS words it
+// issueRoleSession creates a session of a role. The request must already be authorized.
+func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *auth.Session) (any, error) {
+	seconds := gate.OrElse(w.duration, defaultRoleSessionSeconds)
+	// The message is AWS's wording.
+	if r.Principal.Type == auth.TypeAssumedRole && s.Issuer == r.Principal.ARN && seconds > maxChainedSessionSeconds {
 		return nil, kms.Errorf(kms.CodeValidation, "The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining.")
 	}
 	if highest := int(i.MaxSession); seconds > highest {
@@ -236,7 +248,8 @@ func issue(r *gate.Request, i *catalog.Identity, w wanted, s *auth.Session) (any
 	}
 	for _, arn := range w.policies {
 		if r.Principal.Account != i.Account || r.Principal.Type == auth.TypeWebIdentity {
-			break // what there is in the account is not told; without the policy the session may do nothing
+			// Do not reveal which policies exist in the account. If the policy is missing, the session may do nothing.
+			break
 		}
 		p, err := r.View.ManagedPolicy(i.Account, policyNameOf(arn))
 		if err != nil || p.ARN(r.Partition) != arn {
@@ -252,7 +265,8 @@ func issue(r *gate.Request, i *catalog.Identity, w wanted, s *auth.Session) (any
 	s.Policy, s.PolicyARNs = string(w.policy), w.policies
 	// A key may be given twice.
 	s.Transitive = slices.Compact(slices.Sorted(slices.Values(s.Transitive)))
-	c, err := credentials(r, s, i.Account, seconds, i.ValidFrom) // the node that revoked sessions may have been ahead of this one
+	// The clock of the node that revoked sessions may have been ahead of this node's clock.
+	c, err := issueCredentials(r, s, i.Account, seconds, i.ValidFrom)
 	if err != nil {
 		return nil, err
 	}
@@ -263,9 +277,10 @@ func issue(r *gate.Request, i *catalog.Identity, w wanted, s *auth.Session) (any
 		PackedPolicySize: 100 * (len(s.Policy) + len(strings.Join(s.PolicyARNs, ""))) / auth.MaxSessionToken}, nil
 }
 
-// credentials completes a session that says what it is, and seals it. It is issued now, or at the earliest time that counts, and
-// ends after seconds, or earlier if s.Expires is set.
-func credentials(r *gate.Request, s *auth.Session, account string, seconds int, earliest int64) (*kms.SessionTokenAnswer, error) {
+// issueCredentials adds an access key and a lifetime to the session s, and encrypts s into a token. The session starts
+// now, or at earliest if that is later. It ends after seconds, or at s.Expires if that is set and sooner.
+func issueCredentials(r *gate.Request, s *auth.Session, account string, seconds int, earliest int64) (
+	*kms.SessionTokenAnswer, error) {
 	id, sec, err := auth.NewSessionKey(rand.Reader)
 	if err != nil {
 		return nil, err
@@ -288,10 +303,10 @@ func credentials(r *gate.Request, s *auth.Session, account string, seconds int, 
 	return &kms.SessionTokenAnswer{AccessKeyID: id, SecretAccessKey: kms.SensitiveString(sec), SessionToken: kms.SensitiveString(token), Expiration: kms.Time(s.Expires)}, nil
 }
 
-// getSessionToken makes a session of the user or root that calls. It is worth what the access key is that signed the
-// request: it ends when that is deleted or disabled, or its user.
+// getSessionToken creates a session for the calling user or root. The session depends on the access key that signed the
+// request: it ends when that key or its user is deleted or disabled.
 func getSessionToken(r *gate.Request, q *kms.GetSessionTokenRequest) (any, error) {
-	if isCertificates(r, r.Principal.Role) {
+	if isCertificateRole(r, r.Principal.Role) {
 		return nil, kms.Errorf(kms.CodeAccessDenied, "Cannot call GetSessionToken with a client certificate: AssumeRole of its role, %s, answers credentials", r.Principal.Role)
 	}
 	if r.Principal.Session != nil {
@@ -300,21 +315,21 @@ func getSessionToken(r *gate.Request, q *kms.GetSessionTokenRequest) (any, error
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
-	seconds := gate.OrElse(q.DurationSeconds, defaultOwn)
+	seconds := gate.OrElse(q.DurationSeconds, defaultUserSessionSeconds)
 	if r.Principal.Type == kms.TypeRoot {
-		seconds = min(seconds, maxRootOwn) // as at AWS, which refuses nothing here
+		seconds = min(seconds, maxRootSessionSeconds) // Like AWS, shorten the session instead of refusing the request.
 	}
 	s := &auth.Session{OfKey: r.Principal.AccessKeyID}
 	if r.Call.Door == kms.ConsoleDoor {
 		s.Issuer = kms.ConsoleDoor
 	}
-	return credentials(r, s, r.Principal.Account, seconds, 0)
+	return issueCredentials(r, s, r.Principal.Account, seconds, 0)
 }
 
-// assumeRole takes a token of an issuer that the role's account trusts in place of an identity. Until its
-// signature is verified the caller is nobody, and learns nothing of the account.
+// assumeRole authenticates the caller by a token from an issuer that the role's account trusts. Until the token's
+// signature is verified, the caller is anonymous and learns nothing about the account.
 func (l *logins) assumeRole(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (any, error) {
-	w := wanted{q.RoleARN, q.RoleSessionName, q.DurationSeconds, q.Policy, q.PolicyARNs, nil}
+	w := sessionParams{q.RoleARN, q.RoleSessionName, q.DurationSeconds, q.Policy, q.PolicyARNs, nil}
 	account, _, err := parseRole(r, q.RoleARN)
 	if err != nil {
 		return nil, err
@@ -333,7 +348,8 @@ func (l *logins) assumeRole(r *gate.Request, q *kms.AssumeRoleWithWebIdentityReq
 		return nil, err
 	}
 	refused := func(format string, args ...any) error {
-		return because(kms.Errorf(kms.CodeAccessDenied, "Not authorized to perform sts:AssumeRoleWithWebIdentity"), format, args...)
+		return withReason(kms.Errorf(kms.CodeAccessDenied, "Not authorized to perform sts:AssumeRoleWithWebIdentity"),
+			format, args...)
 	}
 	if i == nil {
 		return nil, refused("The role %s is not there, or it or its account is disabled.", w.role)
@@ -344,7 +360,7 @@ func (l *logins) assumeRole(r *gate.Request, q *kms.AssumeRoleWithWebIdentityReq
 	asks := &kms.AssumeRoleRequest{RoleARN: w.role, RoleSessionName: w.name}
 	untagged := ""
 	if t := claims.Tags; t != nil {
-		if untagged = ignoresTags(r, i); untagged == "" {
+		if untagged = ignoredTagsReason(r, i); untagged == "" {
 			asks.Tags, asks.TransitiveTagKeys = t.Tags, t.Transitive
 			if err := checkWebTags(t); err != nil {
 				return nil, refused("The token's session tags are not accepted: %v", err)
@@ -353,12 +369,13 @@ func (l *logins) assumeRole(r *gate.Request, q *kms.AssumeRoleWithWebIdentityReq
 			gate.NoteList(r, "transitiveTagKeys", t.Transitive)
 		}
 	}
-	web := factsOf(p.Name, claims)
-	for _, action := range []string{r.Op.Action, tagSession} {
-		if action == tagSession && len(asks.Tags) == 0 {
+	web := claimConditions(p.Name, claims)
+	for _, action := range []string{r.Op.Action, tagSessionAction} {
+		if action == tagSessionAction && len(asks.Tags) == 0 {
 			break
 		}
-		err := r.Allow(&auth.Query{Action: action, Resource: w.role, ResourceAccount: account, Policy: i.TrustPolicy()}, gate.Facts{Message: asks, Tags: i.Tags, Known: web})
+		err := r.Allow(&auth.Query{Action: action, Resource: w.role, ResourceAccount: account, Policy: i.TrustPolicy()},
+			gate.Facts{Message: asks, Tags: i.Tags, Known: web})
 		if kms.CodeOf(err) == kms.CodeAccessDenied {
 			return nil, refused("The trust policy of %s does not allow %s to %s's subject %+.100q.", i.Name, action, p.Name, claims.Subject)
 		}
@@ -369,7 +386,8 @@ func (l *logins) assumeRole(r *gate.Request, q *kms.AssumeRoleWithWebIdentityReq
 	if untagged != "" {
 		r.Logger.InfoContext(r.Ctx, "the session tags of a web identity are left out", "role", w.role, "reason", untagged)
 	}
-	answer, err := issue(r, i, w, &auth.Session{Issuer: p.ARN(r.Partition), Federated: p.ARN(r.Partition), Subject: claims.Subject, Tags: asks.Tags, Transitive: asks.TransitiveTagKeys})
+	answer, err := issueRoleSession(r, i, w, &auth.Session{Issuer: p.ARN(r.Partition), Federated: p.ARN(r.Partition),
+		Subject: claims.Subject, Tags: asks.Tags, Transitive: asks.TransitiveTagKeys})
 	if err != nil {
 		return nil, err
 	}
@@ -378,11 +396,12 @@ func (l *logins) assumeRole(r *gate.Request, q *kms.AssumeRoleWithWebIdentityReq
 	return made, nil
 }
 
-// ignoresTags returns why the session tags of tokens do not count for a role, "" when they do. A trust policy that does not speak of
-// them is one from before they counted: its logins go on without. One that does decides on them.
-func ignoresTags(r *gate.Request, i *catalog.Identity) string {
-	if !r.Principal.NamedIn(i.TrustPolicy(), tagSession) {
-		return "The trust policy has no statement that allows " + tagSession + " to the issuer's tokens."
+// ignoredTagsReason returns why a token's session tags are ignored for a role, or "" if they apply. A trust policy that
+// does not mention sts:TagSession is assumed to predate session tags, so logins succeed without the tags. A trust
+// policy that mentions the action decides whether the tags are allowed.
+func ignoredTagsReason(r *gate.Request, i *catalog.Identity) string {
+	if !r.Principal.NamedIn(i.TrustPolicy(), tagSessionAction) {
+		return "The trust policy has no statement that allows " + tagSessionAction + " to the issuer's tokens."
 	}
 	if err := r.View.Allow(level.SessionTags); err != nil {
 		return kms.AsError(err).Message
@@ -390,7 +409,7 @@ func ignoresTags(r *gate.Request, i *catalog.Identity) string {
 	return ""
 }
 
-// checkWebTags refuses the tags that AWS STS refuses.
+// checkWebTags rejects the same tags that AWS STS rejects.
 func checkWebTags(t *oidc.SessionTags) error {
 	if t.Malformed != "" {
 		return kms.Errorf(kms.CodeInvalidTag, "%s is not one text", kms.Printable(t.Malformed))
@@ -398,43 +417,47 @@ func checkWebTags(t *oidc.SessionTags) error {
 	return cmp.Or(gate.CheckTags(t.Tags), checkTransitive(t.Tags, t.Transitive))
 }
 
-// verify verifies a token against the provider of an account that issued it.
+// verify verifies a token against the account's provider for the token's issuer.
 func (l *logins) verify(r *gate.Request, account, token string) (*catalog.Provider, *oidc.Claims, error) {
-	// Whatever is wrong with the token, the answer is one: another would tell strangers which issuers an account trusts.
-	nobody := kms.Errorf(kms.CodeInvalidIdentityToken, "The token is not accepted: its issuer is not trusted by the role's account, its audience is another, it has expired, or its signature is wrong.")
+	// All invalid tokens get the same error. Different errors would tell outsiders which issuers an account trusts.
+	invalidToken := kms.Errorf(kms.CodeInvalidIdentityToken, "The token is not accepted: its issuer is not trusted "+
+		"by the role's account, its audience is another, it has expired, or its signature is wrong.")
 	if !l.Enter(account) {
 		return nil, nil, kms.Errorf(kms.CodeThrottled, "The node is verifying as many tokens as it may; try again later.").RetryIn(time.Second)
 	}
 	defer l.Leave(account)
 	issuer, err := oidc.Peek(token)
 	if err != nil {
-		return nil, nil, because(nobody, "%v", err)
+		return nil, nil, withReason(invalidToken, "%v", err)
 	}
 	p, err := r.View.Provider(account, kms.ProviderOIDC, issuerName(issuer))
 	if err != nil || p.URL != issuer || r.OIDC() == nil {
-		return nil, nil, because(nobody, "The account %s has no OpenID Connect provider for the token's issuer %+.150q.", account, issuer)
+		return nil, nil, withReason(invalidToken,
+			"The account %s has no OpenID Connect provider for the token's issuer %+.150q.", account, issuer)
 	}
 	claims, err := r.OIDC().Verify(r.Ctx, oidcProvider(&p.Provider), token)
-	if e, ok := errors.AsType[*oidc.Error](err); ok && e.Failure == oidc.Unreachable { // nothing is wrong with the token
-		return nil, nil, because(kms.Errorf(kms.CodeIssuerUnreachable, "The issuer of the token cannot be reached, or does not answer with its keys; try again."), "%v", err)
+	if e, ok := errors.AsType[*oidc.Error](err); ok && e.Failure == oidc.Unreachable { // The token is not at fault.
+		return nil, nil, withReason(kms.Errorf(kms.CodeIssuerUnreachable,
+			"The issuer of the token cannot be reached, or does not answer with its keys; try again."), "%v", err)
 	}
 	if err != nil {
-		return nil, nil, because(nobody, "%v", err)
+		return nil, nil, withReason(invalidToken, "%v", err)
 	}
 	return p, claims, nil
 }
 
-// because returns a refusal with its reason, for the log.
-func because(refusal *kms.Error, format string, args ...any) error {
+// withReason attaches a reason to a refusal. The reason appears only in the log.
+func withReason(refusal *kms.Error, format string, args ...any) error {
 	return refusal.WithCause(&auth.Failure{Reason: fmt.Sprintf(format, args...)})
 }
 
-// factsOf are the claims of a web identity as condition keys, "ISSUER:CLAIM".
-// https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_iam-condition-keys.html#condition-keys-wif
-func factsOf(issuer string, c *oidc.Claims) gate.Known {
+// claimConditions returns the claims of a web identity as condition keys of the form "ISSUER:CLAIM". See
+// https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_iam-condition-keys.html#condition-keys-wif.
+func claimConditions(issuer string, c *oidc.Claims) gate.Known {
 	w := make(gate.Known, len(c.Strings)+4)
 	set := func(claim string, values []string) { w[strings.ToLower(issuer+":"+claim)] = values }
-	for _, claim := range slices.Backward(slices.Sorted(maps.Keys(c.Strings))) { // of those that differ in case only the first counts
+	// Among claims that differ only in case, the first in sort order wins.
+	for _, claim := range slices.Backward(slices.Sorted(maps.Keys(c.Strings))) {
 		set(claim, c.Strings[claim])
 	}
 	set("sub", []string{c.Subject})
@@ -447,7 +470,8 @@ func factsOf(issuer string, c *oidc.Claims) gate.Known {
 	return w
 }
 
-// webAudience is the audience that a trust policy sees: the authorized party where the token has one.
+// webAudience returns the audience that a trust policy sees. The token's authorized party takes precedence, if it has
+// one.
 func webAudience(c *oidc.Claims) string {
 	if c.AuthorizedParty != "" {
 		return c.AuthorizedParty

@@ -7,28 +7,33 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// A client certificate is a session of its role for one request, and the REST door alone asks for certificates. Clients of
-// AWS sign with credentials: a certificate gets them by AssumeRole of its own role.
+// A client certificate acts as a session of its role for one request, and only the REST door asks for certificates. AWS
+// clients sign requests with credentials, which the holder of a certificate gets by calling AssumeRole on the
+// certificate's own role.
 
-// isCertificates reports whether a role is the one that the caller is by its client certificate.
-func isCertificates(r *gate.Request, roleARN string) bool {
+// isCertificateRole reports whether the caller authenticated with a client certificate that maps to roleARN.
+func isCertificateRole(r *gate.Request, roleARN string) bool {
 	s := r.Principal.Session
 	return s != nil && s.Certificate && r.Principal.Role == roleARN
 }
 
-// deniesLasting reports whether a policy denies the role to the session that lastingSession makes, or may do so: that none
-// allows it does not matter. The trust policy sees the trust anchor, as it did when it let the certificate in.
-func deniesLasting(r *gate.Request, i *catalog.Identity, q kms.AssumeRoleRequest) bool {
+// deniesCertificateSession reports whether a policy explicitly denies the session that issueCertificateSession would
+// create, or whether the evaluation failed. No policy needs to allow the session. The trust policy sees the trust
+// anchor, as it did when the certificate was authenticated.
+func deniesCertificateSession(r *gate.Request, i *catalog.Identity, q kms.AssumeRoleRequest) bool {
 	q.RoleSessionName = r.Principal.Session.Name
-	err := r.Allow(assumption(r, i, "sts:AssumeRole"), gate.Facts{Tags: i.Tags, Message: &q, Known: gate.Known{"aws:sourcearn": {r.Principal.Session.Issuer}}})
+	err := r.Allow(assumeRoleQuery(r, i, "sts:AssumeRole"),
+		gate.Facts{Tags: i.Tags, Message: &q, Known: gate.Known{"aws:sourcearn": {r.Principal.Session.Issuer}}})
 	return r.ExplicitlyDenied() || err != nil && kms.CodeOf(err) != kms.CodeAccessDenied
 }
 
-// lastingSession makes a session that lasts of the one that the client certificate is. The role's trust policy has let the
-// certificate in when the request was authenticated. The session is called by the certificate's serial number, whatever
-// name is asked for, and ends with the certificate at the latest. Only who may assume the role as any session may is asked
-// for a name, and has an hour: by role chaining, which role and trust policy must both allow.
-func lastingSession(r *gate.Request, i *catalog.Identity, w wanted) (any, error) {
+// issueCertificateSession turns the single-request session of a client certificate into temporary credentials. The
+// role's trust policy already accepted the certificate when the request was authenticated. The session is named after
+// the certificate's serial number, whatever name was requested, and ends no later than the certificate expires.
+//
+// A certificate can also assume its role by role chaining, like any session, if both the role's policies and the trust
+// policy allow it. Only in that case is a name required and the session limited to an hour.
+func issueCertificateSession(r *gate.Request, i *catalog.Identity, w sessionParams) (any, error) {
 	own := r.Principal.Session
 	w.name = own.Name
 	s := &auth.Session{Issuer: own.Issuer, Tags: own.Tags}
@@ -40,5 +45,5 @@ func lastingSession(r *gate.Request, i *catalog.Identity, w wanted) (any, error)
 	if s.Expires <= max(r.LogNow(), i.ValidFrom) {
 		return nil, kms.Errorf(kms.CodeAccessDenied, "The client certificate expires now: renew it.")
 	}
-	return issue(r, i, w, s)
+	return issueRoleSession(r, i, w, s)
 }

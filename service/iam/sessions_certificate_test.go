@@ -10,17 +10,21 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// A client certificate gets credentials of the role that it is, with which clients of AWS sign; they are called by its serial
-// number and end with it at the latest.
+// TestCertificateGetsCredentials checks that a client certificate gets credentials for its own role, which AWS clients
+// can sign with. The session is named after the certificate's serial number, and ends no later than the certificate.
 func TestCertificateGetsCredentials(t *testing.T) {
 	c := servicetest.NewClock()
 	w := newWorld(t, servicetest.Options{Now: c.Now})
 	ca := servicetest.NewIssuingCA(t, c.Now())
 	key := w.CreateKey(w.Alice)
-	shop := w.NewRole(t, "shop", servicetest.AnchorTrust("a", ""), servicetest.Permit("kms:Encrypt", "*", `{"StringEquals":{"aws:PrincipalTag/x509Subject/CN":"orders-1"}}`))
+	shop := w.NewRole(t, "shop", servicetest.AnchorTrust("a", ""),
+		servicetest.Permit("kms:Encrypt", "*", `{"StringEquals":{"aws:PrincipalTag/x509Subject/CN":"orders-1"}}`))
 	other := w.NewRole(t, "other", servicetest.AnchorTrust("a", ""), "")
-	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.PEM(), Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
-	client := servicetest.ByCertificate(servicetest.AliceID, ca.Client(t, "orders-1", func(x *x509.Certificate) { x.NotAfter = c.Now().Add(2 * time.Hour) }))
+	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.PEM(),
+		Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
+	client := servicetest.ByCertificate(servicetest.AliceID, ca.Client(t, "orders-1", func(x *x509.Certificate) {
+		x.NotAfter = c.Now().Add(2 * time.Hour)
+	}))
 
 	const session = "arn:aws:sts::" + servicetest.AliceID + ":assumed-role/shop/abc123"
 	for what, q := range map[string]kms.AssumeRoleRequest{
@@ -33,10 +37,12 @@ func TestCertificateGetsCredentials(t *testing.T) {
 		if s.AssumedRoleARN != session || !strings.HasSuffix(s.AssumedRoleID, ":abc123") {
 			t.Errorf("%s: %+v", what, s)
 		}
-		_, err = servicetest.DoWithProof(w.Node, bySession(t, c.Now(), s), kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
+		_, err = servicetest.DoWithProof(w.Node, bySession(t, c.Now(), s), kms.OpEncrypt,
+			&kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
 		servicetest.Want(t, what+", signed", err, "")
 	}
-	a, err := servicetest.DoWithProof(w.Node, client, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, DurationSeconds: new(43200)})
+	a, err := servicetest.DoWithProof(w.Node, client, kms.OpAssumeRole,
+		&kms.AssumeRoleRequest{RoleARN: shop, DurationSeconds: new(43200)})
 	servicetest.Want(t, "for longer than the certificate", err, "")
 	if end := a.(*kms.SessionAnswer).Expiration; !end.Equal(c.Now().Add(2 * time.Hour).UTC().Truncate(time.Second)) {
 		t.Errorf("ends %s, the certificate in 2 h of %s", end, c.Now())
@@ -48,7 +54,8 @@ func TestCertificateGetsCredentials(t *testing.T) {
 		"another role":                {kms.AssumeRoleRequest{RoleARN: other, RoleSessionName: "ann"}, kms.CodeAccessDenied},
 		"another role without a name": {kms.AssumeRoleRequest{RoleARN: other}, kms.CodeValidation},
 		"tags":                        {kms.AssumeRoleRequest{RoleARN: shop, Tags: map[string]string{"x509Subject/CN": "ann"}}, kms.CodeAccessDenied},
-		"longer than the role's":      {kms.AssumeRoleRequest{RoleARN: shop, DurationSeconds: new(43201)}, kms.CodeValidation},
+		"longer than the role's": {kms.AssumeRoleRequest{RoleARN: shop, DurationSeconds: new(43201)},
+			kms.CodeValidation},
 	} {
 		_, err := servicetest.DoWithProof(w.Node, client, kms.OpAssumeRole, &row.q)
 		servicetest.Want(t, what, err, row.code)
@@ -58,20 +65,23 @@ func TestCertificateGetsCredentials(t *testing.T) {
 	if !strings.Contains(err.Error(), shop) {
 		t.Errorf("the refusal names no way: %v", err)
 	}
-	// The session is one of the role: its own credentials get no others of it.
-	_, err = servicetest.DoWithProof(w.Node, bySession(t, c.Now(), a.(*kms.SessionAnswer)), kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, RoleSessionName: "again"})
+	// This is an ordinary role session, so its credentials cannot get further credentials for the role.
+	_, err = servicetest.DoWithProof(w.Node, bySession(t, c.Now(), a.(*kms.SessionAnswer)), kms.OpAssumeRole,
+		&kms.AssumeRoleRequest{RoleARN: shop, RoleSessionName: "again"})
 	servicetest.Want(t, "again, by the session", err, kms.CodeAccessDenied)
 	w.Must(t, w.Alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "shop"})
 	servicetest.Want(t, "revoked", servicetest.WhoAmI(w.Node, a.(*kms.SessionAnswer)), kms.CodeUnauthenticated)
 }
 
-// A Deny keeps a certificate from credentials that last, whoever wrote it and whatever name is asked for.
+// TestDeniedCertificateGetsNoCredentials checks that a Deny in any policy stops a certificate from getting credentials,
+// whatever session name it asks for.
 func TestDeniedCertificateGetsNoCredentials(t *testing.T) {
 	c := servicetest.NewClock()
 	w := newWorld(t, servicetest.Options{Now: c.Now})
 	ca := servicetest.NewIssuingCA(t, c.Now())
 	shop := w.NewRole(t, "shop", servicetest.AnchorTrust("a", ""), "")
-	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.PEM(), Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
+	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.PEM(),
+		Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
 	client := servicetest.ByCertificate(servicetest.AliceID, ca.Client(t, "orders-1", nil))
 	named := func(name string) string { return `{"StringEquals":{"sts:RoleSessionName":"` + name + `"}}` }
 	slow := `{"StringLike":{"sts:RoleSessionName":["` + strings.Repeat(`x","`, 50) + `x"]}}`
@@ -81,58 +91,76 @@ func TestDeniedCertificateGetsNoCredentials(t *testing.T) {
 		code     kms.Code
 	}{
 		{"nothing said", servicetest.Permit("kms:Encrypt", "*"), ""},
-		{"denied", servicetest.Policy(servicetest.Statement("Allow", "*", "*"), servicetest.Statement("Deny", "sts:*", "*")), kms.CodeAccessDenied},
-		{"its name denied", servicetest.Policy(servicetest.Statement("Deny", "sts:AssumeRole", "*", named("abc123"))), kms.CodeAccessDenied},
-		{"another name denied", servicetest.Policy(servicetest.Statement("Deny", "sts:AssumeRole", "*", named("ann"))), ""},
-		{"denied where it does not apply", servicetest.Policy(servicetest.Statement("Deny", "sts:AssumeRole", "*", slow)), ""},
+		{"denied", servicetest.Policy(servicetest.Statement("Allow", "*", "*"),
+			servicetest.Statement("Deny", "sts:*", "*")), kms.CodeAccessDenied},
+		{"its name denied", servicetest.Policy(servicetest.Statement("Deny", "sts:AssumeRole", "*", named("abc123"))),
+			kms.CodeAccessDenied},
+		{"another name denied", servicetest.Policy(servicetest.Statement("Deny", "sts:AssumeRole", "*", named("ann"))),
+			""},
+		{"denied where it does not apply",
+			servicetest.Policy(servicetest.Statement("Deny", "sts:AssumeRole", "*", slow)), ""},
 	} {
 		w.PutPolicy(t, "role/", "shop", row.document)
 		for _, name := range []string{"", "ann"} {
-			_, err := servicetest.DoWithProof(w.Node, client, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, RoleSessionName: name})
+			_, err := servicetest.DoWithProof(w.Node, client, kms.OpAssumeRole,
+				&kms.AssumeRoleRequest{RoleARN: shop, RoleSessionName: name})
 			servicetest.Want(t, row.what+", as "+name, err, row.code)
 		}
 	}
 }
 
-// A trust policy that denies every source but the trust anchor keeps nothing from its certificates.
+// TestGuardedCertificateGetsCredentials checks that a trust policy that denies every source except the trust anchor
+// does not block the anchor's certificates.
 func TestGuardedCertificateGetsCredentials(t *testing.T) {
 	c := servicetest.NewClock()
 	w := newWorld(t, servicetest.Options{Now: c.Now})
 	ca := servicetest.NewIssuingCA(t, c.Now())
-	guarded := strings.TrimSuffix(string(servicetest.AnchorTrust("a", "")), "]}") + `,{"Effect":"Deny","Action":"sts:AssumeRole","Principal":"*","Condition":{"ArnNotEquals":{"aws:SourceArn":"arn:aws:rolesanywhere::` + servicetest.AliceID + `:trust-anchor/a"}}}]}`
+	guarded := strings.TrimSuffix(string(servicetest.AnchorTrust("a", "")), "]}") +
+		`,{"Effect":"Deny","Action":"sts:AssumeRole","Principal":"*","Condition":{"ArnNotEquals":{` +
+		`"aws:SourceArn":"arn:aws:rolesanywhere::` + servicetest.AliceID + `:trust-anchor/a"}}}]}`
 	shop := w.NewRole(t, "shop", kms.PolicyDocument(guarded), "")
-	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.PEM(), Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
-	_, err := servicetest.DoWithProof(w.Node, servicetest.ByCertificate(servicetest.AliceID, ca.Client(t, "orders-1", nil)), kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop})
+	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.PEM(),
+		Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
+	_, err := servicetest.DoWithProof(w.Node, servicetest.ByCertificate(servicetest.AliceID,
+		ca.Client(t, "orders-1", nil)), kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop})
 	servicetest.Want(t, "credentials", err, "")
 }
 
-// A role that may assume itself gives its certificates what it gives to anyone: the name that is asked for, for an hour at most.
+// TestCertificateChainsItsRole checks that a role that may assume itself treats its certificates like any caller: they
+// get the requested session name, for at most an hour.
 func TestCertificateChainsItsRole(t *testing.T) {
 	c := servicetest.NewClock()
 	w := newWorld(t, servicetest.Options{Now: c.Now})
 	ca := servicetest.NewIssuingCA(t, c.Now())
-	trust := strings.TrimSuffix(string(servicetest.AnchorTrust("a", "")), "]}") + `,{"Effect":"Allow","Action":"sts:AssumeRole","Principal":{"AWS":"` + servicetest.IAMARN(servicetest.AliceID, "root") + `"}}]}`
+	trust := strings.TrimSuffix(string(servicetest.AnchorTrust("a", "")), "]}") +
+		`,{"Effect":"Allow","Action":"sts:AssumeRole","Principal":{"AWS":"` + servicetest.IAMARN(servicetest.AliceID,
+		"root") + `"}}]}`
 	shop := w.NewRole(t, "shop", kms.PolicyDocument(trust), servicetest.Permit("sts:AssumeRole", "*"))
-	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.PEM(), Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
+	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.PEM(),
+		Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
 	client := servicetest.ByCertificate(servicetest.AliceID, ca.Client(t, "orders-1", nil))
 	for name, called := range map[string]string{"ann": "ann", "": "abc123"} {
-		a, err := servicetest.DoWithProof(w.Node, client, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, RoleSessionName: name})
+		a, err := servicetest.DoWithProof(w.Node, client, kms.OpAssumeRole,
+			&kms.AssumeRoleRequest{RoleARN: shop, RoleSessionName: name})
 		servicetest.Want(t, "as "+name, err, "")
 		if arn := a.(*kms.SessionAnswer).AssumedRoleARN; !strings.HasSuffix(arn, "/shop/"+called) {
 			t.Errorf("as %q: %s", name, arn)
 		}
 	}
-	_, err := servicetest.DoWithProof(w.Node, client, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, RoleSessionName: "ann", DurationSeconds: new(7200)})
+	_, err := servicetest.DoWithProof(w.Node, client, kms.OpAssumeRole,
+		&kms.AssumeRoleRequest{RoleARN: shop, RoleSessionName: "ann", DurationSeconds: new(7200)})
 	servicetest.Want(t, "two hours", err, kms.CodeValidation)
 }
 
-// A session that asks for more than an hour of another role is told of role chaining, not of the role's own limit.
+// TestChainingIsNamed checks the error when a session asks for more than an hour of another role. The error mentions
+// role chaining, not the role's own limit.
 func TestChainingIsNamed(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	first := w.NewRole(t, "first", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), "")
 	next := w.NewRole(t, "next", servicetest.Trusting(first), "")
 	s := w.Assume(t, w.Alice, &kms.AssumeRoleRequest{RoleARN: first})
-	_, err := servicetest.DoWithProof(w.Node, servicetest.Bearer(s.SessionToken), kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: next, RoleSessionName: "chained", DurationSeconds: new(7200)})
+	_, err := servicetest.DoWithProof(w.Node, servicetest.Bearer(s.SessionToken), kms.OpAssumeRole,
+		&kms.AssumeRoleRequest{RoleARN: next, RoleSessionName: "chained", DurationSeconds: new(7200)})
 	servicetest.Want(t, "two hours", err, kms.CodeValidation)
 	if !strings.Contains(err.Error(), "1 hour session limit for roles assumed by role chaining") {
 		t.Error(err)

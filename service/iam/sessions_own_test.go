@@ -9,7 +9,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// A session of one's own is who asked for it, and may what that may but manage identities and make more sessions of its kind.
+// TestOwnSession checks that a session from GetSessionToken has the caller's identity and permissions, but can neither
+// manage identities nor call GetSessionToken again.
 func TestOwnSession(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -19,7 +20,8 @@ func TestOwnSession(t *testing.T) {
 		by := servicetest.Bearer(s.SessionToken)
 		a, err := servicetest.DoWithProof(w.Node, by, kms.OpGetCallerIdentity, &kms.Empty{})
 		servicetest.Want(t, "who am I", err, "")
-		if got := a.(*kms.CallerIdentityAnswer); got.ARN != servicetest.IAMARN(servicetest.AliceID, name) || got.Account != servicetest.AliceID || strings.Contains(got.UserID, ":") {
+		if got := a.(*kms.CallerIdentityAnswer); got.ARN != servicetest.IAMARN(servicetest.AliceID, name) ||
+			got.Account != servicetest.AliceID || strings.Contains(got.UserID, ":") {
 			t.Errorf("%s is %+v", name, got)
 		}
 		for _, row := range []struct {
@@ -34,7 +36,8 @@ func TestOwnSession(t *testing.T) {
 			{kms.OpCreateAccessKey, &kms.IdentityRequest{}, kms.CodeAccessDenied},
 			{kms.OpListMFADevices, &kms.IdentityRequest{}, kms.CodeAccessDenied},
 			{kms.OpListTrustAnchors, &kms.Empty{}, kms.CodeAccessDenied},
-			{kms.OpSimulatePrincipalPolicy, &kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "root"), Action: "kms:Encrypt"}, kms.CodeAccessDenied},
+			{kms.OpSimulatePrincipalPolicy, &kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID,
+				"root"), Action: "kms:Encrypt"}, kms.CodeAccessDenied},
 			{kms.OpGetSessionToken, &kms.GetSessionTokenRequest{}, kms.CodeAccessDenied},
 		} {
 			_, err := servicetest.DoWithProof(w.Node, by, row.op, row.request)
@@ -42,21 +45,25 @@ func TestOwnSession(t *testing.T) {
 		}
 	}
 	s := w.Assume(t, w.Alice, &kms.AssumeRoleRequest{RoleARN: arn})
-	_, err := servicetest.DoWithProof(w.Node, servicetest.Bearer(s.SessionToken), kms.OpGetSessionToken, &kms.GetSessionTokenRequest{})
+	_, err := servicetest.DoWithProof(w.Node, servicetest.Bearer(s.SessionToken), kms.OpGetSessionToken,
+		&kms.GetSessionTokenRequest{})
 	servicetest.Want(t, "a role's session", err, kms.CodeAccessDenied)
 }
 
-// A session of one's own ends when it expires, and with the access key or user that asked for it.
+// TestOwnSessionEnds checks that a session from GetSessionToken ends when it expires, or together with the access key
+// or user that requested it.
 func TestOwnSessionEnds(t *testing.T) {
 	c := servicetest.NewClock()
 	w := newWorld(t, servicetest.Options{Now: c.Now})
 	carl := w.NewCarl(t)
 	ask := func(s *kms.SessionTokenAnswer) error {
-		_, err := servicetest.DoWithProof(w.Node, servicetest.SignedBy(t, c.Now(), s.AccessKeyID, string(s.SecretAccessKey), string(s.SessionToken)), kms.OpListKeys, &kms.ListRequest{})
+		_, err := servicetest.DoWithProof(w.Node, servicetest.SignedBy(t, c.Now(), s.AccessKeyID,
+			string(s.SecretAccessKey), string(s.SessionToken)), kms.OpListKeys, &kms.ListRequest{})
 		return err
 	}
 	status := func(status kms.AccessKeyStatus) {
-		w.Must(t, w.Alice, kms.OpUpdateAccessKey, &kms.UpdateAccessKeyRequest{Name: "carl", AccessKeyID: carl.AccessKeyID, Status: status})
+		w.Must(t, w.Alice, kms.OpUpdateAccessKey, &kms.UpdateAccessKeyRequest{Name: "carl",
+			AccessKeyID: carl.AccessKeyID, Status: status})
 	}
 	s := w.SessionToken(t, carl, nil)
 	other := w.SessionToken(t, w.NewAccessKey(t, "carl"), nil)
@@ -100,7 +107,7 @@ func TestOwnSessionLasts(t *testing.T) {
 	}
 }
 
-// A request that names no user is about the caller.
+// TestSelf checks that a request without a user name refers to the caller.
 func TestSelf(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	carl := w.NewCarl(t)
@@ -115,7 +122,8 @@ func TestSelf(t *testing.T) {
 		if len(keys) != 2 || keys[0].UserName != holder || made.UserName != holder {
 			t.Errorf("%s has %+v", name, keys)
 		}
-		w.Must(t, who, kms.OpUpdateAccessKey, &kms.UpdateAccessKeyRequest{AccessKeyID: made.AccessKeyID, Status: kms.AccessKeyInactive})
+		w.Must(t, who, kms.OpUpdateAccessKey, &kms.UpdateAccessKeyRequest{AccessKeyID: made.AccessKeyID,
+			Status: kms.AccessKeyInactive})
 		w.Must(t, who, kms.OpDeleteAccessKey, &kms.DeleteAccessKeyRequest{AccessKeyID: made.AccessKeyID})
 	}
 	arn := w.NewRole(t, "r", servicetest.Trusting("arn:aws:iam::"+servicetest.AliceID+":root"), servicetest.AllowAll)
@@ -124,14 +132,18 @@ func TestSelf(t *testing.T) {
 	servicetest.Want(t, "a session of a role", err, kms.CodeValidation)
 }
 
-// What only AWS's clients ask for is authorized by its own action, answered and recorded.
+// TestAWSOperations checks that the operations that only AWS clients call are served, audited, and authorized by their
+// own actions.
 func TestAWSOperations(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	carl := w.NewCarl(t)
 	w.PutPolicy(t, "user/", "carl", servicetest.Permit("kms:*", "*"))
-	w.Must(t, w.Alice, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "carl", AssumeRolePolicyDocument: servicetest.Trusting("*")})
-	policy := w.Must(t, w.Alice, kms.OpCreatePolicy, &kms.CreatePolicyRequest{Name: "carl", PolicyDocument: servicetest.AllowAll}).(*kms.PolicyAnswer).Policy.ARN
-	issuer := w.Must(t, w.Alice, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: servicetest.IssuerURL, ClientIDList: []string{"a"}, JWKS: servicetest.UnusedKeys}).(*kms.OIDCProviderAnswer).Provider.ARN
+	w.Must(t, w.Alice, kms.OpCreateRole,
+		&kms.CreateRoleRequest{Name: "carl", AssumeRolePolicyDocument: servicetest.Trusting("*")})
+	policy := w.Must(t, w.Alice, kms.OpCreatePolicy,
+		&kms.CreatePolicyRequest{Name: "carl", PolicyDocument: servicetest.AllowAll}).(*kms.PolicyAnswer).Policy.ARN
+	issuer := w.Must(t, w.Alice, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: servicetest.IssuerURL,
+		ClientIDList: []string{"a"}, JWKS: servicetest.UnusedKeys}).(*kms.OIDCProviderAnswer).Provider.ARN
 	for _, op := range kms.AWSOperations {
 		request := op.NewRequest()
 		switch q := request.(type) {
@@ -173,19 +185,26 @@ func TestAWSOperations(t *testing.T) {
 	}
 }
 
-// Tags and thumbprints of issuers are kept, tags of policies and issuers count in conditions, and who has a policy is told.
+// TestTagsOfPoliciesAndIssuers checks that issuers keep their tags and thumbprints, that conditions see the tags of
+// policies and issuers, and that the users of a policy can be listed.
 func TestTagsOfPoliciesAndIssuers(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	policy := w.Must(t, w.Alice, kms.OpCreatePolicy, &kms.CreatePolicyRequest{Name: "p", PolicyDocument: servicetest.AllowAll, Tags: map[string]string{"Old": "1"}}).(*kms.PolicyAnswer).Policy.ARN
-	issuer := w.Must(t, w.Alice, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: servicetest.IssuerURL, ClientIDList: []string{"a"}, JWKS: servicetest.UnusedKeys,
+	policy := w.Must(t, w.Alice, kms.OpCreatePolicy, &kms.CreatePolicyRequest{Name: "p",
+		PolicyDocument: servicetest.AllowAll, Tags: map[string]string{"Old": "1"}}).(*kms.PolicyAnswer).Policy.ARN
+	issuer := w.Must(t, w.Alice, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: servicetest.IssuerURL,
+		ClientIDList: []string{"a"}, JWKS: servicetest.UnusedKeys,
 		ThumbprintList: []string{strings.Repeat("0a", 20)}, Tags: map[string]string{"Old": "1"}}).(*kms.OIDCProviderAnswer).Provider.ARN
-	w.Must(t, w.Alice, kms.OpTagPolicy, &kms.TagPolicyRequest{PolicyARN: policy, Tags: map[string]string{"Team": "blue"}})
+	w.Must(t, w.Alice, kms.OpTagPolicy,
+		&kms.TagPolicyRequest{PolicyARN: policy, Tags: map[string]string{"Team": "blue"}})
 	w.Must(t, w.Alice, kms.OpUntagPolicy, &kms.UntagPolicyRequest{PolicyARN: policy, TagKeys: []string{"old", "none"}})
-	w.Must(t, w.Alice, kms.OpTagOIDCProvider, &kms.TagProviderRequest{Provider: issuer, Tags: map[string]string{"Team": "blue"}})
+	w.Must(t, w.Alice, kms.OpTagOIDCProvider,
+		&kms.TagProviderRequest{Provider: issuer, Tags: map[string]string{"Team": "blue"}})
 	w.Must(t, w.Alice, kms.OpUntagOIDCProvider, &kms.UntagProviderRequest{Provider: issuer, TagKeys: []string{"old"}})
-	w.Must(t, w.Alice, kms.OpUpdateOIDCThumbprint, &kms.UpdateThumbprintRequest{Provider: issuer, ThumbprintList: []string{strings.Repeat("0B", 20)}})
+	w.Must(t, w.Alice, kms.OpUpdateOIDCThumbprint, &kms.UpdateThumbprintRequest{Provider: issuer,
+		ThumbprintList: []string{strings.Repeat("0B", 20)}})
 	p := w.Must(t, w.Alice, kms.OpGetPolicy, &kms.PolicyRequest{PolicyARN: policy}).(*kms.PolicyAnswer).Policy
-	o := w.Must(t, w.Alice, kms.OpGetOIDCProvider, &kms.ProviderRequest{Provider: issuer}).(*kms.OIDCProviderAnswer).Provider
+	o := w.Must(t, w.Alice, kms.OpGetOIDCProvider,
+		&kms.ProviderRequest{Provider: issuer}).(*kms.OIDCProviderAnswer).Provider
 	for name, tags := range map[string]map[string]string{"policy": p.Tags, "issuer": o.Tags} {
 		if len(tags) != 1 || tags["Team"] != "blue" {
 			t.Errorf("the %s has the tags %v", name, tags)
@@ -195,13 +214,16 @@ func TestTagsOfPoliciesAndIssuers(t *testing.T) {
 		t.Errorf("thumbprints %v", o.ThumbprintList)
 	}
 	for _, thumbprints := range [][]string{{"0a"}, {strings.Repeat("0g", 20)}, make([]string, 6)} {
-		_, err := w.Do(w.Alice, kms.OpUpdateOIDCThumbprint, &kms.UpdateThumbprintRequest{Provider: issuer, ThumbprintList: thumbprints})
+		_, err := w.Do(w.Alice, kms.OpUpdateOIDCThumbprint, &kms.UpdateThumbprintRequest{Provider: issuer,
+			ThumbprintList: thumbprints})
 		servicetest.Want(t, "no thumbprint", err, kms.CodeValidation)
 	}
 
 	carl := w.NewCarl(t)
 	for team, code := range map[string]kms.Code{"blue": "", "red": kms.CodeAccessDenied} {
-		w.PutPolicy(t, "user/", "carl", kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"iam:*","Resource":"*","Condition":{"StringEquals":{"aws:ResourceTag/Team":"`+team+`"}}}]}`))
+		w.PutPolicy(t, "user/", "carl",
+			kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"iam:*",`+
+				`"Resource":"*","Condition":{"StringEquals":{"aws:ResourceTag/Team":"`+team+`"}}}]}`))
 		_, err := w.Do(carl, kms.OpGetPolicy, &kms.PolicyRequest{PolicyARN: policy})
 		servicetest.Want(t, "the policy for team "+team, err, code)
 		_, err = w.Do(carl, kms.OpGetOIDCProvider, &kms.ProviderRequest{Provider: issuer})
@@ -209,11 +231,14 @@ func TestTagsOfPoliciesAndIssuers(t *testing.T) {
 	}
 
 	w.Must(t, w.Alice, kms.OpAttachUserPolicy, &kms.AttachPolicyRequest{Name: "carl", PolicyARN: policy})
-	w.Must(t, w.Alice, kms.OpPutUserPermissionsBoundary, &kms.PutBoundaryRequest{Name: "carl", PermissionsBoundary: policy})
-	w.Must(t, w.Alice, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "r", AssumeRolePolicyDocument: servicetest.Trusting("*"), PermissionsBoundary: policy})
+	w.Must(t, w.Alice, kms.OpPutUserPermissionsBoundary,
+		&kms.PutBoundaryRequest{Name: "carl", PermissionsBoundary: policy})
+	w.Must(t, w.Alice, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "r",
+		AssumeRolePolicyDocument: servicetest.Trusting("*"), PermissionsBoundary: policy})
 	w.Must(t, w.Alice, kms.OpCreateGroup, &kms.CreateGroupRequest{Name: "g"})
 	w.Must(t, w.Alice, kms.OpAttachGroupPolicy, &kms.AttachPolicyRequest{Name: "g", PolicyARN: policy})
-	e := w.Must(t, w.Alice, kms.OpListEntitiesForPolicy, &kms.PolicyRequest{PolicyARN: policy}).(*kms.ListEntitiesForPolicyAnswer)
+	e := w.Must(t, w.Alice, kms.OpListEntitiesForPolicy,
+		&kms.PolicyRequest{PolicyARN: policy}).(*kms.ListEntitiesForPolicyAnswer)
 	if len(e.Users) != 1 || !e.Users[0].Attached || !e.Users[0].Bounds || len(e.Groups) != 1 || !e.Groups[0].Attached || e.Groups[0].Bounds || len(e.Roles) != 1 || e.Roles[0].Attached || !e.Roles[0].Bounds {
 		t.Errorf("entities %+v", e)
 	}

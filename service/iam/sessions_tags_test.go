@@ -11,15 +11,16 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// tagging is a trust policy for alice's issuer that allows its tokens to tag, under a condition.
-func tagging(issuer, condition string) kms.PolicyDocument {
+// taggingTrustPolicy returns a trust policy for alice's issuer that allows its tokens to set session tags, under a
+// condition.
+func taggingTrustPolicy(issuer, condition string) kms.PolicyDocument {
 	trust := string(servicetest.WebTrust(servicetest.AliceID, issuer, `{"StringLike":{"ISSUER:sub":"*"}}`))
 	more := strings.Replace(strings.Replace(trust, "sts:AssumeRoleWithWebIdentity", "sts:TagSession", 1), `{"StringLike"`, `{`+condition+`"StringLike"`, 1)
 	return kms.PolicyDocument(strings.TrimSuffix(trust, "]}") + "," + more[strings.Index(more, `{"Effect"`):])
 }
 
-// The tags of a token are those of its session where the trust policy lets them be; where it does not speak of them, or not every
-// node knows them, the login works without, and the log says so.
+// TestTagsOfTokens checks that a token's tags become session tags if the trust policy allows that. If the policy does
+// not mention tags, or some node does not support them, the login succeeds without tags and logs the reason.
 func TestTagsOfTokens(t *testing.T) {
 	log := servicetest.NewLogCapture()
 	w := newWorld(t, servicetest.Options{Logger: slog.New(log)})
@@ -29,10 +30,11 @@ func TestTagsOfTokens(t *testing.T) {
 	blue := kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["kms:Encrypt","sts:*"],"Resource":"*"},
 		{"Effect":"Deny","Action":"kms:Encrypt","Resource":"*","Condition":{"StringEquals":{"aws:PrincipalTag/team":"red"}}}]}`)
 	for name, trust := range map[string]kms.PolicyDocument{
-		"plain": servicetest.WebTrust(servicetest.AliceID, issuer.URL(), `{"StringLike":{"ISSUER:sub":"*"}}`), "tagged": tagging(issuer.URL(), ""),
-		"choosy":  tagging(issuer.URL(), `"StringEquals":{"aws:RequestTag/Team":"red"},`),
-		"few":     tagging(issuer.URL(), `"ForAllValues:StringEquals":{"aws:TagKeys":["Team"]},`),
-		"at home": tagging(issuer.URL(), `"Null":{"sts:TransitiveTagKeys":"true"},`),
+		"plain":   servicetest.WebTrust(servicetest.AliceID, issuer.URL(), `{"StringLike":{"ISSUER:sub":"*"}}`),
+		"tagged":  taggingTrustPolicy(issuer.URL(), ""),
+		"choosy":  taggingTrustPolicy(issuer.URL(), `"StringEquals":{"aws:RequestTag/Team":"red"},`),
+		"few":     taggingTrustPolicy(issuer.URL(), `"ForAllValues:StringEquals":{"aws:TagKeys":["Team"]},`),
+		"at home": taggingTrustPolicy(issuer.URL(), `"Null":{"sts:TransitiveTagKeys":"true"},`),
 	} {
 		w.NewRole(t, strings.ReplaceAll(name, " ", "-"), trust, blue)
 	}
@@ -49,7 +51,8 @@ func TestTagsOfTokens(t *testing.T) {
 		s, err := w.Login(w.Node, role, token)
 		servicetest.Want(t, what, err, code)
 		if err == nil {
-			_, err = servicetest.DoWithProof(w.Node, servicetest.Bearer(s.SessionToken), kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
+			_, err = servicetest.DoWithProof(w.Node, servicetest.Bearer(s.SessionToken), kms.OpEncrypt,
+				&kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
 			servicetest.Want(t, what+": encrypt", err, encrypts)
 		}
 		return s
@@ -92,10 +95,12 @@ func TestTagsOfTokens(t *testing.T) {
 		t.Errorf("%d lines", leftOut())
 	}
 
-	// Transitive tags go on from role to role, and cannot be replaced on the way.
+	// Transitive tags pass from role to role, and cannot be replaced along the way.
 	first := login("transitive", "tagged", token(map[string]any{"Team": "red", "Cost": "7"}, "Team"), "", kms.CodeAccessDenied)
 	next := w.NewRole(t, "next", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), blue)
-	closed := w.NewRole(t, "closed", kms.PolicyDocument(strings.Replace(string(servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "role/tagged"))), `,"sts:TagSession"`, "", 1)), blue)
+	closed := w.NewRole(t, "closed",
+		kms.PolicyDocument(strings.Replace(string(servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID,
+			"role/tagged"))), `,"sts:TagSession"`, "", 1)), blue)
 	chain := func(what string, from *kms.SessionAnswer, q kms.AssumeRoleRequest, code kms.Code) *kms.SessionAnswer {
 		t.Helper()
 		q.RoleSessionName = "chained"
@@ -104,7 +109,8 @@ func TestTagsOfTokens(t *testing.T) {
 		if err != nil {
 			return nil
 		}
-		_, err = servicetest.DoWithProof(w.Node, servicetest.Bearer(a.(*kms.SessionAnswer).SessionToken), kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
+		_, err = servicetest.DoWithProof(w.Node, servicetest.Bearer(a.(*kms.SessionAnswer).SessionToken), kms.OpEncrypt,
+			&kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
 		servicetest.Want(t, what+": encrypt", err, kms.CodeAccessDenied)
 		return a.(*kms.SessionAnswer)
 	}
@@ -122,12 +128,13 @@ func TestTagsOfTokens(t *testing.T) {
 	}
 }
 
-// AssumeRole makes tags transitive once every node knows that.
+// TestTransitiveTagKeys checks that AssumeRole accepts transitive tags once every node supports them.
 func TestTransitiveTagKeys(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	role := w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), "")
 	ask := func(tags map[string]string, keys ...string) error {
-		_, err := w.Do(w.Alice, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: role, RoleSessionName: "session", Tags: tags, TransitiveTagKeys: keys})
+		_, err := w.Do(w.Alice, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: role, RoleSessionName: "session",
+			Tags: tags, TransitiveTagKeys: keys})
 		return err
 	}
 	team := map[string]string{"Team": "red"}

@@ -16,7 +16,8 @@ func bySession(t testing.TB, at time.Time, s *kms.SessionAnswer) func(*gate.Call
 	return servicetest.SignedBy(t, at, s.AccessKeyID, string(s.SecretAccessKey), string(s.SessionToken))
 }
 
-// Who may assume a role: whom its trust policy names, or whose account it names and who may.
+// TestWhoMayAssume checks that a caller may assume a role if the trust policy names the caller, or names the caller's
+// account and the caller's own policies allow it.
 func TestWhoMayAssume(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	may := servicetest.Permit("sts:AssumeRole sts:TagSession", "*")
@@ -39,11 +40,15 @@ func TestWhoMayAssume(t *testing.T) {
 	w.NewRole(t, "account", trust(both, servicetest.IAMARN(servicetest.AliceID, "root")), "")
 	w.NewRole(t, "named", trust(both, servicetest.IAMARN(servicetest.AliceID, "user/unable")), "")
 	w.NewRole(t, "untagged", trust(only, servicetest.IAMARN(servicetest.AliceID, "root")), "")
-	w.NewRole(t, "external", trust(only, servicetest.IAMARN(servicetest.BobID, "root"), `{"StringEquals":{"sts:ExternalId":"secret-1"}}`), "")
+	w.NewRole(t, "external", trust(only, servicetest.IAMARN(servicetest.BobID, "root"),
+		`{"StringEquals":{"sts:ExternalId":"secret-1"}}`), "")
 	w.NewRole(t, "bobs", trust(both, servicetest.IAMARN(servicetest.BobID, "root")), "")
 	w.NewRole(t, "bob", trust(both, servicetest.IAMARN(servicetest.BobID, "user/b")), "")
-	w.NewRole(t, "session", trust(only, servicetest.IAMARN(servicetest.AliceID, "root"), `{"StringLike":{"sts:RoleSessionName":"ci-*"}}`), "")
-	w.NewRole(t, "refuses", servicetest.Policy(`{"Effect":"Allow","Action":"sts:*","Principal":{"AWS":"*"}}`, `{"Effect":"Deny","Action":"sts:*","Principal":{"AWS":"`+servicetest.IAMARN(servicetest.AliceID, "user/able")+`"}}`), "")
+	w.NewRole(t, "session", trust(only, servicetest.IAMARN(servicetest.AliceID, "root"),
+		`{"StringLike":{"sts:RoleSessionName":"ci-*"}}`), "")
+	w.NewRole(t, "refuses", servicetest.Policy(`{"Effect":"Allow","Action":"sts:*","Principal":{"AWS":"*"}}`,
+		`{"Effect":"Deny","Action":"sts:*","Principal":{"AWS":"`+servicetest.IAMARN(servicetest.AliceID,
+			"user/able")+`"}}`), "")
 	check := func(what string, who servicetest.Credentials, role string, q kms.AssumeRoleRequest, code kms.Code) {
 		t.Helper()
 		q.RoleARN = servicetest.IAMARN(servicetest.AliceID, "role/"+role)
@@ -78,15 +83,16 @@ func TestWhoMayAssume(t *testing.T) {
 	check("no external id", w.Bob, "external", plain, no)
 	check("another external id", w.Bob, "external", kms.AssumeRoleRequest{ExternalID: "secret-2"}, no)
 	check("the external id", w.Bob, "external", kms.AssumeRoleRequest{ExternalID: "secret-1"}, "")
-	// TagSession by the account needs the caller's own right, too.
+	// If the trust policy allows TagSession to the account, the caller also needs its own permission.
 	w.PutPolicy(t, "user/", "able", servicetest.Permit("sts:AssumeRole", "*"))
 	check("may not tag", able, "account", tagged, no)
 	check("nor need it", able, "account", plain, "")
 
-	// What is not there is refused in the same words.
+	// A missing role gives the same message as a denial.
 	words := map[string]bool{}
 	for _, role := range []string{"named", "nobodys", "path/account"} {
-		_, err := w.Do(able, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/"+role), RoleSessionName: "session"})
+		_, err := w.Do(able, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID,
+			"role/"+role), RoleSessionName: "session"})
 		servicetest.Want(t, role, err, no)
 		words[strings.ReplaceAll(err.Error(), "role/"+role, "")] = true
 	}
@@ -97,7 +103,7 @@ func TestWhoMayAssume(t *testing.T) {
 	check("a disabled account's", w.Bob, "bobs", plain, no)
 }
 
-// The rules of a request for a session.
+// TestSessionRules checks the validation of requests for a session.
 func TestSessionRules(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	arn := w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), "")
@@ -120,41 +126,47 @@ func TestSessionRules(t *testing.T) {
 		q    kms.AssumeRoleRequest
 		code kms.Code
 	}{
-		"899 s":                        {kms.AssumeRoleRequest{DurationSeconds: new(899)}, bad},
-		"900 s":                        {kms.AssumeRoleRequest{DurationSeconds: new(900)}, ""},
-		"12 h":                         {kms.AssumeRoleRequest{DurationSeconds: new(43200)}, ""},
-		"more than 12 h":               {kms.AssumeRoleRequest{DurationSeconds: new(43201)}, bad},
-		"more than the role's":         {kms.AssumeRoleRequest{RoleARN: short, DurationSeconds: new(3601)}, bad},
-		"the role's":                   {kms.AssumeRoleRequest{RoleARN: short, DurationSeconds: new(3600)}, ""},
-		"name of 1":                    {kms.AssumeRoleRequest{RoleSessionName: "a"}, bad},
-		"name of 2":                    {kms.AssumeRoleRequest{RoleSessionName: "a@"}, ""},
-		"name of 64":                   {kms.AssumeRoleRequest{RoleSessionName: strings.Repeat("a", 64)}, ""},
-		"name of 65":                   {kms.AssumeRoleRequest{RoleSessionName: strings.Repeat("a", 65)}, bad},
-		"name with a slash":            {kms.AssumeRoleRequest{RoleSessionName: "a/b"}, bad},
-		"name with a colon":            {kms.AssumeRoleRequest{RoleSessionName: "a:b"}, bad},
-		"name with a blank":            {kms.AssumeRoleRequest{RoleSessionName: "a b"}, bad},
-		"external id of 1":             {kms.AssumeRoleRequest{ExternalID: "x"}, bad},
-		"external id of 1225":          {kms.AssumeRoleRequest{ExternalID: strings.Repeat("x", 1225)}, bad},
-		"external id with a blank":     {kms.AssumeRoleRequest{ExternalID: "x y"}, bad},
-		"a large policy":               {kms.AssumeRoleRequest{Policy: padded(`"Resource":"*"`, 2049, 0)}, limit},
-		"the largest":                  {kms.AssumeRoleRequest{Policy: padded(`"Resource":"*"`, 2048, 0)}, ""},
-		"with blanks, which count":     {kms.AssumeRoleRequest{Policy: padded(`"Resource":"*"`, 2048, 1)}, limit},
-		"no policy":                    {kms.AssumeRoleRequest{Policy: "{}"}, kms.CodeMalformedPolicy},
-		"a trust policy":               {kms.AssumeRoleRequest{Policy: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))}, kms.CodeMalformedPolicy},
-		"10 policies":                  {kms.AssumeRoleRequest{PolicyARNs: repeat(published, 10)}, ""},
-		"11 policies":                  {kms.AssumeRoleRequest{PolicyARNs: repeat(published, 11)}, bad},
-		"a policy that is not there":   {kms.AssumeRoleRequest{PolicyARNs: []string{published + "x"}}, kms.CodeMalformedPolicy},
-		"a policy of another account":  {kms.AssumeRoleRequest{PolicyARNs: []string{servicetest.IAMARN(servicetest.BobID, "policy/p")}}, kms.CodeMalformedPolicy},
-		"51 tags":                      {kms.AssumeRoleRequest{Tags: many}, kms.CodeInvalidTag},
-		"tags that differ in case":     {kms.AssumeRoleRequest{Tags: map[string]string{"k": "1", "K": "2"}}, kms.CodeInvalidTag},
-		"reserved tags":                {kms.AssumeRoleRequest{Tags: map[string]string{"aws:k": "1"}}, kms.CodeInvalidTag},
-		"a user":                       {kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "user/r")}, kms.CodeInvalidARN},
-		"a name":                       {kms.AssumeRoleRequest{RoleARN: "r"}, kms.CodeInvalidARN},
-		"another partition":            {kms.AssumeRoleRequest{RoleARN: strings.Replace(arn, "aws", "aws-cn", 1)}, kms.CodeInvalidARN},
-		"an account that is none":      {kms.AssumeRoleRequest{RoleARN: strings.Replace(arn, servicetest.AliceID, "1", 1)}, kms.CodeInvalidARN},
-		"a region":                     {kms.AssumeRoleRequest{RoleARN: strings.Replace(arn, "::", ":us-east-1:", 1)}, kms.CodeInvalidARN},
-		"the ARN of a session":         {kms.AssumeRoleRequest{RoleARN: "arn:aws:sts::" + servicetest.AliceID + ":assumed-role/r/session"}, kms.CodeInvalidARN},
-		"the name in another spelling": {kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/R")}, kms.CodeAccessDenied},
+		"899 s":                    {kms.AssumeRoleRequest{DurationSeconds: new(899)}, bad},
+		"900 s":                    {kms.AssumeRoleRequest{DurationSeconds: new(900)}, ""},
+		"12 h":                     {kms.AssumeRoleRequest{DurationSeconds: new(43200)}, ""},
+		"more than 12 h":           {kms.AssumeRoleRequest{DurationSeconds: new(43201)}, bad},
+		"more than the role's":     {kms.AssumeRoleRequest{RoleARN: short, DurationSeconds: new(3601)}, bad},
+		"the role's":               {kms.AssumeRoleRequest{RoleARN: short, DurationSeconds: new(3600)}, ""},
+		"name of 1":                {kms.AssumeRoleRequest{RoleSessionName: "a"}, bad},
+		"name of 2":                {kms.AssumeRoleRequest{RoleSessionName: "a@"}, ""},
+		"name of 64":               {kms.AssumeRoleRequest{RoleSessionName: strings.Repeat("a", 64)}, ""},
+		"name of 65":               {kms.AssumeRoleRequest{RoleSessionName: strings.Repeat("a", 65)}, bad},
+		"name with a slash":        {kms.AssumeRoleRequest{RoleSessionName: "a/b"}, bad},
+		"name with a colon":        {kms.AssumeRoleRequest{RoleSessionName: "a:b"}, bad},
+		"name with a blank":        {kms.AssumeRoleRequest{RoleSessionName: "a b"}, bad},
+		"external id of 1":         {kms.AssumeRoleRequest{ExternalID: "x"}, bad},
+		"external id of 1225":      {kms.AssumeRoleRequest{ExternalID: strings.Repeat("x", 1225)}, bad},
+		"external id with a blank": {kms.AssumeRoleRequest{ExternalID: "x y"}, bad},
+		"a large policy":           {kms.AssumeRoleRequest{Policy: padded(`"Resource":"*"`, 2049, 0)}, limit},
+		"the largest":              {kms.AssumeRoleRequest{Policy: padded(`"Resource":"*"`, 2048, 0)}, ""},
+		"with blanks, which count": {kms.AssumeRoleRequest{Policy: padded(`"Resource":"*"`, 2048, 1)}, limit},
+		"no policy":                {kms.AssumeRoleRequest{Policy: "{}"}, kms.CodeMalformedPolicy},
+		"a trust policy": {kms.AssumeRoleRequest{Policy: servicetest.Trusting(
+			servicetest.IAMARN(servicetest.AliceID, "root"))}, kms.CodeMalformedPolicy},
+		"10 policies":                {kms.AssumeRoleRequest{PolicyARNs: repeat(published, 10)}, ""},
+		"11 policies":                {kms.AssumeRoleRequest{PolicyARNs: repeat(published, 11)}, bad},
+		"a policy that is not there": {kms.AssumeRoleRequest{PolicyARNs: []string{published + "x"}}, kms.CodeMalformedPolicy},
+		"a policy of another account": {kms.AssumeRoleRequest{PolicyARNs: []string{servicetest.IAMARN(
+			servicetest.BobID, "policy/p")}}, kms.CodeMalformedPolicy},
+		"51 tags":                  {kms.AssumeRoleRequest{Tags: many}, kms.CodeInvalidTag},
+		"tags that differ in case": {kms.AssumeRoleRequest{Tags: map[string]string{"k": "1", "K": "2"}}, kms.CodeInvalidTag},
+		"reserved tags":            {kms.AssumeRoleRequest{Tags: map[string]string{"aws:k": "1"}}, kms.CodeInvalidTag},
+		"a user": {kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID,
+			"user/r")}, kms.CodeInvalidARN},
+		"a name":            {kms.AssumeRoleRequest{RoleARN: "r"}, kms.CodeInvalidARN},
+		"another partition": {kms.AssumeRoleRequest{RoleARN: strings.Replace(arn, "aws", "aws-cn", 1)}, kms.CodeInvalidARN},
+		"an account that is none": {kms.AssumeRoleRequest{RoleARN: strings.Replace(arn, servicetest.AliceID, "1",
+			1)}, kms.CodeInvalidARN},
+		"a region": {kms.AssumeRoleRequest{RoleARN: strings.Replace(arn, "::", ":us-east-1:", 1)}, kms.CodeInvalidARN},
+		"the ARN of a session": {kms.AssumeRoleRequest{RoleARN: "arn:aws:sts::" + servicetest.AliceID +
+			":assumed-role/r/session"}, kms.CodeInvalidARN},
+		"the name in another spelling": {kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID,
+			"role/R")}, kms.CodeAccessDenied},
 	} {
 		q := row.q
 		if q.RoleARN == "" {
@@ -166,7 +178,7 @@ func TestSessionRules(t *testing.T) {
 		_, err := w.Do(w.Alice, kms.OpAssumeRole, &q)
 		servicetest.Want(t, what, err, row.code)
 	}
-	// A session's own role lasts an hour, whatever the role's maximum is.
+	// A session obtained by role chaining lasts at most an hour, whatever the role's maximum is.
 	next := w.NewRole(t, "next", servicetest.Trusting(arn), "")
 	s := w.Assume(t, w.Alice, &kms.AssumeRoleRequest{RoleARN: arn})
 	for seconds, code := range map[int]kms.Code{0: "", 3600: "", 3601: bad} {
@@ -176,7 +188,8 @@ func TestSessionRules(t *testing.T) {
 		}
 		a, err := servicetest.DoWithProof(w.Node, servicetest.Bearer(s.SessionToken), kms.OpAssumeRole, q)
 		servicetest.Want(t, fmt.Sprintf("chained, %d s", seconds), err, code)
-		if code == "" && a.(*kms.SessionAnswer).AssumedRoleARN != "arn:aws:sts::"+servicetest.AliceID+":assumed-role/next/chained" {
+		if code == "" && a.(*kms.SessionAnswer).AssumedRoleARN !=
+			"arn:aws:sts::"+servicetest.AliceID+":assumed-role/next/chained" {
 			t.Errorf("chained %+v", a)
 		}
 	}
@@ -187,25 +200,31 @@ func TestSessionRules(t *testing.T) {
 	}
 }
 
-// What a session may: what its role may, and of that what its session policies allow; its tags are those of the role
-// and its own, which win.
+// TestSessionRights checks that a session has only the permissions that both its role and its session policies allow. A
+// session has the role's tags and its own tags, which take precedence.
 func TestSessionRights(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
 	encrypt, describe := servicetest.Permit("kms:Encrypt", "*"), servicetest.Permit("kms:DescribeKey", "*")
-	arn := w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), servicetest.Permit("kms:Encrypt kms:DescribeKey", "*"))
+	arn := w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")),
+		servicetest.Permit("kms:Encrypt kms:DescribeKey", "*"))
 	byEncrypt, byDescribe := w.NewPolicy(t, "e", encrypt), w.NewPolicy(t, "d", describe)
-	tagged := w.NewRole(t, "tagged", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), servicetest.Policy(
-		servicetest.Statement("Allow", "kms:Encrypt", "*", `{"StringEquals":{"aws:PrincipalTag/Team":"blue"}}`), servicetest.Statement("Allow", "kms:DescribeKey", "*", `{"StringEquals":{"aws:PrincipalTag/team":"blue"}}`)))
+	tagged := w.NewRole(t, "tagged", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")),
+		servicetest.Policy(
+			servicetest.Statement("Allow", "kms:Encrypt", "*", `{"StringEquals":{"aws:PrincipalTag/Team":"blue"}}`),
+			servicetest.Statement("Allow", "kms:DescribeKey", "*",
+				`{"StringEquals":{"aws:PrincipalTag/team":"blue"}}`)))
 	w.Must(t, w.Alice, kms.OpTagRole, &kms.TagIdentityRequest{Name: "tagged", Tags: map[string]string{"Team": "red"}})
 	for what, row := range map[string]struct {
 		q                  kms.AssumeRoleRequest
 		encrypts, describe bool
 	}{
-		"alone":                         {kms.AssumeRoleRequest{RoleARN: arn}, true, true},
-		"with a policy":                 {kms.AssumeRoleRequest{RoleARN: arn, Policy: encrypt}, true, false},
-		"with a larger policy":          {kms.AssumeRoleRequest{RoleARN: arn, Policy: servicetest.AllowAll}, true, true},
-		"with a policy of others":       {kms.AssumeRoleRequest{RoleARN: arn, Policy: servicetest.Permit("kms:Decrypt", "*")}, false, false},
+		"alone":         {kms.AssumeRoleRequest{RoleARN: arn}, true, true},
+		"with a policy": {kms.AssumeRoleRequest{RoleARN: arn, Policy: encrypt}, true, false},
+		"with a larger policy": {kms.AssumeRoleRequest{RoleARN: arn, Policy: servicetest.AllowAll}, true,
+			true},
+		"with a policy of others": {kms.AssumeRoleRequest{RoleARN: arn,
+			Policy: servicetest.Permit("kms:Decrypt", "*")}, false, false},
 		"with a managed policy":         {kms.AssumeRoleRequest{RoleARN: arn, PolicyARNs: []string{byDescribe}}, false, true},
 		"with two":                      {kms.AssumeRoleRequest{RoleARN: arn, PolicyARNs: []string{byDescribe, byEncrypt}}, true, true},
 		"with one and a policy":         {kms.AssumeRoleRequest{RoleARN: arn, PolicyARNs: []string{byDescribe}, Policy: encrypt}, true, true},
@@ -224,20 +243,22 @@ func TestSessionRights(t *testing.T) {
 			servicetest.Want(t, what+": "+op.Name, err, map[bool]kms.Code{false: kms.CodeAccessDenied}[may])
 		}
 	}
-	// A session policy that is changed counts as it is; one that is gone denies everything.
+	// A change to a session policy applies at once. A deleted session policy denies everything.
 	s := w.Assume(t, w.Alice, &kms.AssumeRoleRequest{RoleARN: arn, PolicyARNs: []string{byDescribe, byEncrypt}})
 	use := func() error {
-		_, err := servicetest.DoWithProof(w.Node, servicetest.Bearer(s.SessionToken), kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
+		_, err := servicetest.DoWithProof(w.Node, servicetest.Bearer(s.SessionToken), kms.OpEncrypt,
+			&kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
 		return err
 	}
 	servicetest.Want(t, "both", use(), "")
-	w.Must(t, w.Alice, kms.OpCreatePolicyVersion, &kms.CreatePolicyVersionRequest{PolicyARN: byEncrypt, PolicyDocument: describe, SetAsDefault: true})
+	w.Must(t, w.Alice, kms.OpCreatePolicyVersion, &kms.CreatePolicyVersionRequest{PolicyARN: byEncrypt,
+		PolicyDocument: describe, SetAsDefault: true})
 	servicetest.Want(t, "changed", use(), kms.CodeAccessDenied)
 	w.Must(t, w.Alice, kms.OpSetDefaultPolicyVersion, &kms.PolicyVersionRequest{PolicyARN: byEncrypt, VersionID: "v1"})
 	servicetest.Want(t, "changed back", use(), "")
 	w.Must(t, w.Alice, kms.OpDeletePolicy, &kms.PolicyRequest{PolicyARN: byDescribe})
 	servicetest.Want(t, "one is gone", use(), kms.CodeAccessDenied)
-	// A permissions boundary of the role, and its other policies, count at once.
+	// The role's permissions boundary and its other policies apply at once.
 	s = w.Assume(t, w.Alice, &kms.AssumeRoleRequest{RoleARN: arn})
 	servicetest.Want(t, "before", use(), "")
 	bound := w.NewPolicy(t, "bound", describe)
@@ -251,13 +272,15 @@ func TestSessionRights(t *testing.T) {
 	servicetest.Want(t, "attached", use(), "")
 }
 
-// A session proves itself by its token, alone or with a signature, and by nothing else.
+// TestSessionProof checks that a session authenticates only with its token, either alone or with a signature.
 func TestSessionProof(t *testing.T) {
 	c := servicetest.NewClock()
 	o := servicetest.Options{Now: c.Now}
 	w := newWorld(t, o)
-	arn := w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), servicetest.AllowAll)
-	s, other := w.Assume(t, w.Alice, &kms.AssumeRoleRequest{RoleARN: arn}), w.Assume(t, w.Alice, &kms.AssumeRoleRequest{RoleARN: arn, RoleSessionName: "other"})
+	arn := w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")),
+		servicetest.AllowAll)
+	s, other := w.Assume(t, w.Alice, &kms.AssumeRoleRequest{RoleARN: arn}),
+		w.Assume(t, w.Alice, &kms.AssumeRoleRequest{RoleARN: arn, RoleSessionName: "other"})
 	id, secret, token := s.AccessKeyID, string(s.SecretAccessKey), string(s.SessionToken)
 	ask := func(n *servicetest.Node, proof func(*gate.Call)) error {
 		_, err := servicetest.DoWithProof(n, proof, kms.OpGetCallerIdentity, &kms.Empty{})
@@ -268,7 +291,7 @@ func TestSessionProof(t *testing.T) {
 			c.Auth.Header = servicetest.Credentials{AccessKeyID: id, Secret: secret}.Header()
 		}
 	}
-	second := w.Cluster.Node(o) // that never saw the session
+	second := w.Cluster.Node(o) // This node has never seen the session.
 	servicetest.Want(t, "catch up", second.CatchUp(t.Context()), "")
 	for _, n := range []*servicetest.Node{w.Node, second} {
 		servicetest.Want(t, "bearer", ask(n, servicetest.Bearer(token)), "")
@@ -310,7 +333,8 @@ func TestSessionProof(t *testing.T) {
 		}
 	}
 	elsewhere := newWorld(t, o)
-	elsewhere.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), servicetest.AllowAll)
+	elsewhere.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")),
+		servicetest.AllowAll)
 	servicetest.Want(t, "another cluster's", servicetest.WhoAmI(elsewhere.Node, s), kms.CodeUnauthenticated)
 
 	c.Millis.Store(s.Expiration.UnixMilli() - 1)
@@ -326,13 +350,13 @@ func TestSessionProof(t *testing.T) {
 	servicetest.Want(t, "after an unseal", ask(w.Node, servicetest.Bearer(token)), "")
 }
 
-// What ends the sessions of a role, and what does not; on every node.
+// TestSessionsEnd checks which changes end the sessions of a role, on every node.
 func TestSessionsEnd(t *testing.T) {
 	rows := []struct {
 		what string
 		do   func(t *testing.T, w *world, s *kms.SessionAnswer)
 		code kms.Code
-		next kms.Code // of a session that is asked for then
+		next kms.Code // expected result of requesting a new session afterwards
 	}{
 		{"the role is deleted", func(t *testing.T, w *world, _ *kms.SessionAnswer) {
 			w.Must(t, w.Alice, kms.OpDeleteRole, &kms.IdentityRequest{Name: "r"})
@@ -342,30 +366,37 @@ func TestSessionsEnd(t *testing.T) {
 			w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), "")
 		}, kms.CodeUnauthenticated, ""},
 		{"the trust policy is another", func(t *testing.T, w *world, _ *kms.SessionAnswer) {
-			w.Must(t, w.Alice, kms.OpUpdateAssumeRolePolicy, &kms.UpdateAssumeRolePolicyRequest{Name: "r", PolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.BobID, "root"))})
+			w.Must(t, w.Alice, kms.OpUpdateAssumeRolePolicy, &kms.UpdateAssumeRolePolicyRequest{Name: "r",
+				PolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.BobID, "root"))})
 		}, "", kms.CodeAccessDenied},
 		{"all are revoked", func(t *testing.T, w *world, _ *kms.SessionAnswer) {
 			w.Must(t, w.Alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "r"})
 		}, kms.CodeUnauthenticated, ""},
 		{"those before a time are", func(t *testing.T, w *world, _ *kms.SessionAnswer) {
-			w.Must(t, w.Alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "r", Before: new(kms.Time(w.Now()))})
+			w.Must(t, w.Alice, kms.OpRevokeSessions,
+				&kms.RevokeSessionsRequest{Name: "r", Before: new(kms.Time(w.Now()))})
 		}, kms.CodeUnauthenticated, ""},
 		{"those before it are", func(t *testing.T, w *world, s *kms.SessionAnswer) {
-			w.Must(t, w.Alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "r", Before: new(s.Expiration.Add(-time.Hour))})
+			w.Must(t, w.Alice, kms.OpRevokeSessions,
+				&kms.RevokeSessionsRequest{Name: "r", Before: new(s.Expiration.Add(-time.Hour))})
 		}, "", ""},
 		{"an earlier time takes nothing back", func(t *testing.T, w *world, s *kms.SessionAnswer) {
-			w.Must(t, w.Alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "r", Before: new(kms.Time(w.Now()))})
-			w.Must(t, w.Alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "r", Before: new(s.Expiration.Add(-2 * time.Hour))})
+			w.Must(t, w.Alice, kms.OpRevokeSessions,
+				&kms.RevokeSessionsRequest{Name: "r", Before: new(kms.Time(w.Now()))})
+			w.Must(t, w.Alice, kms.OpRevokeSessions,
+				&kms.RevokeSessionsRequest{Name: "r", Before: new(s.Expiration.Add(-2 * time.Hour))})
 		}, kms.CodeUnauthenticated, ""},
 		{"a time to come is refused", func(t *testing.T, w *world, s *kms.SessionAnswer) {
-			_, err := w.Do(w.Alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "r", Before: new(s.Expiration)})
+			_, err := w.Do(w.Alice, kms.OpRevokeSessions,
+				&kms.RevokeSessionsRequest{Name: "r", Before: new(s.Expiration)})
 			servicetest.Want(t, "in an hour", err, kms.CodeValidation)
 		}, "", ""},
 		{"the account is disabled", func(t *testing.T, w *world, _ *kms.SessionAnswer) {
 			w.Must(t, w.Root, kms.OpDisableAccount, &kms.AccountRequest{AccountID: servicetest.AliceID})
 		}, kms.CodeUnauthenticated, kms.CodeUnauthenticated},
 		{"who assumed it is gone", func(t *testing.T, w *world, _ *kms.SessionAnswer) {
-			w.Must(t, w.Alice, kms.OpDeleteAccessKey, &kms.DeleteAccessKeyRequest{Name: "u", AccessKeyID: w.accessKeyOf(t, "u")})
+			w.Must(t, w.Alice, kms.OpDeleteAccessKey,
+				&kms.DeleteAccessKeyRequest{Name: "u", AccessKeyID: w.accessKeyOf(t, "u")})
 			w.Must(t, w.Alice, kms.OpDeleteUserPolicy, &kms.DeleteInlinePolicyRequest{Name: "u", PolicyName: "p"})
 			w.Must(t, w.Alice, kms.OpDeleteUser, &kms.IdentityRequest{Name: "u"})
 		}, "", kms.CodeUnauthenticated},
@@ -378,10 +409,11 @@ func TestSessionsEnd(t *testing.T) {
 			second := w.Cluster.Node(o)
 			who := w.NewUser(t, "u", servicetest.Permit("sts:AssumeRole", "*"))
 			w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), "")
-			q := &kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/r"), RoleSessionName: "session"}
+			q := &kms.AssumeRoleRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/r"),
+				RoleSessionName: "session"}
 			s := w.Assume(t, who, q)
 			w.Advance(time.Second)
-			for _, n := range []*servicetest.Node{w.Node, second} { // so that they know it
+			for _, n := range []*servicetest.Node{w.Node, second} { // Let both nodes see the session first.
 				servicetest.Want(t, "before", servicetest.WhoAmI(n, s), "")
 			}
 			row.do(t, w, s)
@@ -401,24 +433,29 @@ func TestSessionsEnd(t *testing.T) {
 
 func (w *world) accessKeyOf(t testing.TB, name string) string {
 	t.Helper()
-	return w.Must(t, w.Alice, kms.OpListAccessKeys, &kms.IdentityRequest{Name: name}).(*kms.ListAccessKeysAnswer).AccessKeys[0].AccessKeyID
+	return w.Must(t, w.Alice, kms.OpListAccessKeys,
+		&kms.IdentityRequest{Name: name}).(*kms.ListAccessKeysAnswer).AccessKeys[0].AccessKeyID
 }
 
-// A login writes nothing, and what a session does is recorded as its own, without token and secret.
+// TestSessionsLeaveNothing checks that a login writes no state, and that a session's calls are audited under the
+// session, without its token and secret.
 func TestSessionsLeaveNothing(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
 	who := w.NewUser(t, "u", servicetest.Permit("sts:*", "*"))
-	arn := w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), servicetest.AllowAll)
+	arn := w.NewRole(t, "r", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")),
+		servicetest.AllowAll)
 	proposals, records := w.Counts().Proposals, w.Recorded()
 	s := w.Assume(t, who, &kms.AssumeRoleRequest{RoleARN: arn, Tags: map[string]string{"k": "v"}})
 	a, err := servicetest.DoWithProof(w.Node, servicetest.Bearer(s.SessionToken), kms.OpGetCallerIdentity, &kms.Empty{})
 	servicetest.Want(t, "who am I", err, "")
 	session := "arn:aws:sts::" + servicetest.AliceID + ":assumed-role/r/session"
-	if me := a.(*kms.CallerIdentityAnswer); me.ARN != session || me.Account != servicetest.AliceID || me.UserID != s.AssumedRoleID || !strings.HasPrefix(me.UserID, "AROA") || s.AssumedRoleARN != session {
+	if me := a.(*kms.CallerIdentityAnswer); me.ARN != session || me.Account != servicetest.AliceID ||
+		me.UserID != s.AssumedRoleID || !strings.HasPrefix(me.UserID, "AROA") || s.AssumedRoleARN != session {
 		t.Errorf("I am %+v", me)
 	}
-	_, err = servicetest.DoWithProof(w.Node, servicetest.Bearer(s.SessionToken), kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
+	_, err = servicetest.DoWithProof(w.Node, servicetest.Bearer(s.SessionToken), kms.OpEncrypt,
+		&kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
 	servicetest.Want(t, "encrypt", err, "")
 	if n := w.Counts().Proposals - proposals; n != 0 {
 		t.Errorf("%d proposals", n)
@@ -431,7 +468,9 @@ func TestSessionsLeaveNothing(t *testing.T) {
 		t.Errorf("the login: %s", login)
 	}
 	for _, r := range all[1:] {
-		if id := r["userIdentity"].(map[string]any); id["type"] != auth.TypeAssumedRole || id["arn"] != session || id["principalId"] != s.AssumedRoleID || id["accessKeyId"] != s.AccessKeyID || id["accountId"] != servicetest.AliceID {
+		if id := r["userIdentity"].(map[string]any); id["type"] != auth.TypeAssumedRole || id["arn"] != session ||
+			id["principalId"] != s.AssumedRoleID || id["accessKeyId"] != s.AccessKeyID ||
+			id["accountId"] != servicetest.AliceID {
 			t.Errorf("a use: %v", id)
 		}
 	}
@@ -440,7 +479,7 @@ func TestSessionsLeaveNothing(t *testing.T) {
 			t.Error("the audit records show a secret of the session")
 		}
 	}
-	// A session is no identity whose access keys are remembered.
+	// The last use of a session's access key is not tracked.
 	_, err = w.Do(w.Alice, kms.OpGetAccessKeyLastUsed, &kms.AccessKeyRequest{AccessKeyID: s.AccessKeyID})
 	servicetest.Want(t, "the session's last use", err, kms.CodeNotFound)
 }

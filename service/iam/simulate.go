@@ -22,14 +22,15 @@ func simulationHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpWhoCan] = gate.Read(nil, whoCan)
 }
 
-// readsPolicy is what the caller has to be allowed with a key that a simulation is about: it tells what the key's policy
-// holds.
-const readsPolicy = "kms:GetKeyPolicy"
+// readPolicyAction is the permission that the caller needs on the key of a simulation, because the result reveals the
+// contents of the key's policy.
+const readPolicyAction = "kms:GetKeyPolicy"
 
-const maxWhoCan = 1000 // grants
+const maxWhoCanGrants = 1000 // maximum number of grants that are examined
 
-// takeSimulatedContext takes what there is to a question beside who does what.
-func takeSimulatedContext(r *gate.Request, m *validate.Field, _ reflect.Value) error {
+// parseSimulatedContext validates the resource and the condition keys of a simulation, and adds them to the audit
+// record.
+func parseSimulatedContext(r *gate.Request, m *validate.Field, _ reflect.Value) error {
 	q := r.Call.Request.(*kms.SimulateRequest)
 	r.Note("resource", kms.Printable(q.Resource))
 	if len(q.Context) > m.Shape.Most || len(q.Resource) > 2048 {
@@ -41,7 +42,7 @@ func takeSimulatedContext(r *gate.Request, m *validate.Field, _ reflect.Value) e
 	return nil
 }
 
-// simulate decides for a principal of the caller's account as the gate would.
+// simulate returns the decision that the gate would make for a principal of the caller's account.
 func simulate(r *gate.Request, q *kms.SimulateRequest) (any, error) {
 	if err := allowIdentity(r, q.PrincipalARN, gate.Facts{}); err != nil {
 		return nil, err
@@ -54,14 +55,14 @@ func simulate(r *gate.Request, q *kms.SimulateRequest) (any, error) {
 	if p == nil {
 		return nil, kms.Errorf(kms.CodeValidation, "%s signs no requests: simulate for a user, role or root.", kms.Printable(q.PrincipalARN))
 	}
-	k, resource, err := simulated(r, q.Resource)
+	k, resource, err := simulatedResource(r, q.Resource)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := r.NextItem(); err != nil { // the door of IAM asks a hundred times for one caller
+	if _, err := r.NextItem(); err != nil { // The IAM door runs up to a hundred simulations for one request.
 		return nil, err
 	}
-	v, err := verdict(r, p, q.PrincipalARN, q.Action, k, resource, q.Context)
+	v, err := simulateDecision(r, p, q.PrincipalARN, q.Action, k, resource, q.Context)
 	if err != nil {
 		return nil, err
 	}
@@ -83,8 +84,9 @@ func identityByARN(r *gate.Request, arn string) (*catalog.Identity, error) {
 	return i, err
 }
 
-// simulated resolves what a simulation is about: a key of the caller's account, or else any resource by its ARN.
-func simulated(r *gate.Request, resource string) (*catalog.Key, string, error) {
+// simulatedResource resolves the resource of a simulation: a key of the caller's account, or any other resource by its
+// ARN.
+func simulatedResource(r *gate.Request, resource string) (*catalog.Key, string, error) {
 	if resource == "" || resource == "*" {
 		return nil, "*", nil
 	}
@@ -95,18 +97,19 @@ func simulated(r *gate.Request, resource string) (*catalog.Key, string, error) {
 	if err != nil {
 		return nil, "", err
 	}
-	if ref.Alias != "" && ref.Scope.Region != "" { // an alias ARN is a resource of its own
+	if ref.Alias != "" && ref.Scope.Region != "" { // An alias ARN is a resource in its own right.
 		return nil, resource, nil
 	}
-	k, err := r.UseKey(ref, readsPolicy, nil)
+	k, err := r.UseKey(ref, readPolicyAction, nil)
 	if err != nil {
 		return nil, "", err
 	}
 	return k, k.ARN, nil
 }
 
-// verdict decides what a principal would be answered.
-func verdict(r *gate.Request, p *auth.Principal, arn, action string, k *catalog.Key, resource string, given map[string][]string) (kms.Verdict, error) {
+// simulateDecision returns the authorization decision that principal p would get for the action on the resource.
+func simulateDecision(r *gate.Request, p *auth.Principal, arn, action string, k *catalog.Key, resource string,
+	given map[string][]string) (kms.Verdict, error) {
 	op := operationOf(action)
 	f := gate.Facts{Op: op, Action: op.Action, Owner: p.Account, Region: r.Scope.Region, Key: k,
 		Given: auth.FoldKeys(given), EncryptionContext: simulatedContext(given)}
@@ -119,11 +122,11 @@ func verdict(r *gate.Request, p *auth.Principal, arn, action string, k *catalog.
 	}
 	if role := simulatedRole(r, resource); role != nil && strings.HasPrefix(strings.ToLower(op.Action), "sts:") {
 		if q.Policy = role.TrustPolicy(); q.Policy == nil {
-			q.Policy = &policy.Document{} // it cannot be read
+			q.Policy = &policy.Document{} // The trust policy cannot be read.
 		}
 	}
 	d, err := r.Simulate(&q, f)
-	if err != nil { // a condition key could not be read
+	if err != nil { // A condition key could not be read.
 		return kms.Verdict{}, err
 	}
 	v := kms.Verdict{Decision: "implicitDeny", Reason: d.Reason, PolicyID: d.PolicyID(), GrantID: d.Grant, PrincipalARN: arn, Action: action, Resource: resource}
@@ -146,7 +149,7 @@ func verdict(r *gate.Request, p *auth.Principal, arn, action string, k *catalog.
 	return v, nil
 }
 
-// simulatedRole returns the role of the caller's account that a resource is, nil when it is none.
+// simulatedRole returns the role of the caller's account whose ARN is resource, or nil if there is no such role.
 func simulatedRole(r *gate.Request, resource string) *catalog.Identity {
 	account, name, err := parseRole(r, resource)
 	if err != nil || account != r.Scope.Account {
@@ -159,7 +162,7 @@ func simulatedRole(r *gate.Request, resource string) *catalog.Identity {
 	return i
 }
 
-// simulatedContext returns the encryption context that a simulation gives, for constraints of grants.
+// simulatedContext extracts the encryption context from a simulation's condition keys, for checking grant constraints.
 func simulatedContext(given map[string][]string) map[string]string {
 	context := map[string]string{}
 	const prefix = "kms:encryptioncontext:"
@@ -171,8 +174,8 @@ func simulatedContext(given map[string][]string) map[string]string {
 	return context
 }
 
-// operationOf returns the operation of a policy action, which is equal without regard to case, or one like it of the
-// same service.
+// operationOf returns the operation for a policy action, ignoring case. If there is none, it returns a placeholder
+// operation of the same service.
 func operationOf(action string) *kms.Operation {
 	service, _, _ := strings.Cut(action, ":")
 	resource := kms.ResourceKey
@@ -181,7 +184,7 @@ func operationOf(action string) *kms.Operation {
 			return o
 		}
 	}
-	for _, o := range kms.GrantOperations { // ReEncryptFrom is no operation of its own
+	for _, o := range kms.GrantOperations { // Some grant operations, such as ReEncryptFrom, are not in kms.Operations.
 		if strings.EqualFold("kms:"+string(o), action) {
 			action = "kms:" + string(o)
 		}
@@ -192,8 +195,9 @@ func operationOf(action string) *kms.Operation {
 	return &kms.Operation{Name: "Simulated", Action: action, Resource: resource}
 }
 
-// whoCan asks for each root, user and role of the account whether it may do something with a key. A page looks at so many
-// of them. It tells what policies hold, so it is for who may simulate with everybody, too.
+// whoCan checks whether the root and each user and role of the account may perform an action on a key. The page limit
+// counts the identities examined, not the identities allowed. The result reveals the contents of policies, so the
+// caller also needs permission to simulate every principal.
 func whoCan(r *gate.Request, q *kms.WhoCanRequest) (any, error) {
 	k, err := r.UseKey(r.Key, r.Op.Action, nil)
 	if err != nil {
@@ -202,12 +206,12 @@ func whoCan(r *gate.Request, q *kms.WhoCanRequest) (any, error) {
 	if err := r.AllowAction(kms.OpSimulatePrincipalPolicy.Action); err != nil {
 		return nil, err
 	}
-	p, err := paging.Of(r, q.Marker, q.Limit, defaultIdentities)
+	p, err := paging.Of(r, q.Marker, q.Limit, defaultPageSize)
 	if err != nil {
 		return nil, err
 	}
 	place := func(i *catalog.Identity) string { return i.Key() + "\x00" }
-	shown, next := paging.Cut(p, r.View.Everybody(k.Scope.Account, p.After, p.Read), place)
+	shown, next := paging.Cut(p, r.View.PrincipalIdentities(k.Scope.Account, p.After, p.Read), place)
 	answer := &kms.WhoCanAnswer{Allowed: []kms.Verdict{}}
 	for n, i := range shown {
 		goOn, err := r.NextItem()
@@ -222,7 +226,7 @@ func whoCan(r *gate.Request, q *kms.WhoCanRequest) (any, error) {
 		if p == nil || i.Disabled {
 			continue
 		}
-		v, err := verdict(r, p, i.ARN(r.Partition), q.Action, k, k.ARN, nil)
+		v, err := simulateDecision(r, p, i.ARN(r.Partition), q.Action, k, k.ARN, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -232,13 +236,13 @@ func whoCan(r *gate.Request, q *kms.WhoCanRequest) (any, error) {
 	}
 	answer.NextMarker = next
 	if q.Marker == "" {
-		answer.Others = strangersOf(r, k)
+		answer.Others = externalPrincipals(r, k)
 	}
 	return answer, nil
 }
 
-// strangersOf returns who of other accounts a key's policy and grants name.
-func strangersOf(r *gate.Request, k *catalog.Key) (all []string) {
+// externalPrincipals returns the principals of other accounts that a key's policy and grants name.
+func externalPrincipals(r *gate.Request, k *catalog.Key) (all []string) {
 	own := ":" + k.Scope.Account + ":"
 	add := func(arn string) {
 		if arn != k.Scope.Account && !strings.Contains(arn, own) && !slices.Contains(all, arn) {
@@ -250,7 +254,7 @@ func strangersOf(r *gate.Request, k *catalog.Key) (all []string) {
 			add(arn)
 		}
 	}
-	for _, g := range r.View.Grants(k.Scope, k.Raw, "", maxWhoCan) {
+	for _, g := range r.View.Grants(k.Scope, k.Raw, "", maxWhoCanGrants) {
 		add(g.GranteePrincipal)
 	}
 	slices.Sort(all)

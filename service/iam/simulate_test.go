@@ -11,12 +11,12 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-func (w *world) simulates(t testing.TB, who servicetest.Credentials, q *kms.SimulateRequest) kms.Verdict {
+func (w *world) simulate(t testing.TB, who servicetest.Credentials, q *kms.SimulateRequest) kms.Verdict {
 	t.Helper()
 	return w.Must(t, who, kms.OpSimulatePrincipalPolicy, q).(*kms.SimulateAnswer).Verdict
 }
 
-// whoCan returns whom WhoCan names, read in pages.
+// whoCan returns the principals that WhoCan reports, reading all pages.
 func (w *world) whoCan(t testing.TB, q kms.WhoCanRequest) (names, others []string) {
 	t.Helper()
 	for range 100 {
@@ -33,19 +33,19 @@ func (w *world) whoCan(t testing.TB, q kms.WhoCanRequest) (names, others []strin
 	return nil, nil
 }
 
-// simulable are operations that change nothing, and how they are called.
+// simulable lists the operations that change nothing, so that a test can both simulate and call them.
 var simulable = []*kms.Operation{kms.OpEncrypt, kms.OpDecrypt, kms.OpGenerateDataKey, kms.OpDescribeKey, kms.OpGetKeyPolicy, kms.OpListResourceTags, kms.OpListGrants}
 
-// chance makes random small policies.
-type chance struct{ *rand.Rand }
+// policyGenerator generates small random policies.
+type policyGenerator struct{ *rand.Rand }
 
-func (c chance) pick(all ...string) string { return all[c.IntN(len(all))] }
+func (c policyGenerator) pick(all ...string) string { return all[c.IntN(len(all))] }
 
-func (c chance) actions() string {
+func (c policyGenerator) actions() string {
 	return c.pick("kms:*", "kms:Encrypt", "kms:Decrypt kms:Encrypt", "kms:Generate* kms:Describe*", "kms:Get* kms:List*", "*", "kms:e?crypt")
 }
 
-func (c chance) condition() []string {
+func (c policyGenerator) condition() []string {
 	return [][]string{nil, nil, nil,
 		{`{"StringEquals":{"kms:KeySpec":"` + c.pick("SYMMETRIC_DEFAULT", "RSA_2048") + `"}}`},
 		{`{"StringEquals":{"aws:ResourceTag/Team":"` + c.pick("blue", "red") + `"}}`},
@@ -54,35 +54,41 @@ func (c chance) condition() []string {
 	}[c.IntN(7)]
 }
 
-func (c chance) effect() string { return c.pick("Allow", "Allow", "Allow", "Deny") }
+func (c policyGenerator) effect() string { return c.pick("Allow", "Allow", "Allow", "Deny") }
 
-func (c chance) identity(key string) kms.PolicyDocument {
+func (c policyGenerator) identity(key string) kms.PolicyDocument {
 	var all []string
 	for range 1 + c.IntN(3) {
-		all = append(all, servicetest.Statement(c.effect(), c.actions(), c.pick("*", servicetest.KeyARN(key), servicetest.KeyARN("*"), servicetest.KeyARN("none")), c.condition()...))
+		all = append(all, servicetest.Statement(c.effect(), c.actions(), c.pick("*", servicetest.KeyARN(key),
+			servicetest.KeyARN("*"), servicetest.KeyARN("none")), c.condition()...))
 	}
 	return servicetest.Policy(all...)
 }
 
-func (c chance) key(principals []string) kms.PolicyDocument {
+func (c policyGenerator) key(principals []string) kms.PolicyDocument {
 	var all []string
 	if c.IntN(3) > 0 {
 		all = append(all, servicetest.AllowTo(servicetest.AliceRoot, c.actions()))
 	}
 	for range 1 + c.IntN(3) {
-		all = append(all, servicetest.KeyStatement(c.effect(), c.pick(append(principals, servicetest.AliceRoot, "*")...), c.actions(), c.condition()))
+		all = append(all, servicetest.KeyStatement(c.effect(),
+			c.pick(append(principals, servicetest.AliceRoot, "*")...), c.actions(), c.condition()))
 	}
-	// Alice keeps what the test needs; her root is asked about too.
-	return servicetest.Policy(append(all, servicetest.AllowTo(servicetest.AliceRoot, "kms:PutKeyPolicy kms:CreateGrant kms:WhoCan", `{"StringEquals":{"aws:PrincipalType":"Account"}}`))...)
+	// Alice keeps the permissions that the test needs, because her root is simulated too.
+	return servicetest.Policy(append(all, servicetest.AllowTo(servicetest.AliceRoot,
+		"kms:PutKeyPolicy kms:CreateGrant kms:WhoCan", `{"StringEquals":{"aws:PrincipalType":"Account"}}`))...)
 }
 
-// What is simulated is what happens, and who can is who does: with random policies, boundaries and grants.
+// TestSimulationsComeTrue checks, with random policies, boundaries and grants, that simulations and WhoCan agree with
+// real calls.
 func TestSimulationsComeTrue(t *testing.T) {
 	w := newWorld(t, servicetest.SessionOptions)
-	c := chance{rand.New(rand.NewPCG(1, 2))}
-	arns := []string{servicetest.AliceRoot, servicetest.IAMARN(servicetest.AliceID, "user/carl"), servicetest.IAMARN(servicetest.AliceID, "user/cora"), servicetest.IAMARN(servicetest.AliceID, "role/role")}
+	c := policyGenerator{rand.New(rand.NewPCG(1, 2))}
+	arns := []string{servicetest.AliceRoot, servicetest.IAMARN(servicetest.AliceID, "user/carl"),
+		servicetest.IAMARN(servicetest.AliceID, "user/cora"), servicetest.IAMARN(servicetest.AliceID, "role/role")}
 	people := map[string]servicetest.Caller{
-		arns[0]: w.As(w.Alice), arns[1]: w.As(w.NewUserOf(t, w.Alice, "carl", "")), arns[2]: w.As(w.NewUserOf(t, w.Alice, "cora", "")),
+		arns[0]: w.As(w.Alice), arns[1]: w.As(w.NewUserOf(t, w.Alice, "carl", "")),
+		arns[2]: w.As(w.NewUserOf(t, w.Alice, "cora", "")),
 		arns[3]: w.NewSession(t, w.Alice, "role", ""),
 	}
 	w.Must(t, w.Alice, kms.OpTagUser, &kms.TagIdentityRequest{Name: "carl", Tags: map[string]string{"Team": "blue"}})
@@ -95,8 +101,10 @@ func TestSimulationsComeTrue(t *testing.T) {
 		w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl", c.identity(key))
 		w.PutInline(t, w.Alice, kms.OpPutRolePolicy, "role", c.identity(key))
 		if c.IntN(2) == 0 {
-			w.Must(t, w.Alice, kms.OpPutUserPermissionsBoundary, &kms.PutBoundaryRequest{Name: "carl", PermissionsBoundary: bound})
-			w.Must(t, w.Alice, kms.OpPutRolePermissionsBoundary, &kms.PutBoundaryRequest{Name: "role", PermissionsBoundary: bound})
+			w.Must(t, w.Alice, kms.OpPutUserPermissionsBoundary,
+				&kms.PutBoundaryRequest{Name: "carl", PermissionsBoundary: bound})
+			w.Must(t, w.Alice, kms.OpPutRolePermissionsBoundary,
+				&kms.PutBoundaryRequest{Name: "role", PermissionsBoundary: bound})
 		} else {
 			w.Must(t, w.Alice, kms.OpDeleteUserPermissionsBoundary, &kms.IdentityRequest{Name: "carl"})
 			w.Must(t, w.Alice, kms.OpDeleteRolePermissionsBoundary, &kms.IdentityRequest{Name: "role"})
@@ -104,9 +112,10 @@ func TestSimulationsComeTrue(t *testing.T) {
 		own := c.key(arns[1:])
 		w.PutKeyPolicy(t, key, own)
 		for range c.IntN(2) {
-			w.Must(t, w.Alice, kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: c.pick(arns...), Operations: []kms.GrantOperation{"Encrypt", "DescribeKey"}})
+			w.Must(t, w.Alice, kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: c.pick(arns...),
+				Operations: []kms.GrantOperation{"Encrypt", "DescribeKey"}})
 		}
-		// What is simulated is about the key whatever the caller may with it: the operator asks as the policies are.
+		// A simulation evaluates the key's policies as they are, whatever the simulating caller may do with the key.
 		for _, op := range simulable {
 			var can []string
 			for _, arn := range arns {
@@ -125,7 +134,7 @@ func TestSimulationsComeTrue(t *testing.T) {
 			}
 			q := kms.WhoCanRequest{KeyID: key, Action: c.pick(op.Action, strings.ToLower(op.Action)), Limit: 1 + c.IntN(5)}
 			if _, err := w.Do(w.Alice, kms.OpWhoCan, &q); kms.CodeOf(err) == kms.CodeAccessDenied {
-				continue // denied by the random policy
+				continue // The random policy denies the call.
 			}
 			names, _ := w.whoCan(t, q)
 			known := func(arn string) bool { return !slices.Contains(arns, arn) }
@@ -139,7 +148,7 @@ func TestSimulationsComeTrue(t *testing.T) {
 				s := &kms.SimulateRequest{PrincipalARN: arn, Action: op.Action, Resource: key}
 				answer, err := w.Do(w.Alice, kms.OpSimulatePrincipalPolicy, s)
 				if kms.CodeOf(err) == kms.CodeAccessDenied {
-					continue // the random policy does not let her read it
+					continue // The random policy does not let alice read the key's policy.
 				}
 				servicetest.Want(t, "simulate", err, "")
 				v := answer.(*kms.SimulateAnswer).Verdict
@@ -157,19 +166,22 @@ func TestSimulationsComeTrue(t *testing.T) {
 	}
 }
 
-// A verdict names the policy and statement that decided.
+// TestVerdictsNameTheirStatement checks that a verdict names the policy and statement that decided.
 func TestVerdictsNameTheirStatement(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	carlARN, key := servicetest.IAMARN(servicetest.AliceID, "user/carl"), w.CreateKey(w.Alice)
-	w.NewUserOf(t, w.Alice, "carl", servicetest.Policy(servicetest.Statement("Allow", "kms:None", "*"), strings.Replace(servicetest.Statement("Allow", "kms:Encrypt", "*"), "{", `{"Sid":"Uses",`, 1)))
+	w.NewUserOf(t, w.Alice, "carl", servicetest.Policy(servicetest.Statement("Allow", "kms:None", "*"),
+		strings.Replace(servicetest.Statement("Allow", "kms:Encrypt", "*"), "{", `{"Sid":"Uses",`, 1)))
 	attached := w.NewPolicy(t, "attached", servicetest.Policy(servicetest.Statement("Deny", "kms:Sign", "*")))
 	w.Must(t, w.Alice, kms.OpAttachUserPolicy, &kms.AttachPolicyRequest{Name: "carl", PolicyARN: attached})
 	w.NewGroup(t, "staff", servicetest.Permit("kms:Verify", "*"), "carl")
-	w.PutKeyPolicy(t, key, servicetest.Delegating(strings.Replace(servicetest.AllowTo(carlARN, "kms:Decrypt"), "{", `{"Sid":"Opens",`, 1), servicetest.DenyTo(carlARN, "kms:DisableKey")))
-	grant := w.Grant(t, &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: carlARN, Operations: []kms.GrantOperation{"GenerateDataKey"}}).GrantID
+	w.PutKeyPolicy(t, key, servicetest.Delegating(strings.Replace(servicetest.AllowTo(carlARN, "kms:Decrypt"), "{",
+		`{"Sid":"Opens",`, 1), servicetest.DenyTo(carlARN, "kms:DisableKey")))
+	grant := w.Grant(t, &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: carlARN,
+		Operations: []kms.GrantOperation{"GenerateDataKey"}}).GrantID
 	for _, row := range []struct {
 		action, resource, decision, source, policy, sid string
-		statement                                       int // -1: none
+		statement                                       int // -1 for no statement
 		grant                                           string
 	}{
 		{"kms:Encrypt", key, "allowed", "identity policy", carlARN + " p", "Uses", 1, ""},
@@ -178,31 +190,35 @@ func TestVerdictsNameTheirStatement(t *testing.T) {
 		{"KMS:decrypt", key, "allowed", "key policy", servicetest.KeyARN(key), "Opens", 1, ""},
 		{"kms:DisableKey", key, "explicitDeny", "key policy", servicetest.KeyARN(key), "", 2, ""},
 		{"kms:Sign", key, "explicitDeny", "identity policy", attached, "", 0, ""},
-		{"kms:Verify", key, "allowed", "identity policy", servicetest.IAMARN(servicetest.AliceID, "group/staff") + " p", "", 0, ""},
+		{"kms:Verify", key, "allowed", "identity policy", servicetest.IAMARN(servicetest.AliceID, "group/staff") + " p",
+			"", 0, ""},
 		{"kms:GenerateDataKey", key, "allowed", "grant", "", "", -1, grant},
 		{"kms:generatedatakey", key, "allowed", "grant", "", "", -1, grant},
 		{"kms:EnableKey", key, "implicitDeny", "identity policy", "", "", -1, ""},
 		{"kms:ListKeys", "", "implicitDeny", "identity policy", "", "", -1, ""},
 		{"iam:GetUser", carlARN, "implicitDeny", "identity policy", "", "", -1, ""},
 	} {
-		v := w.simulates(t, w.Alice, &kms.SimulateRequest{PrincipalARN: carlARN, Action: row.action, Resource: row.resource})
+		v := w.simulate(t, w.Alice, &kms.SimulateRequest{PrincipalARN: carlARN, Action: row.action,
+			Resource: row.resource})
 		number := -1
 		if v.Statement != nil {
 			number = *v.Statement
 		}
-		if row.decision == "implicitDeny" { // of which policy was silent nothing is promised but the decision
+		if row.decision == "implicitDeny" { // For an implicit deny, only the decision is guaranteed, not the policy.
 			number, v.PolicyID, v.StatementID = row.statement, row.policy, row.sid
 		}
 		if v.Decision != row.decision || v.Source != row.source || v.PolicyID != row.policy || v.StatementID != row.sid || number != row.statement || v.GrantID != row.grant || v.Reason == "" || v.PrincipalARN != carlARN {
 			t.Errorf("%s of %s: %+v", row.action, row.resource, v)
 		}
 	}
-	if v := w.simulates(t, w.Alice, &kms.SimulateRequest{PrincipalARN: servicetest.AliceRoot, Action: "lockstep:Seal"}); v.Decision == "allowed" {
+	if v := w.simulate(t, w.Alice, &kms.SimulateRequest{PrincipalARN: servicetest.AliceRoot,
+		Action: "lockstep:Seal"}); v.Decision == "allowed" {
 		t.Errorf("a tenant may seal: %+v", v)
 	}
 }
 
-// A simulation has the condition keys that it is given, those of principal and key, and none of the request that asks.
+// TestSimulatedContext checks that a simulation sees the given condition keys and those of the principal and the key,
+// but none from the request that runs the simulation.
 func TestSimulatedContext(t *testing.T) {
 	w := newWorld(t, servicetest.SessionOptions)
 	carlARN, key := servicetest.IAMARN(servicetest.AliceID, "user/carl"), w.CreateKey(w.Alice)
@@ -213,7 +229,7 @@ func TestSimulatedContext(t *testing.T) {
 		given     map[string][]string
 		ok        bool
 	}{
-		{`{"IpAddress":{"aws:SourceIp":"192.0.2.0/24"}}`, nil, false}, // the address of who asks
+		{`{"IpAddress":{"aws:SourceIp":"192.0.2.0/24"}}`, nil, false}, // the address of the simulating caller
 		{`{"IpAddress":{"aws:SourceIp":"192.0.2.0/24"}}`, map[string][]string{"AWS:sourceip": {"192.0.2.9"}}, true},
 		{`{"Null":{"aws:UserAgent":"true","aws:SecureTransport":"true"}}`, nil, true},
 		{`{"StringEquals":{"kms:EncryptionContext:App":"shop"}}`, nil, false},
@@ -222,37 +238,47 @@ func TestSimulatedContext(t *testing.T) {
 		{`{"StringEquals":{"aws:RequestTag/a":"b"}}`, map[string][]string{"aws:RequestTag/a": {"b"}}, true},
 		{`{"ForAllValues:StringEquals":{"aws:TagKeys":["a","b"]},"Null":{"aws:TagKeys":"false"}}`, map[string][]string{"aws:TagKeys": {"a", "b"}}, true},
 		{`{"ForAllValues:StringEquals":{"aws:TagKeys":["a"]}}`, map[string][]string{"aws:TagKeys": {"a", "b"}}, false},
-		{`{"StringEquals":{"kms:KeySpec":"SYMMETRIC_DEFAULT","aws:ResourceAccount":"` + servicetest.AliceID + `","aws:RequestedRegion":"us-east-1"}}`, nil, true},
+		{`{"StringEquals":{"kms:KeySpec":"SYMMETRIC_DEFAULT","aws:ResourceAccount":"` + servicetest.AliceID +
+			`","aws:RequestedRegion":"us-east-1"}}`, nil, true},
 		{`{"DateGreaterThan":{"aws:CurrentTime":"2020-01-01T00:00:00Z"}}`, nil, true},
 	} {
 		for _, who := range []string{"user/carl", "role/role"} {
 			op := map[string]*kms.Operation{"user/carl": kms.OpPutUserPolicy, "role/role": kms.OpPutRolePolicy}[who]
 			w.PutInline(t, w.Alice, op, who[5:], servicetest.Permit("kms:Encrypt", "*", row.condition))
-			v := w.simulates(t, w.Alice, &kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, who), Action: "kms:Encrypt", Resource: key, Context: row.given})
+			v := w.simulate(t, w.Alice, &kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, who),
+				Action: "kms:Encrypt", Resource: key, Context: row.given})
 			if (v.Decision == "allowed") != row.ok {
 				t.Errorf("%s of %s with %v: %+v", row.condition, who, row.given, v)
 			}
 		}
 	}
-	// The session that a role is simulated by was issued now.
-	w.PutInline(t, w.Alice, kms.OpPutRolePolicy, "role", servicetest.Policy(servicetest.Statement("Allow", "kms:*", "*"), servicetest.Statement("Deny", "*", "*", `{"DateLessThan":{"aws:TokenIssueTime":"2020-01-01T00:00:00Z"}}`)))
-	if v := w.simulates(t, w.Alice, &kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "role/role"), Action: "kms:Encrypt", Resource: key}); v.Decision != "allowed" {
+	// A role is simulated with a session that was issued now.
+	w.PutInline(t, w.Alice, kms.OpPutRolePolicy, "role",
+		servicetest.Policy(servicetest.Statement("Allow", "kms:*", "*"),
+			servicetest.Statement("Deny", "*", "*", `{"DateLessThan":{"aws:TokenIssueTime":"2020-01-01T00:00:00Z"}}`)))
+	if v := w.simulate(t, w.Alice, &kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID,
+		"role/role"), Action: "kms:Encrypt", Resource: key}); v.Decision != "allowed" {
 		t.Errorf("a new session: %+v", v)
 	}
-	// Constraints of grants see the encryption context too, and days without use count for what has them.
-	w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl", servicetest.Permit("kms:DisableKey", "*", `{"NumericLessThan":{"kms:TrailingDaysWithoutKeyUsage":"1"}}`))
-	w.Grant(t, &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: carlARN, Operations: []kms.GrantOperation{"Decrypt"}, Constraints: &kms.GrantConstraints{EncryptionContextEquals: map[string]string{"App": "shop"}}})
+	// Grant constraints also see the encryption context, and the days without use are available for keys.
+	w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl",
+		servicetest.Permit("kms:DisableKey", "*", `{"NumericLessThan":{"kms:TrailingDaysWithoutKeyUsage":"1"}}`))
+	w.Grant(t, &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: carlARN,
+		Operations:  []kms.GrantOperation{"Decrypt"},
+		Constraints: &kms.GrantConstraints{EncryptionContextEquals: map[string]string{"App": "shop"}}})
 	for _, row := range []struct {
 		action, value, decision string
 	}{{"kms:Decrypt", "shop", "allowed"}, {"kms:Decrypt", "bank", "implicitDeny"}, {"kms:disablekey", "", "allowed"}} {
-		v := w.simulates(t, w.Alice, &kms.SimulateRequest{PrincipalARN: carlARN, Action: row.action, Resource: key, Context: map[string][]string{"kms:EncryptionContext:App": {row.value}}})
+		v := w.simulate(t, w.Alice, &kms.SimulateRequest{PrincipalARN: carlARN, Action: row.action, Resource: key,
+			Context: map[string][]string{"kms:EncryptionContext:App": {row.value}}})
 		if v.Decision != row.decision {
 			t.Errorf("%+v: %+v", row, v)
 		}
 	}
 }
 
-// Who asks needs the rights to: for a principal, and for the key whose policy the answer tells of.
+// TestRightsToSimulate checks that the caller needs permission both for the principal and for the key whose policy the
+// response reveals.
 func TestRightsToSimulate(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key, theirs := w.CreateKey(w.Alice), w.CreateKey(w.Bob)
@@ -266,25 +292,54 @@ func TestRightsToSimulate(t *testing.T) {
 		q        any
 		code     kms.Code
 	}{
-		{"none", servicetest.Permit("kms:GetKeyPolicy "+who, "*"), &kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "user/cora"), Action: "kms:Encrypt", Resource: key}, kms.CodeAccessDenied},
-		{"both", servicetest.Permit("kms:GetKeyPolicy "+simulate, "*"), &kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "user/cora"), Action: "kms:Encrypt", Resource: key}, ""},
-		{"not the key", servicetest.Permit(simulate, "*"), &kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "user/cora"), Action: "kms:Encrypt", Resource: key}, kms.CodeAccessDenied},
-		{"no key", servicetest.Permit(simulate, "*"), &kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "user/cora"), Action: "kms:ListKeys"}, ""},
-		{"another principal", servicetest.Permit("kms:GetKeyPolicy "+simulate, servicetest.IAMARN(servicetest.AliceID, "user/carl")+" "+servicetest.KeyARN(key)), &kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "user/cora"), Action: "kms:Encrypt", Resource: key}, kms.CodeAccessDenied},
-		{"nobody, without rights", servicetest.Permit("kms:None", "*"), &kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "user/nobody"), Action: "kms:Encrypt"}, kms.CodeAccessDenied},
-		{"nobody", servicetest.Permit(simulate, "*"), &kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "user/nobody"), Action: "kms:Encrypt"}, kms.CodeNotFound},
-		{"of another account", servicetest.Permit("kms:* iam:*", "*"), &kms.SimulateRequest{PrincipalARN: servicetest.BobRoot, Action: "kms:Encrypt"}, kms.CodeNotFound},
-		{"a key of another account", servicetest.Permit("kms:* iam:*", "*"), &kms.SimulateRequest{PrincipalARN: servicetest.AliceRoot, Action: "kms:Encrypt", Resource: bobs}, kms.CodeAccessDenied},
-		{"no action", servicetest.Permit("kms:* iam:*", "*"), &kms.SimulateRequest{PrincipalARN: servicetest.AliceRoot, Action: "Encrypt"}, kms.CodeValidation},
-		{"no key of that name", servicetest.Permit("kms:* iam:*", "*"), &kms.SimulateRequest{PrincipalARN: servicetest.AliceRoot, Action: "kms:Encrypt", Resource: "alias/none"}, kms.CodeNotFound},
+		{"none", servicetest.Permit("kms:GetKeyPolicy "+who, "*"),
+			&kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "user/cora"),
+				Action: "kms:Encrypt", Resource: key}, kms.CodeAccessDenied},
+		{"both", servicetest.Permit("kms:GetKeyPolicy "+simulate, "*"),
+			&kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "user/cora"),
+				Action: "kms:Encrypt", Resource: key}, ""},
+		{"not the key", servicetest.Permit(simulate, "*"),
+			&kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "user/cora"),
+				Action: "kms:Encrypt", Resource: key}, kms.CodeAccessDenied},
+		{"no key", servicetest.Permit(simulate, "*"),
+			&kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "user/cora"),
+				Action: "kms:ListKeys"}, ""},
+		{"another principal", servicetest.Permit("kms:GetKeyPolicy "+simulate,
+			servicetest.IAMARN(servicetest.AliceID, "user/carl")+" "+servicetest.KeyARN(key)),
+			&kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "user/cora"),
+				Action: "kms:Encrypt", Resource: key}, kms.CodeAccessDenied},
+		{"nobody, without rights", servicetest.Permit("kms:None", "*"),
+			&kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "user/nobody"),
+				Action: "kms:Encrypt"}, kms.CodeAccessDenied},
+		{"nobody", servicetest.Permit(simulate, "*"),
+			&kms.SimulateRequest{PrincipalARN: servicetest.IAMARN(servicetest.AliceID, "user/nobody"),
+				Action: "kms:Encrypt"}, kms.CodeNotFound},
+		{"of another account", servicetest.Permit("kms:* iam:*", "*"),
+			&kms.SimulateRequest{PrincipalARN: servicetest.BobRoot, Action: "kms:Encrypt"}, kms.CodeNotFound},
+		{"a key of another account", servicetest.Permit("kms:* iam:*", "*"),
+			&kms.SimulateRequest{PrincipalARN: servicetest.AliceRoot, Action: "kms:Encrypt", Resource: bobs},
+			kms.CodeAccessDenied},
+		{"no action", servicetest.Permit("kms:* iam:*", "*"), &kms.SimulateRequest{PrincipalARN: servicetest.AliceRoot,
+			Action: "Encrypt"}, kms.CodeValidation},
+		{"no key of that name", servicetest.Permit("kms:* iam:*", "*"),
+			&kms.SimulateRequest{PrincipalARN: servicetest.AliceRoot, Action: "kms:Encrypt", Resource: "alias/none"},
+			kms.CodeNotFound},
 
-		{"who, none", servicetest.Permit("kms:GetKeyPolicy", "*"), &kms.WhoCanRequest{KeyID: key, Action: "kms:Encrypt"}, kms.CodeAccessDenied},
-		{"who, not the key", servicetest.Permit(simulate, "*"), &kms.WhoCanRequest{KeyID: key, Action: "kms:Encrypt"}, kms.CodeAccessDenied},
-		{"who, not everybody", servicetest.Permit(simulate+" "+who, servicetest.IAMARN(servicetest.AliceID, "user/*")+" "+servicetest.KeyARN(key)), &kms.WhoCanRequest{KeyID: key, Action: "kms:Encrypt"}, kms.CodeAccessDenied},
-		{"who, both", servicetest.Permit(simulate+" "+who, "*"), &kms.WhoCanRequest{KeyID: key, Action: "kms:Encrypt"}, ""},
-		{"who, of another account", servicetest.Permit("kms:* iam:*", "*"), &kms.WhoCanRequest{KeyID: bobs, Action: "kms:Encrypt"}, kms.CodeAccessDenied},
-		{"who, limit", servicetest.Permit("kms:* iam:*", "*"), &kms.WhoCanRequest{KeyID: key, Action: "kms:Encrypt", Limit: 1001}, kms.CodeValidation},
-		{"who, marker", servicetest.Permit("kms:* iam:*", "*"), &kms.WhoCanRequest{KeyID: key, Action: "kms:Encrypt", Marker: "x"}, kms.CodeInvalidMarker},
+		{"who, none", servicetest.Permit("kms:GetKeyPolicy", "*"),
+			&kms.WhoCanRequest{KeyID: key, Action: "kms:Encrypt"}, kms.CodeAccessDenied},
+		{"who, not the key", servicetest.Permit(simulate, "*"), &kms.WhoCanRequest{KeyID: key, Action: "kms:Encrypt"},
+			kms.CodeAccessDenied},
+		{"who, not everybody", servicetest.Permit(simulate+" "+who,
+			servicetest.IAMARN(servicetest.AliceID, "user/*")+" "+servicetest.KeyARN(key)),
+			&kms.WhoCanRequest{KeyID: key, Action: "kms:Encrypt"}, kms.CodeAccessDenied},
+		{"who, both", servicetest.Permit(simulate+" "+who, "*"), &kms.WhoCanRequest{KeyID: key, Action: "kms:Encrypt"},
+			""},
+		{"who, of another account", servicetest.Permit("kms:* iam:*", "*"),
+			&kms.WhoCanRequest{KeyID: bobs, Action: "kms:Encrypt"}, kms.CodeAccessDenied},
+		{"who, limit", servicetest.Permit("kms:* iam:*", "*"), &kms.WhoCanRequest{KeyID: key, Action: "kms:Encrypt",
+			Limit: 1001}, kms.CodeValidation},
+		{"who, marker", servicetest.Permit("kms:* iam:*", "*"), &kms.WhoCanRequest{KeyID: key, Action: "kms:Encrypt",
+			Marker: "x"}, kms.CodeInvalidMarker},
 	} {
 		w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl", row.identity)
 		op := kms.OpSimulatePrincipalPolicy
@@ -296,8 +351,8 @@ func TestRightsToSimulate(t *testing.T) {
 	}
 }
 
-// WhoCan looks at everybody of the account once, whatever the pages, and names the others that the key's policy and
-// grants do.
+// TestWhoCanPages checks that WhoCan examines every identity of the account once, whatever the page size, and lists the
+// external principals in the key's policy and grants.
 func TestWhoCanPages(t *testing.T) {
 	w := newWorld(t, servicetest.SessionOptions)
 	key := w.CreateKey(w.Alice)
@@ -312,11 +367,13 @@ func TestWhoCanPages(t *testing.T) {
 	}
 	w.NewGroup(t, "group", servicetest.Permit("kms:Encrypt", "*"), "user-01")
 	w.NewSession(t, w.Alice, "role", servicetest.Permit("kms:Encrypt", "*"))
-	expected = append(expected, servicetest.IAMARN(servicetest.AliceID, "user/user-01"), servicetest.IAMARN(servicetest.AliceID, "role/role"))
+	expected = append(expected, servicetest.IAMARN(servicetest.AliceID, "user/user-01"),
+		servicetest.IAMARN(servicetest.AliceID, "role/role"))
 	slices.Sort(expected)
 	doraARN := servicetest.IAMARN(servicetest.BobID, "user/dora")
 	w.PutKeyPolicy(t, key, servicetest.Delegating(servicetest.AllowTo(servicetest.BobRoot, "kms:Decrypt")))
-	w.Grant(t, &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: doraARN, Operations: []kms.GrantOperation{"Encrypt"}})
+	w.Grant(t, &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: doraARN,
+		Operations: []kms.GrantOperation{"Encrypt"}})
 	for _, limit := range []int{0, 1, 2, 5, 100} {
 		names, others := w.whoCan(t, kms.WhoCanRequest{KeyID: key, Action: "kms:Encrypt", Limit: limit})
 		slices.Sort(names)
@@ -329,7 +386,8 @@ func TestWhoCanPages(t *testing.T) {
 	}
 }
 
-// What a request would ask for a simulation knows only when it is told.
+// TestSimulationsKnowWhatTheyAreGiven checks that a simulation has the condition keys of request parameters only if
+// they are given explicitly.
 func TestSimulationsKnowWhatTheyAreGiven(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -339,13 +397,15 @@ func TestSimulationsKnowWhatTheyAreGiven(t *testing.T) {
 		{"kms:EncryptionAlgorithm", "SYMMETRIC_DEFAULT", "kms:GenerateDataKeyPair"}, {"kms:GrantIsForAWSResource", "false", "kms:ListGrants"},
 		{"kms:GrantIsForAWSResource", "false", "kms:CreateGrant"},
 	} {
-		w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl", servicetest.Permit(c.action, "*", `{"StringEquals":{"`+c.name+`":"`+c.value+`"}}`))
-		q := &kms.SimulateRequest{PrincipalARN: "arn:aws:iam::" + servicetest.AliceID + ":user/carl", Action: c.action, Resource: key}
-		if v := w.simulates(t, w.Alice, q); v.Decision != "implicitDeny" {
+		w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl",
+			servicetest.Permit(c.action, "*", `{"StringEquals":{"`+c.name+`":"`+c.value+`"}}`))
+		q := &kms.SimulateRequest{PrincipalARN: "arn:aws:iam::" + servicetest.AliceID + ":user/carl", Action: c.action,
+			Resource: key}
+		if v := w.simulate(t, w.Alice, q); v.Decision != "implicitDeny" {
 			t.Errorf("%s without %s: %s", c.action, c.name, v.Decision)
 		}
 		q.Context = map[string][]string{c.name: {c.value}}
-		if v := w.simulates(t, w.Alice, q); v.Decision != "allowed" {
+		if v := w.simulate(t, w.Alice, q); v.Decision != "allowed" {
 			t.Errorf("%s with %s: %s", c.action, c.name, v.Decision)
 		}
 	}

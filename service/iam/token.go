@@ -8,15 +8,16 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// TokenRequest is GetCallerIdentity as Vault's clients ask it: they also need to know when their credential ends.
+// TokenRequest is the form of GetCallerIdentity for Vault's clients, which also need to know when their credential
+// expires.
 type TokenRequest struct {
-	Renew bool // the caller wants to go on using the credential, which is denied if it has an end
+	Renew bool // The caller wants to extend the credential, which is denied if the credential expires.
 }
 
-// Token answers a TokenRequest.
+// Token is the response to a TokenRequest.
 type Token struct {
 	ARN, Name, AccessKeyID string
-	Issued, Expires        time.Time // zero unless it is a session
+	Issued, Expires        time.Time // zero unless the credential is a session
 }
 
 func describeToken(r *gate.Request, q *TokenRequest) (any, error) {

@@ -8,14 +8,15 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// WriteUsage writes what this node remembers of the use of access keys.
+// WriteUsage writes the last-use times of access keys from this node's memory to the replicated state.
 func WriteUsage(ctx context.Context, s *gate.Gate) error {
 	r, err := s.Background(ctx)
 	if err != nil {
 		return err
 	}
 	defer r.Release()
-	for ids := range slices.Chunk(r.View.UsedAccessKeys(), accessKeyBatch) { // those used meanwhile wait for the next time
+	// Keys used in the meantime are written by the next call.
+	for ids := range slices.Chunk(r.View.UsedAccessKeys(), accessKeyBatch) {
 		uses := map[string]int64{}
 		for _, id := range ids {
 			uses[id] = r.View.AccessKeyUsed(id).At
@@ -30,17 +31,17 @@ func WriteUsage(ctx context.Context, s *gate.Gate) error {
 	return nil
 }
 
-// accessKeyBatch is how many records of access keys one transaction writes.
+// accessKeyBatch is the number of access key usage records that one transaction writes.
 const accessKeyBatch = 64
 
-// planAccessKeyUse writes the last use of access keys that are still there, where it is later than what is written. Uses
-// were noted by this node's clock: none is later than log time.
+// planAccessKeyUse returns the change that records the last use of each access key that still exists, if that use is
+// later than the stored one. Uses are timed by this node's clock, so they are capped at log time.
 func planAccessKeyUse(r *gate.Request, ids []string) (*gate.Change, error) {
 	c := &gate.Change{Event: "access_key.usage_noted"}
 	for _, id := range ids {
 		k, err := r.View.AccessKey(id)
 		if err != nil {
-			continue // it is gone, or nobody can read it
+			continue // The key is deleted or unreadable.
 		}
 		last := r.View.AccessKeyUsed(id)
 		last.At = min(last.At, r.LogNow())

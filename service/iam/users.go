@@ -12,18 +12,18 @@ import (
 )
 
 func identityHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpCreateUser] = gate.Write(nil, createUser, replayIdentity, gate.AuditResponse(userElements),
+	all[kms.OpCreateUser] = gate.Write(nil, createUser, replayIdentity, gate.AuditResponse(userAudit),
 		gate.ConditionKey(permissionsBoundary, func(q *kms.CreateUserRequest) string { return q.PermissionsBoundary }))
 	all[kms.OpListUsers] = gate.Read(nil, listUsers)
 	all[kms.OpGetUser] = gate.Read(nil, getUser)
-	all[kms.OpGetRole] = gate.Read(nil, getIdentity(role), naming(role))
-	all[kms.OpCreateGroup] = gate.Write(nil, createGroup, replayIdentity, gate.AuditResponse(groupElements))
+	all[kms.OpGetRole] = gate.Read(nil, getIdentity(role), withIdentityName(role))
+	all[kms.OpCreateGroup] = gate.Write(nil, createGroup, replayIdentity, gate.AuditResponse(groupAudit))
 	all[kms.OpListGroups] = gate.Read(nil, listGroups)
 	all[kms.OpGetGroup] = gate.Read(nil, getGroup)
 	all[kms.OpAddUserToGroup] = gate.Write(nil, addUserToGroup, replayMembership)
 	all[kms.OpRemoveUserFromGroup] = gate.Write(nil, removeUserFromGroup, replayMembership)
-	all[kms.OpListGroupsForUser] = gate.Read(nil, groupsOfUser, naming(user))
-	all[kms.OpCreateRole] = gate.Write(checkCreateRole, createRole, replayIdentity, gate.AuditResponse(roleElements),
+	all[kms.OpListGroupsForUser] = gate.Read(nil, groupsOfUser, withIdentityName(user))
+	all[kms.OpCreateRole] = gate.Write(checkCreateRole, createRole, replayIdentity, gate.AuditResponse(roleAudit),
 		gate.ConditionKey(permissionsBoundary, func(q *kms.CreateRoleRequest) string { return q.PermissionsBoundary }))
 	all[kms.OpListRoles] = gate.Read(nil, listRoles)
 	all[kms.OpUpdateRole] = gate.Write(nil, updateRole, replayIdentity)
@@ -37,10 +37,10 @@ func identityHandlers(all map[*kms.Operation]*gate.Handler) {
 		{group, kms.OpDeleteGroup, nil, nil},
 		{role, kms.OpDeleteRole, kms.OpTagRole, kms.OpUntagRole},
 	} {
-		all[one.remove] = gate.Write(nil, deleteIdentity(one.s), replayDone, naming(one.s))
+		all[one.remove] = gate.Write(nil, deleteIdentity(one.s), replayIdentityEmpty, withIdentityName(one.s))
 		if one.tag != nil {
-			all[one.tag] = gate.Write(nil, tagIdentity(one.s), replayDone, naming(one.s))
-			all[one.untag] = gate.Write(nil, untagIdentity(one.s), replayDone, naming(one.s))
+			all[one.tag] = gate.Write(nil, tagIdentity(one.s), replayIdentityEmpty, withIdentityName(one.s))
+			all[one.untag] = gate.Write(nil, untagIdentity(one.s), replayIdentityEmpty, withIdentityName(one.s))
 		}
 	}
 }
@@ -49,9 +49,9 @@ func createUser(r *gate.Request, q *kms.CreateUserRequest) (*gate.Change, error)
 	return newIdentity(r, user, &kms.Identity{Name: q.Name, Path: q.Path, Tags: q.Tags, Boundary: q.PermissionsBoundary})
 }
 
-// getUser describes a user, or the root to itself.
+// getUser describes a user. The account's root user can also call it to describe itself.
 func getUser(r *gate.Request, q *kms.IdentityRequest) (any, error) {
-	i, err := holder(r, q.Name)
+	i, err := findHolder(r, q.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -79,11 +79,11 @@ func listGroups(r *gate.Request, q *kms.ListRequest) (any, error) {
 }
 
 func getGroup(r *gate.Request, q *kms.IdentityListRequest) (any, error) {
-	g, err := identity(r, group, q.Name)
+	g, err := findIdentity(r, group, q.Name)
 	if err != nil {
 		return nil, err
 	}
-	p, err := paging.Of(r, q.Marker, q.Limit, defaultIdentities)
+	p, err := paging.Of(r, q.Marker, q.Limit, defaultPageSize)
 	if err != nil {
 		return nil, err
 	}
@@ -92,10 +92,10 @@ func getGroup(r *gate.Request, q *kms.IdentityListRequest) (any, error) {
 	return &kms.GetGroupAnswer{Group: identityEntry(r, &g.Identity), Users: identityEntries(r, shown), NextMarker: next}, nil
 }
 
-// addUserToGroup writes the user, who knows its groups. The group is guarded, so that none that is deleted meanwhile has
-// a member.
+// addUserToGroup adds the group to the user's record, where memberships are stored. It guards the group, so that a
+// concurrent deletion of the group fails the transaction.
 func addUserToGroup(r *gate.Request, q *kms.GroupMemberRequest) (*gate.Change, error) {
-	g, err := identity(r, group, q.Name)
+	g, err := findIdentity(r, group, q.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func addUserToGroup(r *gate.Request, q *kms.GroupMemberRequest) (*gate.Change, e
 }
 
 func removeUserFromGroup(r *gate.Request, q *kms.GroupMemberRequest) (*gate.Change, error) {
-	g, err := identity(r, group, q.Name)
+	g, err := findIdentity(r, group, q.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -126,29 +126,30 @@ func removeUserFromGroup(r *gate.Request, q *kms.GroupMemberRequest) (*gate.Chan
 	})
 }
 
-// setGroups changes the groups of a user, for a caller who may do it to the group.
+// setGroups edits a user's list of groups. The request must already have been authorized against the group.
 func setGroups(r *gate.Request, group *catalog.Identity, name, event string, edit func(*kms.Identity) error) (*gate.Change, error) {
 	old, err := r.View.Identity(r.Scope.Account, kms.IdentityKey(kms.TypeUser, name))
 	if err != nil {
 		return nil, gate.NotFound(err, "The user with name %s cannot be found.", kms.Printable(name))
 	}
-	return editFound(r, old, event, func(c *gate.Change, i *kms.Identity) error {
+	return editAuthorizedIdentity(r, old, event, func(c *gate.Change, i *kms.Identity) error {
 		c.Guard(group.Guard())
 		return edit(i)
 	})
 }
 
-// replayMembership answers a change of a user's groups that an earlier request made. The group authorized it.
+// replayMembership responds to a retry of a membership change that is already committed. Like the original request, the
+// retry is authorized against the group.
 func replayMembership(r *gate.Request, _ *gate.Records) (any, error) {
 	q := r.Call.Request.(*kms.GroupMemberRequest)
-	if _, err := identity(r, group, q.Name); err != nil && kms.CodeOf(err) != kms.CodeNotFound {
+	if _, err := findIdentity(r, group, q.Name); err != nil && kms.CodeOf(err) != kms.CodeNotFound {
 		return nil, err
 	}
 	return &kms.Empty{}, nil
 }
 
 func groupsOfUser(r *gate.Request, q *kms.IdentityRequest) (any, error) {
-	u, err := identity(r, user, q.Name)
+	u, err := findIdentity(r, user, q.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -164,12 +165,14 @@ func groupsOfUser(r *gate.Request, q *kms.IdentityRequest) (any, error) {
 }
 
 func checkCreateRole(r *gate.Request, q *kms.CreateRoleRequest) error {
-	return takeDocument(r, "assumeRolePolicyDocument", policy.TrustPolicy, q.AssumeRolePolicyDocument, maxTrust)
+	return parseDocument(r, "assumeRolePolicyDocument", policy.TrustPolicy, q.AssumeRolePolicyDocument,
+		maxTrustPolicySize)
 }
 
 func createRole(r *gate.Request, q *kms.CreateRoleRequest) (*gate.Change, error) {
 	i := &kms.Identity{Name: q.Name, Path: q.Path, Tags: q.Tags, Boundary: q.PermissionsBoundary, Description: q.Description,
-		Trust: string(q.AssumeRolePolicyDocument), MaxSession: int32(gate.OrElse(q.MaxSessionDuration, defaultDuration))}
+		Trust:      string(q.AssumeRolePolicyDocument),
+		MaxSession: int32(gate.OrElse(q.MaxSessionDuration, defaultRoleSessionSeconds))}
 	return newIdentity(r, role, i)
 }
 
@@ -181,7 +184,7 @@ func listRoles(r *gate.Request, q *kms.ListRequest) (any, error) {
 	return &kms.ListRolesAnswer{Roles: all, NextMarker: marker}, nil
 }
 
-// editRole changes a role and answers it.
+// editRole applies edit to a role and responds with the updated role.
 func editRole(r *gate.Request, name, event string, edit func(*kms.Identity)) (*gate.Change, error) {
 	return editIdentity(r, role, name, event, func(c *gate.Change, i *kms.Identity) error {
 		edit(i)
@@ -202,15 +205,16 @@ func updateRole(r *gate.Request, q *kms.UpdateRoleRequest) (*gate.Change, error)
 }
 
 func checkTrust(r *gate.Request, q *kms.UpdateAssumeRolePolicyRequest) error {
-	return takeDocument(r, "policyDocument", policy.TrustPolicy, q.PolicyDocument, maxTrust)
+	return parseDocument(r, "policyDocument", policy.TrustPolicy, q.PolicyDocument, maxTrustPolicySize)
 }
 
 func updateTrust(r *gate.Request, q *kms.UpdateAssumeRolePolicyRequest) (*gate.Change, error) {
 	return editRole(r, q.Name, "role.trust_changed", func(i *kms.Identity) { i.Trust = string(q.PolicyDocument) })
 }
 
-// revokeSessions revokes what was issued before a time, or everything that was issued: then no clock has a say. A time to
-// come would revoke what is not issued yet.
+// revokeSessions revokes the role's sessions that were issued before q.Before. Without q.Before it revokes all existing
+// sessions by advancing the role's generation, which does not depend on any clock. A future time is rejected, because
+// it would revoke sessions that have not been issued yet.
 func revokeSessions(r *gate.Request, q *kms.RevokeSessionsRequest) (*gate.Change, error) {
 	if q.Before != nil && q.Before.UnixMilli() > r.LogNow() {
 		return nil, validate.Refusal("before", "not be in the future")

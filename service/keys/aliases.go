@@ -20,7 +20,7 @@ import (
 func aliasHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpCreateAlias] = gate.Write(nil, createAlias, gate.Replay(replayedAlias, aliasAnswer))
 	all[kms.OpUpdateAlias] = gate.Write(nil, updateAlias, gate.Replay(replayedAlias, aliasAnswer))
-	all[kms.OpDeleteAlias] = gate.Write(nil, deleteAlias, gate.Replay(replayedAlias, gate.Nothing))
+	all[kms.OpDeleteAlias] = gate.Write(nil, deleteAlias, gate.Replay(replayedAlias, gate.EmptyResponse))
 	all[kms.OpListAliases] = gate.Read(nil, listAliases)
 }
 
@@ -35,7 +35,7 @@ func aliasAnswer(r *gate.Request, a *kms.Alias) *kms.AliasAnswer {
 	return &kms.AliasAnswer{Alias: aliasEntry(r, a)}
 }
 
-func takeAliasName(r *gate.Request, member, name string) error {
+func parseAliasName(r *gate.Request, member, name string) error {
 	if err := kms.ValidateAliasName(name); err != nil {
 		return err
 	}
@@ -43,8 +43,8 @@ func takeAliasName(r *gate.Request, member, name string) error {
 	return nil
 }
 
-// takeTarget refuses targets that are aliases.
-func takeTarget(r *gate.Request, m *validate.Field, v reflect.Value) error {
+// parseTargetKey parses the target key of an alias. It rejects a target that is itself an alias.
+func parseTargetKey(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	var err error
 	if r.Key, err = r.ParseKey(v.String()); err != nil {
 		return err
@@ -60,7 +60,7 @@ func createAlias(r *gate.Request, q *kms.CreateAliasRequest) (*gate.Change, erro
 	if err := r.AllowAlias(q.AliasName); err != nil {
 		return nil, err
 	}
-	k, c, err := begin(r, "alias.created")
+	k, c, err := beginKeyChange(r, "alias.created")
 	if err != nil {
 		return nil, err
 	}
@@ -77,8 +77,9 @@ func writeNewAlias(r *gate.Request, c *gate.Change, name string, k *catalog.Key)
 	return writeAlias(r, c, &kms.Alias{Schema: 1, Scope: r.Scope, Name: name, KeyID: k.ID, Created: now, Updated: now}, k, true)
 }
 
-// nameNewKey adds an alias to the change that makes the key k, if the caller could also create the alias right afterwards.
-func nameNewKey(r *gate.Request, c *gate.Change, k *kms.Key, document, name string) error {
+// aliasNewKey adds an alias to the change that creates key k. The caller needs the same permissions as for creating the
+// alias in a separate request.
+func aliasNewKey(r *gate.Request, c *gate.Change, k *kms.Key, document, name string) error {
 	parsed, err := gate.ParsePolicy(policy.KeyPolicy, kms.PolicyDocument(cmp.Or(document, defaultPolicy(r))))
 	if err != nil {
 		return err
@@ -89,7 +90,8 @@ func nameNewKey(r *gate.Request, c *gate.Change, k *kms.Key, document, name stri
 	}
 	key := &catalog.Key{Key: *k, ARN: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), Raw: raw}
 	q := auth.Query{Action: kms.OpCreateAlias.Action, Resource: kms.ARN(r.Partition, r.Scope, name), ResourceAccount: k.Scope.Account}
-	f := gate.Facts{Op: kms.OpCreateAlias, Message: &kms.CreateAliasRequest{AliasName: name, TargetKeyID: k.ID}, Alias: name}
+	f := gate.Facts{Op: kms.OpCreateAlias, Message: &kms.CreateAliasRequest{AliasName: name, TargetKeyID: k.ID},
+		Alias: name}
 	if err := r.Allow(&q, f); err != nil {
 		return err
 	}
@@ -101,38 +103,39 @@ func nameNewKey(r *gate.Request, c *gate.Change, k *kms.Key, document, name stri
 	return err
 }
 
-// aliasMeant returns the name of the alias that a request is about, if the caller may change it, and guards for the records that decide
-// that. If a path can mean two aliases, it means the one that exists; if both exist, the request is refused.
-func aliasMeant(r *gate.Request, name string) (string, []fsm.Guard, error) {
-	or := r.Call.OrAlias
-	if or == "" {
+// resolveAliasName returns the name of the alias that a request refers to, after checking that the caller may change
+// it. It also returns guards for the records on which that choice depends. If the request path could name two aliases,
+// the existing alias is chosen; if both exist, the request is rejected.
+func resolveAliasName(r *gate.Request, name string) (string, []fsm.Guard, error) {
+	other := r.Call.OrAlias
+	if other == "" {
 		return name, nil, r.AllowAlias(name)
 	}
-	there := func(name string) bool {
+	exists := func(name string) bool {
 		_, err := r.View.Alias(r.Scope, name)
 		return !errors.Is(err, catalog.ErrNotFound)
 	}
-	if !there(name) {
-		name, or = or, name
+	if !exists(name) {
+		name, other = other, name
 		if err := kms.ValidateAliasName(name); err != nil {
 			return "", nil, err
 		}
 	}
 	err := r.AllowAlias(name)
-	if err == nil && there(or) {
+	if err == nil && exists(other) {
 		short, long := strings.TrimPrefix(r.Call.OrAlias, kms.AliasPrefix), kms.AliasPrefix+r.Call.OrAlias
 		err = kms.Errorf(kms.CodeValidation, "There are both %s and %s, and the path can mean either. It ends in %s for the first and in %s for the second.",
 			r.Call.OrAlias, long, url.PathEscape(short), url.PathEscape(long))
 	}
-	return name, []fsm.Guard{catalog.Absent(r.View.IDs().Alias(r.Scope, or))}, err
+	return name, []fsm.Guard{catalog.Absent(r.View.IDs().Alias(r.Scope, other))}, err
 }
 
 func updateAlias(r *gate.Request, q *kms.UpdateAliasRequest) (*gate.Change, error) {
-	name, others, err := aliasMeant(r, q.AliasName)
+	name, others, err := resolveAliasName(r, q.AliasName)
 	if err != nil {
 		return nil, err
 	}
-	to, c, err := begin(r, "alias.updated")
+	to, c, err := beginKeyChange(r, "alias.updated")
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +144,7 @@ func updateAlias(r *gate.Request, q *kms.UpdateAliasRequest) (*gate.Change, erro
 	if err != nil {
 		return nil, err
 	}
-	if err := sameKind(r, old, to); err != nil {
+	if err := checkSameKind(r, old, to); err != nil {
 		return nil, err
 	}
 	alias := old.Alias
@@ -149,9 +152,9 @@ func updateAlias(r *gate.Request, q *kms.UpdateAliasRequest) (*gate.Change, erro
 	return writeAlias(r, c, &alias, to, old.KeyID != to.ID)
 }
 
-// sameKind refuses to move an alias between keys of different kinds: whoever uses it would do so with the
-// wrong algorithms. An alias whose key is gone goes anywhere.
-func sameKind(r *gate.Request, alias *catalog.Alias, to *catalog.Key) error {
+// checkSameKind rejects moving an alias to a key of a different type or usage, because the alias's users would then
+// call it with the wrong algorithms. An alias whose key no longer exists can be moved to any key.
+func checkSameKind(r *gate.Request, alias *catalog.Alias, to *catalog.Key) error {
 	from, err := r.View.Key(r.Scope, alias.Target)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return nil
@@ -170,8 +173,8 @@ func sameKind(r *gate.Request, alias *catalog.Alias, to *catalog.Key) error {
 	return nil
 }
 
-// findAlias returns an alias that the caller may change, and guards what it read: the key
-// it names must allow it too, unless that key is gone.
+// findAlias returns an alias and guards the records that it read. If the alias's current target key still exists, the
+// caller must be authorized on that key too.
 func findAlias(r *gate.Request, c *gate.Change, name string) (*catalog.Alias, error) {
 	arn := aliasResource(r, name)
 	old, err := r.View.Alias(r.Scope, name)
@@ -192,18 +195,18 @@ func findAlias(r *gate.Request, c *gate.Change, name string) (*catalog.Alias, er
 	return old, err
 }
 
-// aliasResource notes an alias for the audit record and returns its ARN.
+// aliasResource adds an alias to the resources of the audit record and returns its ARN.
 func aliasResource(r *gate.Request, name string) string {
 	arn := kms.ARN(r.Partition, r.Scope, name)
 	r.Resource(arn, gate.TypeAlias)
 	return arn
 }
 
-// writeAlias writes an alias of a key; one that the key does not have yet, within the key's limit.
-func writeAlias(r *gate.Request, c *gate.Change, alias *kms.Alias, k *catalog.Key, another bool) (*gate.Change, error) {
+// writeAlias writes an alias of key k. If isNew is true, the key gains an alias, so its alias limit is enforced.
+func writeAlias(r *gate.Request, c *gate.Change, alias *kms.Alias, k *catalog.Key, isNew bool) (*gate.Change, error) {
 	ids := r.View.IDs()
 	scope := ids.AliasesOf(k.Scope, k.ID)
-	if another {
+	if isNew {
 		if err := c.RequireBelow(r, scope, gate.MaxAliasesOfKey, "The key "+k.ARN, "aliases"); err != nil {
 			return nil, err
 		}
@@ -212,7 +215,7 @@ func writeAlias(r *gate.Request, c *gate.Change, alias *kms.Alias, k *catalog.Ke
 	return c, c.Put(r, ids.Alias(alias.Scope, alias.Name), alias, scope)
 }
 
-// replayedAlias returns the alias that an earlier request wrote, as it is now or was last.
+// replayedAlias returns the alias that an earlier request wrote, in its current state or, if deleted, its last state.
 func replayedAlias(r *gate.Request, rs *gate.Records) (*kms.Alias, error) {
 	a, err := gate.Record[kms.Alias](rs, fsm.KindAlias)
 	if err != nil {
@@ -223,7 +226,7 @@ func replayedAlias(r *gate.Request, rs *gate.Records) (*kms.Alias, error) {
 }
 
 func deleteAlias(r *gate.Request, q *kms.DeleteAliasRequest) (*gate.Change, error) {
-	name, others, err := aliasMeant(r, q.AliasName)
+	name, others, err := resolveAliasName(r, q.AliasName)
 	if err != nil {
 		return nil, err
 	}

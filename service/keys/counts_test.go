@@ -16,7 +16,8 @@ func TestUsesByDay(t *testing.T) {
 	key := a.CreateKey(c.Root)
 	use := func(nodes ...*servicetest.Node) {
 		for _, n := range nodes {
-			servicetest.Want(t, "catch up", n.CatchUp(t.Context()), "") // or it may not know of the level yet
+			// Otherwise the node may not know the level yet.
+			servicetest.Want(t, "catch up", n.CatchUp(t.Context()), "")
 			(&servicetest.World{Node: n}).Encrypt(t, c.Root, key, "x", nil)
 			servicetest.Want(t, "write", n.WriteUsage(t.Context()), "")
 		}

@@ -11,7 +11,7 @@ import (
 
 const oneDay = 24 * time.Hour
 
-// caughtUp waits until nodes have seen what the log holds: what is due they look for in what they have seen.
+// caughtUp waits until the nodes have applied the whole log, because they look for due work in their applied state.
 func caughtUp(t testing.TB, nodes ...*servicetest.Node) {
 	t.Helper()
 	for _, n := range nodes {
@@ -21,7 +21,7 @@ func caughtUp(t testing.TB, nodes ...*servicetest.Node) {
 	}
 }
 
-// runDue does what is due, without an error.
+// runDue runs the due work on the nodes and fails the test on any error.
 func runDue(t testing.TB, nodes ...*servicetest.Node) {
 	t.Helper()
 	for _, n := range nodes {
@@ -44,7 +44,7 @@ func live(w *world, kind fsm.Kind) (n int) {
 	return n
 }
 
-// A cancellation that comes after the destruction began keeps the key, unless material is gone by then.
+// A cancellation that arrives after the destruction has begun keeps the key, unless some material is already gone.
 func TestLateCancellation(t *testing.T) {
 	t.Run("grants are gone", func(t *testing.T) { cancelLate(t, false, "") })
 	t.Run("material is gone", func(t *testing.T) { cancelLate(t, true, kms.CodeInvalidState) })
@@ -71,7 +71,7 @@ func cancelLate(t *testing.T, materialGoes bool, code kms.Code) {
 			w.Advance(time.Second)
 			caughtUp(t, n)
 			n.RunDue(t.Context())
-		} else if materialGoes { // after the cancellation was decided again, and found the material
+		} else if materialGoes { // The cancellation has been planned again and has seen the material.
 			materialGoes = false
 			v := w.State()
 			v.Ascend(fsm.KindMaterial, "", func(id fsm.ID, r fsm.Record) bool {
@@ -89,7 +89,7 @@ func cancelLate(t *testing.T, materialGoes bool, code kms.Code) {
 	}
 }
 
-// An alias that moves away while its key is destroyed stays.
+// An alias survives if it is moved to another key while its old key is being destroyed.
 func TestAliasLeavesADestroyedKey(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	n := w.Cluster.Node(servicetest.Options{})
@@ -111,7 +111,7 @@ func TestAliasLeavesADestroyedKey(t *testing.T) {
 		moved <- err
 	}()
 	<-decided
-	w.CreateKey(w.Alice) // so that the destruction is decided on a later state
+	w.CreateKey(w.Alice) // Force the destruction to be planned on a later state.
 	begun := false
 	w.Break(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
 		if txn.Event == "key.destroyed" && !begun {

@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// live lists every record that is not a tombstone.
+// liveRecords lists every record that is not a tombstone.
 func liveRecords(v *fsm.View) map[string]bool {
 	all := map[string]bool{}
 	for kind := fsm.KindSealConfig; kind <= fsm.KindAuditAnchor; kind++ {
@@ -32,7 +32,7 @@ func (w *world) describeKey(t testing.TB, key string) kms.KeyMetadata {
 	return w.Must(t, w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key}).(*kms.KeyAnswer).Key
 }
 
-// gone fails when a key can be found or used in any way.
+// wantGone fails the test if the key can still be found or used in any way.
 func wantGone(t testing.TB, w *servicetest.World, key string, ciphertext []byte) {
 	t.Helper()
 	for op, request := range map[*kms.Operation]any{
@@ -42,7 +42,8 @@ func wantGone(t testing.TB, w *servicetest.World, key string, ciphertext []byte)
 		if ciphertext == nil && op == kms.OpDecrypt {
 			continue
 		}
-		if _, err := w.Do(w.Alice, op, request); kms.CodeOf(err) != kms.CodeNotFound && kms.CodeOf(err) != kms.CodeAccessDenied {
+		if _, err := w.Do(w.Alice, op, request); kms.CodeOf(err) != kms.CodeNotFound &&
+			kms.CodeOf(err) != kms.CodeAccessDenied {
 			t.Errorf("%s of a destroyed key: %v", op.Name, err)
 		}
 	}
@@ -51,7 +52,7 @@ func wantGone(t testing.TB, w *servicetest.World, key string, ciphertext []byte)
 	}
 }
 
-// The window is 30 days unless it is said, 7 at least and 30 at most, and begins now.
+// The waiting period starts now. It is 30 days by default, and must be between 7 and 30 days.
 func TestDeletionWindow(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	for _, row := range []struct {
@@ -60,11 +61,13 @@ func TestDeletionWindow(t *testing.T) {
 		code   kms.Code
 	}{
 		{nil, 30, ""}, {new(7), 7, ""}, {new(30), 30, ""},
-		{new(6), 0, kms.CodeValidation}, {new(31), 0, kms.CodeValidation}, {new(0), 0, kms.CodeValidation}, {new(-7), 0, kms.CodeValidation},
+		{new(6), 0, kms.CodeValidation}, {new(31), 0, kms.CodeValidation}, {new(0), 0, kms.CodeValidation},
+		{new(-7), 0, kms.CodeValidation},
 	} {
 		key := w.CreateKey(w.Alice)
 		before := w.State().LogTime()
-		answer, err := w.Do(w.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: row.window})
+		answer, err := w.Do(w.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key,
+			PendingWindowInDays: row.window})
 		servicetest.Want(t, fmt.Sprint(row.days), err, row.code)
 		if err != nil {
 			if got := w.describeKey(t, key); got.KeyState != kms.StateEnabled || got.DeletionDate != nil {
@@ -74,7 +77,8 @@ func TestDeletionWindow(t *testing.T) {
 		}
 		got := answer.(*kms.KeyAnswer).Key
 		if got.KeyState != kms.StatePendingDeletion || got.Enabled || got.PendingDeletionWindowInDays != int32(row.days) || got.DeletionDate == nil ||
-			got.DeletionDate.UnixMilli() < before+int64(row.days)*servicetest.Day.Milliseconds() || got.DeletionDate.UnixMilli() > w.State().LogTime()+int64(row.days)*servicetest.Day.Milliseconds() {
+			got.DeletionDate.UnixMilli() < before+int64(row.days)*servicetest.Day.Milliseconds() ||
+			got.DeletionDate.UnixMilli() > w.State().LogTime()+int64(row.days)*servicetest.Day.Milliseconds() {
 			t.Errorf("%d days: %+v, scheduled at %d", row.days, got, before)
 		}
 		if described := w.describeKey(t, key); described.DeletionDate == nil || !described.DeletionDate.Equal(*got.DeletionDate) {
@@ -83,7 +87,7 @@ func TestDeletionWindow(t *testing.T) {
 	}
 }
 
-// A key that waits for its deletion serves nothing, and comes back disabled and whole.
+// A key that is pending deletion cannot be used. Cancelling the deletion leaves it disabled and intact.
 func TestDeletionIsCancelled(t *testing.T) {
 	p := servicetest.NewPair(t)
 	key := p.CreateKey(p.Alice)
@@ -91,7 +95,7 @@ func TestDeletionIsCancelled(t *testing.T) {
 	p.Must(t, p.Alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key})
 	p.ScheduleDeletion(t, key, 7)
 	for _, n := range []*servicetest.Node{p.Node, p.Second} {
-		servicetest.KeyOn(t, n, key) // and the catalog has what was scheduled
+		servicetest.KeyOn(t, n, key) // Wait until the catalog shows the scheduled deletion.
 		_, err := n.Do(p.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
 		servicetest.Want(t, "encrypt", err, kms.CodeInvalidState)
 		_, err = n.Do(p.Alice, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext})
@@ -99,7 +103,8 @@ func TestDeletionIsCancelled(t *testing.T) {
 		_, err = n.Do(p.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key})
 		servicetest.Want(t, "schedule again", err, kms.CodeInvalidState)
 	}
-	if p.Must(t, p.Alice, kms.OpGetKeyRotationStatus, &kms.KeyRequest{KeyID: key}).(*kms.KeyRotationStatusAnswer).KeyRotationEnabled {
+	if p.Must(t, p.Alice, kms.OpGetKeyRotationStatus,
+		&kms.KeyRequest{KeyID: key}).(*kms.KeyRotationStatusAnswer).KeyRotationEnabled {
 		t.Error("a key that waits for its deletion is to be rotated")
 	}
 	p.Advance(6 * servicetest.Day)
@@ -114,13 +119,14 @@ func TestDeletionIsCancelled(t *testing.T) {
 	servicetest.Want(t, "decrypt with a disabled key", err, kms.CodeKeyDisabled)
 	p.Must(t, p.Alice, kms.OpEnableKey, &kms.KeyRequest{KeyID: key})
 	p.Decrypts(t, ciphertext, servicetest.Message)
-	if !p.Must(t, p.Alice, kms.OpGetKeyRotationStatus, &kms.KeyRequest{KeyID: key}).(*kms.KeyRotationStatusAnswer).KeyRotationEnabled {
+	if !p.Must(t, p.Alice, kms.OpGetKeyRotationStatus,
+		&kms.KeyRequest{KeyID: key}).(*kms.KeyRotationStatusAnswer).KeyRotationEnabled {
 		t.Error("the rotation did not come back")
 	}
 }
 
-// Whoever schedules a deletion is told who used the key, on whichever node, and so is whoever describes it later:
-// what the nodes knew is written. A retry is told the same.
+// Scheduling a deletion reports who used the key on any node. The usage is stored, so later descriptions and retries
+// report the same.
 func TestDeletionTellsWhoUsedTheKey(t *testing.T) {
 	p := servicetest.NewPair(t)
 	key := p.CreateKey(p.Alice)
@@ -144,7 +150,8 @@ func TestDeletionTellsWhoUsedTheKey(t *testing.T) {
 			t.Errorf("%s: the callers are %v", what, callers)
 		}
 	}
-	call := servicetest.Call(p.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: new(9)})
+	call := servicetest.Call(p.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key,
+		PendingWindowInDays: new(9)})
 	call.IdempotencyKey = "revoke"
 	first, err := p.Service.Do(t.Context(), call)
 	servicetest.Want(t, "schedule", err, "")
@@ -162,9 +169,10 @@ func TestDeletionTellsWhoUsedTheKey(t *testing.T) {
 	}
 }
 
-// full makes a key with all that a key can have, and returns its id and a ciphertext. What is there beside it is
-// what live said before.
-func newFullKey(t *testing.T, w *servicetest.World, q *kms.CreateKeyRequest, name string, grants int) (key string, ciphertext []byte) {
+// newFullKey creates a key with every kind of record that a key can have, and returns its ID and a ciphertext. All
+// other live records stay as they were.
+func newFullKey(t *testing.T, w *servicetest.World, q *kms.CreateKeyRequest, name string, grants int) (
+	key string, ciphertext []byte) {
 	t.Helper()
 	key = w.NewKey(t, w.Alice, q).KeyID
 	for _, alias := range []string{"alias/" + name + "-a", "alias/" + name + "-b"} {
@@ -184,8 +192,8 @@ func newFullKey(t *testing.T, w *servicetest.World, q *kms.CreateKeyRequest, nam
 	return key, answer.(*kms.EncryptAnswer).CiphertextBlob
 }
 
-// A key is destroyed on its day and not before, with all that belongs to it; nothing brings it back, and no copy
-// of its material is left in the state or opened on a node.
+// A key and all its records are destroyed on the deletion date and not before. The key cannot be brought back, and no
+// copy of its material remains in the state or decrypted on a node.
 func TestDestruction(t *testing.T) {
 	p := servicetest.NewPair(t)
 	other := p.CreateKey(p.Alice)
@@ -249,7 +257,9 @@ func TestDestruction(t *testing.T) {
 			t.Errorf("the opened material on %s still serves: %v", n.Name, err)
 		}
 		v := n.Catalog.View()
-		if left := len(v.AliasesOf(servicetest.AliceScope, servicetest.RawKeyID(t, key), "", 10)) + len(v.Grants(servicetest.AliceScope, servicetest.RawKeyID(t, key), "", 10)) + len(v.Due(1<<60, 10)); left != 0 {
+		if left := len(v.AliasesOf(servicetest.AliceScope, servicetest.RawKeyID(t, key), "", 10)) +
+			len(v.Grants(servicetest.AliceScope, servicetest.RawKeyID(t, key), "", 10)) +
+			len(v.Due(1<<60, 10)); left != 0 {
 			t.Errorf("%s has %d aliases, grants and things due", n.Name, left)
 		}
 		for _, name := range []string{"alias/full-a", "alias/full-b"} {
@@ -273,8 +283,8 @@ func TestDestruction(t *testing.T) {
 	p.Decrypts(t, kept, servicetest.Message)
 }
 
-// Many grants are destroyed in transactions of their own; another node goes on where the first one stopped, and
-// nobody cancels in between.
+// A large number of grants is destroyed in several transactions. Another node continues where the first node stopped,
+// and the deletion cannot be cancelled in between.
 func TestDestructionInParts(t *testing.T) {
 	p := servicetest.NewPair(t)
 	before := recordsOfUsers(t, p)
@@ -311,15 +321,17 @@ func TestDestructionInParts(t *testing.T) {
 	}
 }
 
-// What comes to a key between the decision to destroy it and the commit does not survive it.
+// A record that is added to a key between planning and committing its destruction does not survive.
 func TestDestructionLeavesNothingThatCameLate(t *testing.T) {
 	late := map[string]func(v *catalog.View, key string) (fsm.Ref, any, []fsm.ScopeID){
 		"alias": func(v *catalog.View, key string) (fsm.Ref, any, []fsm.ScopeID) {
 			ids := v.IDs()
-			return ids.Alias(servicetest.AliceScope, "alias/late"), &kms.Alias{Schema: 1, Scope: servicetest.AliceScope, Name: "alias/late", KeyID: key}, []fsm.ScopeID{ids.AliasesOf(servicetest.AliceScope, key)}
+			return ids.Alias(servicetest.AliceScope, "alias/late"), &kms.Alias{Schema: 1, Scope: servicetest.AliceScope,
+				Name: "alias/late", KeyID: key}, []fsm.ScopeID{ids.AliasesOf(servicetest.AliceScope, key)}
 		},
 		"usage": func(v *catalog.View, key string) (fsm.Ref, any, []fsm.ScopeID) {
-			return v.IDs().Usage(servicetest.AliceScope, key), &kms.Usage{Schema: 1, Scope: servicetest.AliceScope, KeyID: key, Operations: []kms.KeyUse{{Operation: "Encrypt", At: 1}}}, nil
+			return v.IDs().Usage(servicetest.AliceScope, key), &kms.Usage{Schema: 1, Scope: servicetest.AliceScope,
+				KeyID: key, Operations: []kms.KeyUse{{Operation: "Encrypt", At: 1}}}, nil
 		},
 	}
 	for name, make := range late {
@@ -353,16 +365,18 @@ func TestDestructionLeavesNothingThatCameLate(t *testing.T) {
 	}
 }
 
-// A primary key waits for its replicas, and its window begins when the last one is gone. Shared material goes
-// with the last key that has it.
+// A primary key waits for its replica keys, and its waiting period starts when the last of them is gone. Shared
+// material is destroyed with the last key that uses it.
 func TestDestructionOfRegionalKeys(t *testing.T) {
 	p := servicetest.NewPair(t)
 	before := recordsOfUsers(t, p)
 	key, ciphertext := newFullKey(t, p.World, servicetest.RegionalKey, "regional", 1)
-	p.Must(t, p.Alice, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: servicetest.SecondRegion})
+	p.Must(t, p.Alice, kms.OpReplicateKey,
+		&kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: servicetest.SecondRegion})
 	there := "arn:aws:kms:" + servicetest.SecondRegion + ":" + servicetest.AliceID + ":key/" + key
 	in := func(call *gate.Call) *gate.Call { call.Region = servicetest.SecondRegion; return call }
-	if got := p.ScheduleDeletion(t, key, 7); got.KeyState != kms.StatePendingReplicaDeletion || got.DeletionDate != nil || got.PendingDeletionWindowInDays != 7 {
+	if got := p.ScheduleDeletion(t, key, 7); got.KeyState != kms.StatePendingReplicaDeletion ||
+		got.DeletionDate != nil || got.PendingDeletionWindowInDays != 7 {
 		t.Errorf("the primary key: %+v", got)
 	}
 	p.Advance(40 * servicetest.Day)
@@ -370,17 +384,19 @@ func TestDestructionOfRegionalKeys(t *testing.T) {
 	if got := p.DescribeAs(t, p.Alice, key).KeyState; got != kms.StatePendingReplicaDeletion {
 		t.Fatalf("without its replica's deletion the primary key is %s", got)
 	}
-	_, err := p.Service.Do(t.Context(), in(servicetest.Call(p.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: there, PendingWindowInDays: new(7)})))
+	_, err := p.Service.Do(t.Context(), in(servicetest.Call(p.Alice, kms.OpScheduleKeyDeletion,
+		&kms.ScheduleKeyDeletionRequest{KeyID: there, PendingWindowInDays: new(7)})))
 	servicetest.Want(t, "the replica", err, "")
 	p.Advance(8 * servicetest.Day)
 	p.MustRunDue(t)
 	got := p.DescribeAs(t, p.Alice, key)
-	if got.KeyState != kms.StatePendingDeletion || got.DeletionDate == nil || got.DeletionDate.UnixMilli() < p.State().LogTime()+6*servicetest.Day.Milliseconds() {
+	if got.KeyState != kms.StatePendingDeletion || got.DeletionDate == nil ||
+		got.DeletionDate.UnixMilli() < p.State().LogTime()+6*servicetest.Day.Milliseconds() {
 		t.Fatalf("after its replica the primary key: %+v", got)
 	}
 	p.Must(t, p.Alice, kms.OpCancelKeyDeletion, &kms.KeyRequest{KeyID: key})
 	p.Must(t, p.Alice, kms.OpEnableKey, &kms.KeyRequest{KeyID: key})
-	p.Decrypts(t, ciphertext, servicetest.Message) // the material is shared and was not destroyed with the replica
+	p.Decrypts(t, ciphertext, servicetest.Message) // The shared material was not destroyed with the replica key.
 	p.ScheduleDeletion(t, key, 7)
 	p.Advance(8 * servicetest.Day)
 	p.MustRunDue(t, p.Second)

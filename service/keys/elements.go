@@ -6,11 +6,11 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-func createdKeyElements(_ *gate.Request, a *kms.KeyAnswer) []audit.Pair {
-	return []audit.Pair{audit.Members("keyMetadata", metadataElements(&a.Key)...)}
+func createKeyAudit(_ *gate.Request, a *kms.KeyAnswer) []audit.Pair {
+	return []audit.Pair{audit.Members("keyMetadata", keyMetadataAudit(&a.Key)...)}
 }
 
-func deletionElements(_ *gate.Request, a *kms.KeyAnswer) []audit.Pair {
+func deletionAudit(_ *gate.Request, a *kms.KeyAnswer) []audit.Pair {
 	k := &a.Key
 	all := audit.Texts("keyId", k.ARN, "keyState", string(k.KeyState))
 	if k.DeletionDate != nil {
@@ -19,7 +19,7 @@ func deletionElements(_ *gate.Request, a *kms.KeyAnswer) []audit.Pair {
 	return append(all, audit.Int("pendingWindowInDays", int64(k.PendingDeletionWindowInDays)))
 }
 
-func metadataElements(k *kms.KeyMetadata) []audit.Pair {
+func keyMetadataAudit(k *kms.KeyMetadata) []audit.Pair {
 	all := audit.AppendTexts(make([]audit.Pair, 0, 14), "AWSAccountId", k.AccountID, "keyId", k.KeyID, "arn", k.ARN, "creationDate", audit.Stamp(k.CreatedAt))
 	all = append(all, audit.Bool("enabled", k.Enabled), audit.Pair{Key: "description", Value: k.Description})
 	all = audit.AppendTexts(all, "keyUsage", string(k.KeyUsage), "keyState", string(k.KeyState), "origin", string(k.Origin),

@@ -20,22 +20,26 @@ import (
 )
 
 func grantHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpCreateGrant] = gate.Write(checkCreateGrant, createGrant, replayGrant, gate.RequestConditions(ofGrant), gate.Within(narrower), gate.AuditResponse(grantElements))
-	all[kms.OpListGrants] = gate.Read(nil, listGrants, gate.Conditions(ofGrants))
+	all[kms.OpCreateGrant] = gate.Write(checkCreateGrant, createGrant, replayGrant,
+		gate.RequestConditions(createGrantConditions), gate.Within(isNarrowerGrant),
+		gate.AuditResponse(createGrantAudit))
+	all[kms.OpListGrants] = gate.Read(nil, listGrants, gate.Conditions(grantConditions))
 	all[kms.OpListRetirableGrants] = gate.Read(nil, listRetirable)
-	all[kms.OpRetireGrant] = gate.Write(checkRetireGrant, retireGrant, gate.Replay(replayedGrant, gate.Nothing))
-	all[kms.OpRevokeGrant] = gate.Write(nil, revokeGrant, gate.Replay(replayedGrant, gate.Nothing), gate.Conditions(ofGrants))
+	all[kms.OpRetireGrant] = gate.Write(checkRetireGrant, retireGrant, gate.Replay(replayedGrant, gate.EmptyResponse))
+	all[kms.OpRevokeGrant] = gate.Write(nil, revokeGrant, gate.Replay(replayedGrant, gate.EmptyResponse),
+		gate.Conditions(grantConditions))
 }
 
-// ofGrants is for a key of conditions that is about AWS's own services.
-func ofGrants(f *gate.Facts, name string) (policy.Values, bool) {
-	if f.Message == nil { // a simulation knows what it is given
+// grantConditions supplies the condition key kms:GrantIsForAWSResource. It concerns AWS's own services, so it is always
+// false here.
+func grantConditions(f *gate.Facts, name string) (policy.Values, bool) {
+	if f.Message == nil { // A policy simulation uses only the values that its caller supplies.
 		return policy.Values{}, false
 	}
 	return gate.When(name, "kms:grantisforawsresource", "false")
 }
 
-func ofGrant(f *gate.Facts, q *kms.CreateGrantRequest, name string) (policy.Values, bool) {
+func createGrantConditions(f *gate.Facts, q *kms.CreateGrantRequest, name string) (policy.Values, bool) {
 	switch name {
 	case "kms:grantoperations":
 		names := make([]string, len(q.Operations))
@@ -56,20 +60,21 @@ func ofGrant(f *gate.Facts, q *kms.CreateGrantRequest, name string) (policy.Valu
 			return policy.One("EncryptionContextSubset"), true
 		}
 	}
-	return ofGrants(f, name)
+	return grantConditions(f, name)
 }
 
-func grantElements(r *gate.Request, a *kms.CreateGrantAnswer) []audit.Pair {
+func createGrantAudit(r *gate.Request, a *kms.CreateGrantAnswer) []audit.Pair {
 	return audit.Texts("grantId", a.GrantID, "keyId", r.KeyFound())
 }
 
-// takePrincipal refuses a text that is not the ARN of a principal.
-func takePrincipal(r *gate.Request, member, arn string) error {
+// parsePrincipal rejects a string that is not the ARN of a principal.
+func parsePrincipal(r *gate.Request, member, arn string) error {
 	if err := validate.Named("Principal").Length(member, len(arn)); err != nil {
 		return err
 	}
 	p := strings.SplitN(arn, ":", 6)
-	if len(p) != 6 || p[0] != "arn" || p[1] != r.Partition || p[2] != "iam" && p[2] != "sts" || p[3] != "" || validate.AccountID(p[4]) != nil ||
+	if len(p) != 6 || p[0] != "arn" || p[1] != r.Partition || p[2] != "iam" && p[2] != "sts" || p[3] != "" ||
+		validate.AccountID(p[4]) != nil ||
 		p[5] == "" || !gate.InPattern(arn, "+=,.@:/_-") {
 		return kms.Errorf(kms.CodeInvalidARN, "%s is not the ARN of a principal.", kms.Printable(arn))
 	}
@@ -108,7 +113,8 @@ func checkConstraints(c *kms.GrantConstraints) error {
 			return err
 		}
 		for key, value := range context {
-			if err := cmp.Or(validate.Named("ConstraintKey").Refuse("constraints", key), validate.Named("ConstraintValue").Refuse("constraints", value)); err != nil {
+			if err := cmp.Or(validate.Named("ConstraintKey").Refuse("constraints", key),
+				validate.Named("ConstraintValue").Refuse("constraints", value)); err != nil {
 				return err
 			}
 		}
@@ -135,7 +141,7 @@ func grantable(k *catalog.Key, o kms.GrantOperation) bool {
 }
 
 func createGrant(r *gate.Request, q *kms.CreateGrantRequest) (*gate.Change, error) {
-	k, c, err := begin(r, "grant.created")
+	k, c, err := beginKeyChange(r, "grant.created")
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +159,7 @@ func createGrant(r *gate.Request, q *kms.CreateGrantRequest) (*gate.Change, erro
 	if body, err := liveGrant(r, ref); err != nil {
 		return nil, err
 	} else if body != nil {
-		g = body // the same name and parameters: the same grant
+		g = body // A grant with this name and these parameters already exists.
 		c.Guard(r.View.Guard(ref))
 	} else {
 		if err := c.RequireBelow(r, scope, maxGrantsOfKey, "The key "+k.ARN, "grants"); err != nil {
@@ -170,7 +176,7 @@ func createGrant(r *gate.Request, q *kms.CreateGrantRequest) (*gate.Change, erro
 	return c, c.Put(r, ref, g, scope)
 }
 
-// newGrant makes the grant that a request asks for.
+// newGrant builds the grant that q describes, with a new random ID.
 func newGrant(r *gate.Request, k *catalog.Key, q *kms.CreateGrantRequest) *kms.Grant {
 	var id [32]byte
 	rand.Read(id[:])
@@ -186,7 +192,8 @@ func newGrant(r *gate.Request, k *catalog.Key, q *kms.CreateGrantRequest) *kms.G
 	return g
 }
 
-// uniqueGrant returns what makes a grant one record: its name and parameters, or for one without a name its id.
+// uniqueGrant returns the string that identifies a grant's record: a hash of the name and parameters, or the grant ID
+// if the grant has no name.
 func uniqueGrant(r *gate.Request, g *kms.Grant) string {
 	if g.Name == "" {
 		return g.ID
@@ -198,7 +205,7 @@ func uniqueGrant(r *gate.Request, g *kms.Grant) string {
 	if g.Constraints != nil {
 		for label, context := range map[string]map[string]string{"equals": g.Constraints.EncryptionContextEquals, "subset": g.Constraints.EncryptionContextSubset} {
 			if len(context) == 0 {
-				continue // one of the two is empty, so the order of the map is nothing
+				continue // At most one context is non-empty, so the map's iteration order does not matter.
 			}
 			parts = append(parts, label)
 			for _, key := range slices.Sorted(maps.Keys(context)) {
@@ -210,7 +217,7 @@ func uniqueGrant(r *gate.Request, g *kms.Grant) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// liveGrant returns the grant of a record, nil when there is none.
+// liveGrant returns the grant stored at ref, or nil if there is no such record.
 func liveGrant(r *gate.Request, ref fsm.Ref) (*kms.Grant, error) {
 	if !r.View.Has(ref) {
 		return nil, nil
@@ -226,8 +233,8 @@ func liveGrant(r *gate.Request, ref fsm.Ref) (*kms.Grant, error) {
 	return g, nil
 }
 
-// grantAnswer names a grant with a new token. Grants hold as soon as they are acknowledged, so a token
-// proves nothing that the grant does not: it names the grant to those who retire it.
+// grantAnswer returns the grant's ID and a new grant token. A grant is in effect as soon as it is acknowledged, so the
+// token confers no rights. It only identifies the grant to RetireGrant.
 func grantAnswer(r *gate.Request, g *kms.Grant) (*kms.CreateGrantAnswer, error) {
 	token, err := r.SealGrantToken(g)
 	return &kms.CreateGrantAnswer{GrantID: g.ID, GrantToken: token}, err
@@ -241,7 +248,7 @@ func replayGrant(r *gate.Request, rs *gate.Records) (any, error) {
 	return grantAnswer(r, g)
 }
 
-// replayedGrant returns the grant that an earlier request made or ended.
+// replayedGrant returns the grant that an earlier request created or deleted.
 func replayedGrant(r *gate.Request, rs *gate.Records) (*kms.Grant, error) {
 	g, err := gate.Record[kms.Grant](rs, fsm.KindGrant)
 	if err != nil {
@@ -253,13 +260,13 @@ func replayedGrant(r *gate.Request, rs *gate.Records) (*kms.Grant, error) {
 		if err == nil {
 			err = r.MayRetire(k, &catalog.Grant{Grant: *g})
 		}
-		return g, asNamed(r, err)
+		return g, hideKeyInDenial(r, err)
 	}
 	_, err = r.UseKey(ref, r.Op.Action, nil)
 	return g, err
 }
 
-func takeGrantOrGrantee(r *gate.Request, member, id string) error {
+func parseGrantOrGrantee(r *gate.Request, member, id string) error {
 	if r.Call.Request.(*kms.ListGrantsRequest).GranteePrincipal != "" {
 		return kms.Errorf(kms.CodeValidation, "Grants are listed by grant id or by grantee principal, not by both.")
 	}
@@ -267,21 +274,21 @@ func takeGrantOrGrantee(r *gate.Request, member, id string) error {
 	return validate.Named("Grant").Refuse(member, id)
 }
 
-const defaultGrants = 50 // of a page
+const defaultGrantsPageSize = 50 // grants per page
 
 func listGrants(r *gate.Request, q *kms.ListGrantsRequest) (any, error) {
 	k, err := r.UseKey(r.Key, r.Op.Action, nil)
 	if err != nil {
 		return nil, err
 	}
-	p, err := paging.Of(r, q.Marker, q.Limit, defaultGrants)
+	p, err := paging.Of(r, q.Marker, q.Limit, defaultGrantsPageSize)
 	if err != nil {
 		return nil, err
 	}
 	var all []*catalog.Grant
 	switch {
 	case q.GrantID != "":
-		g, err := grant(r, k, q.GrantID)
+		g, err := findGrant(r, k, q.GrantID)
 		if err != nil {
 			return nil, err
 		}
@@ -294,8 +301,8 @@ func listGrants(r *gate.Request, q *kms.ListGrantsRequest) (any, error) {
 	return grantList(r, p, all, func(g *catalog.Grant) string { return g.ID }), nil
 }
 
-// grant returns a grant of a key.
-func grant(r *gate.Request, k *catalog.Key, id string) (*catalog.Grant, error) {
+// findGrant returns the grant of key k with the given ID.
+func findGrant(r *gate.Request, k *catalog.Key, id string) (*catalog.Grant, error) {
 	g, err := r.View.Grant(k.Scope, k.Raw, id)
 	if errors.Is(err, catalog.ErrNotFound) {
 		err = kms.Errorf(kms.CodeNotFound, "The key %s has no grant %s.", k.ARN, kms.Printable(id))
@@ -316,7 +323,7 @@ func listRetirable(r *gate.Request, q *kms.ListRetirableGrantsRequest) (any, err
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
-	p, err := paging.Of(r, q.Marker, q.Limit, defaultGrants)
+	p, err := paging.Of(r, q.Marker, q.Limit, defaultGrantsPageSize)
 	if err != nil {
 		return nil, err
 	}
@@ -331,15 +338,15 @@ func revokeGrant(r *gate.Request, q *kms.RevokeGrantRequest) (*gate.Change, erro
 	if err != nil {
 		return nil, err
 	}
-	g, err := grant(r, k, q.GrantID)
+	g, err := findGrant(r, k, q.GrantID)
 	if err != nil {
 		return nil, err
 	}
-	return endGrant(r, "grant.revoked", k, g, q.DryRun)
+	return deleteGrant(r, "grant.revoked", k, g, q.DryRun)
 }
 
-// endGrant deletes a grant of the request's key.
-func endGrant(r *gate.Request, event string, k *catalog.Key, g *catalog.Grant, dryRun bool) (*gate.Change, error) {
+// deleteGrant deletes a grant of the request's key.
+func deleteGrant(r *gate.Request, event string, k *catalog.Key, g *catalog.Grant, dryRun bool) (*gate.Change, error) {
 	if dryRun {
 		return nil, gate.ErrDryRun()
 	}
@@ -368,12 +375,12 @@ func checkRetireGrant(r *gate.Request, q *kms.RetireGrantRequest) error {
 
 func retireGrant(r *gate.Request, q *kms.RetireGrantRequest) (*gate.Change, error) {
 	c, err := retire(r, q)
-	return c, asNamed(r, err)
+	return c, hideKeyInDenial(r, err)
 }
 
-// asNamed words the refusal to retire a grant so that it names the key only as the caller did: it reveals neither the key in a grant token nor
-// the key of an alias.
-func asNamed(r *gate.Request, err error) error {
+// hideKeyInDenial rewrites an access-denied error from RetireGrant so that it names the key only as the caller did. The
+// error must not reveal the key behind a grant token or an alias.
+func hideKeyInDenial(r *gate.Request, err error) error {
 	if kms.CodeOf(err) != kms.CodeAccessDenied {
 		return err
 	}
@@ -410,7 +417,7 @@ func retire(r *gate.Request, q *kms.RetireGrantRequest) (*gate.Change, error) {
 	case errors.Is(err, catalog.ErrNotFound) && k.Scope.Account != r.Scope.Account:
 		return nil, r.DeniedKey(r.Op.Action, r.Key)
 	case errors.Is(err, catalog.ErrNotFound):
-		if err := r.MayHave(r.Op.Action, r.Key); err != nil {
+		if err := r.AllowMissingKey(r.Op.Action, r.Key); err != nil {
 			return nil, err
 		}
 		return nil, kms.Errorf(kms.CodeNotFound, "The key %s has no grant %s.", k.ARN, kms.Printable(id))
@@ -420,12 +427,12 @@ func retire(r *gate.Request, q *kms.RetireGrantRequest) (*gate.Change, error) {
 	if err := r.MayRetire(k, g); err != nil {
 		return nil, err
 	}
-	return endGrant(r, "grant.retired", k, g, q.DryRun)
+	return deleteGrant(r, "grant.retired", k, g, q.DryRun)
 }
 
-// narrower reports whether a requested grant allows nothing that its parent does not: the parent has all its operations, and allows
-// every encryption context that it allows.
-func narrower(q *kms.CreateGrantRequest, parent *kms.Grant) bool {
+// isNarrowerGrant reports whether the requested grant allows nothing beyond its parent grant. The parent must allow
+// every operation and every encryption context that the requested grant allows.
+func isNarrowerGrant(q *kms.CreateGrantRequest, parent *kms.Grant) bool {
 	for _, o := range q.Operations {
 		if !slices.Contains(parent.Operations, o) {
 			return false
@@ -438,9 +445,9 @@ func narrower(q *kms.CreateGrantRequest, parent *kms.Grant) bool {
 	switch {
 	case c == nil:
 		return false
-	case len(c.EncryptionContextEquals) > 0: // one context
+	case len(c.EncryptionContextEquals) > 0: // allows exactly one context
 		return gate.Satisfies(parent.Constraints, c.EncryptionContextEquals)
-	case len(c.EncryptionContextSubset) > 0: // every context that has these pairs
+	case len(c.EncryptionContextSubset) > 0: // allows every context that contains these pairs
 		return len(parent.Constraints.EncryptionContextEquals) == 0 && gate.Satisfies(parent.Constraints, c.EncryptionContextSubset)
 	}
 	return false

@@ -13,9 +13,11 @@ import (
 
 func TestGrantRules(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	symmetric, signing, mac := w.CreateKey(w.Alice), w.NewKey(t, w.Alice, servicetest.SigningKey).KeyID, w.NewKey(t, w.Alice, servicetest.MACKey).KeyID
+	symmetric, signing, mac := w.CreateKey(w.Alice), w.NewKey(t, w.Alice, servicetest.SigningKey).KeyID,
+		w.NewKey(t, w.Alice, servicetest.MACKey).KeyID
 	agreement := w.NewKey(t, w.Alice, servicetest.AgreementKey).KeyID
-	kem := w.NewKey(t, w.Alice, &kms.CreateKeyRequest{KeySpec: kms.MLKEM768, KeyUsage: kms.EncapsulateDecapsulate}).KeyID
+	kem := w.NewKey(t, w.Alice, &kms.CreateKeyRequest{KeySpec: kms.MLKEM768,
+		KeyUsage: kms.EncapsulateDecapsulate}).KeyID
 	rsa := w.NewKey(t, w.Alice, &kms.CreateKeyRequest{KeySpec: kms.RSA2048, KeyUsage: kms.EncryptDecrypt}).KeyID
 	every := []kms.GrantOperation{"CreateGrant", "RetireGrant", "DescribeKey"}
 	data := []kms.GrantOperation{"Encrypt", "Decrypt", "ReEncryptFrom", "ReEncryptTo"}
@@ -36,7 +38,8 @@ func TestGrantRules(t *testing.T) {
 			if allowed[o] {
 				code = ""
 			}
-			_, err := w.Do(w.Alice, kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: servicetest.BobRoot, Operations: []kms.GrantOperation{o}})
+			_, err := w.Do(w.Alice, kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: key,
+				GranteePrincipal: servicetest.BobRoot, Operations: []kms.GrantOperation{o}})
 			servicetest.Want(t, fmt.Sprint(o, " of ", key), err, code)
 		}
 	}
@@ -50,7 +53,8 @@ func TestGrantRules(t *testing.T) {
 	}
 	long := strings.Repeat("é", 384)
 	with := func(key string, o kms.GrantOperation, equals, subset map[string]string) *kms.CreateGrantRequest {
-		return &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: servicetest.BobRoot, Operations: []kms.GrantOperation{o},
+		return &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: servicetest.BobRoot,
+			Operations:  []kms.GrantOperation{o},
 			Constraints: &kms.GrantConstraints{EncryptionContextEquals: equals, EncryptionContextSubset: subset}}
 	}
 	for _, row := range []struct {
@@ -66,13 +70,18 @@ func TestGrantRules(t *testing.T) {
 		{"385 characters", with(symmetric, "Encrypt", nil, context(1, long+"x")), kms.CodeValidation},
 		{"nothing has a context", with(symmetric, "DescribeKey", context(1, "v"), nil), kms.CodeValidation},
 		{"asymmetric", with(rsa, "Encrypt", context(1, "v"), nil), kms.CodeValidation},
-		{"no operation", &kms.CreateGrantRequest{KeyID: symmetric, GranteePrincipal: servicetest.BobRoot}, kms.CodeValidation},
-		{"no such operation", &kms.CreateGrantRequest{KeyID: symmetric, GranteePrincipal: servicetest.BobRoot, Operations: []kms.GrantOperation{"ListKeys"}}, kms.CodeValidation},
+		{"no operation", &kms.CreateGrantRequest{KeyID: symmetric, GranteePrincipal: servicetest.BobRoot},
+			kms.CodeValidation},
+		{"no such operation", &kms.CreateGrantRequest{KeyID: symmetric, GranteePrincipal: servicetest.BobRoot,
+			Operations: []kms.GrantOperation{"ListKeys"}}, kms.CodeValidation},
 		{"nobody", &kms.CreateGrantRequest{KeyID: symmetric, Operations: every}, kms.CodeValidation},
 		{"no principal", &kms.CreateGrantRequest{KeyID: symmetric, GranteePrincipal: "bob", Operations: every}, kms.CodeInvalidARN},
-		{"no principal to retire", &kms.CreateGrantRequest{KeyID: symmetric, GranteePrincipal: servicetest.BobRoot, RetiringPrincipal: "arn:aws:s3:::x", Operations: every}, kms.CodeInvalidARN},
-		{"name", &kms.CreateGrantRequest{KeyID: symmetric, GranteePrincipal: servicetest.BobRoot, Operations: every, Name: "a b"}, kms.CodeValidation},
-		{"dry", &kms.CreateGrantRequest{KeyID: symmetric, GranteePrincipal: servicetest.BobRoot, Operations: every, Name: "dry", DryRun: true}, kms.CodeDryRun},
+		{"no principal to retire", &kms.CreateGrantRequest{KeyID: symmetric, GranteePrincipal: servicetest.BobRoot,
+			RetiringPrincipal: "arn:aws:s3:::x", Operations: every}, kms.CodeInvalidARN},
+		{"name", &kms.CreateGrantRequest{KeyID: symmetric, GranteePrincipal: servicetest.BobRoot, Operations: every,
+			Name: "a b"}, kms.CodeValidation},
+		{"dry", &kms.CreateGrantRequest{KeyID: symmetric, GranteePrincipal: servicetest.BobRoot, Operations: every,
+			Name: "dry", DryRun: true}, kms.CodeDryRun},
 	} {
 		_, err := w.Do(w.Alice, kms.OpCreateGrant, row.q)
 		servicetest.Want(t, row.name, err, row.code)
@@ -86,10 +95,11 @@ func TestGrantNames(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
 	request := func(name string, operations ...kms.GrantOperation) *kms.CreateGrantRequest {
-		return &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: servicetest.BobRoot, Operations: operations, Name: name}
+		return &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: servicetest.BobRoot, Operations: operations,
+			Name: name}
 	}
 	first := w.Grant(t, request("a", "Encrypt", "Decrypt"))
-	again := w.Grant(t, request("a", "Decrypt", "Encrypt", "Decrypt")) // the same set
+	again := w.Grant(t, request("a", "Decrypt", "Encrypt", "Decrypt")) // the same set of operations
 	if again.GrantID != first.GrantID || again.GrantToken == first.GrantToken {
 		t.Errorf("%+v, then %+v", first, again)
 	}
@@ -113,7 +123,7 @@ func TestGrantNames(t *testing.T) {
 	}
 }
 
-// A grant that is revoked while the same is asked for again does not come back.
+// A grant that is revoked during a repeated CreateGrant does not come back.
 func TestRevokedUnderARepetition(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	n := w.Cluster.Node(servicetest.Options{})
@@ -164,12 +174,14 @@ func TestGrantTokensAndEnds(t *testing.T) {
 	for name, token := range map[string]string{"tampered": flip(g.GrantToken), "short": g.GrantToken[:20], "no hex": "zz", "of another cluster": theirs.GrantToken} {
 		_, err := w.Do(w.Alice, kms.OpRetireGrant, &kms.RetireGrantRequest{GrantToken: token})
 		servicetest.Want(t, name, err, kms.CodeInvalidGrantToken)
-		_, err = w.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x"), GrantTokens: []string{token}})
+		_, err = w.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x"),
+			GrantTokens: []string{token}})
 		servicetest.Want(t, name, err, kms.CodeInvalidGrantToken)
 		_, err = w.Do(w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key, GrantTokens: []string{token}})
 		servicetest.Want(t, name, err, kms.CodeInvalidGrantToken)
 	}
-	w.Must(t, w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x"), GrantTokens: []string{g.GrantToken}})
+	w.Must(t, w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x"),
+		GrantTokens: []string{g.GrantToken}})
 	w.Must(t, w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key, GrantTokens: []string{g.GrantToken}})
 	for _, q := range []*kms.RetireGrantRequest{{}, {GrantToken: "a", KeyID: key}, {KeyID: key}, {GrantID: g.GrantID}} {
 		_, err := w.Do(w.Alice, kms.OpRetireGrant, q)
@@ -183,9 +195,10 @@ func TestGrantTokensAndEnds(t *testing.T) {
 	_, err = w.Do(w.Alice, kms.OpRetireGrant, &kms.RetireGrantRequest{GrantToken: g.GrantToken})
 	servicetest.Want(t, "again", err, kms.CodeNotFound)
 	g = w.Grant(t, servicetest.GrantRequest(key))
-	w.Must(t, w.Alice, kms.OpRetireGrant, &kms.RetireGrantRequest{KeyID: "arn:aws:kms:us-east-1:" + servicetest.AliceID + ":key/" + key, GrantID: g.GrantID})
+	w.Must(t, w.Alice, kms.OpRetireGrant, &kms.RetireGrantRequest{KeyID: "arn:aws:kms:us-east-1:" +
+		servicetest.AliceID + ":key/" + key, GrantID: g.GrantID})
 	g = w.Grant(t, servicetest.GrantRequest(key))
-	w.ScheduleDeletion(t, key, 7) // grants end in every state
+	w.ScheduleDeletion(t, key, 7) // Grants can be ended in every key state.
 	awaits := w.Counts().Awaits
 	w.Must(t, w.Alice, kms.OpRevokeGrant, &kms.RevokeGrantRequest{KeyID: key, GrantID: g.GrantID})
 	if w.Counts().Awaits != awaits+1 {
@@ -217,7 +230,8 @@ func TestGrantListings(t *testing.T) {
 	if len(got) != 7 {
 		t.Errorf("%d grants", len(got))
 	}
-	if n := len(w.Grants(t, &kms.ListGrantsRequest{KeyID: key, GranteePrincipal: servicetest.BobRoot, Limit: 4})); n != 6 {
+	if n := len(w.Grants(t, &kms.ListGrantsRequest{KeyID: key, GranteePrincipal: servicetest.BobRoot,
+		Limit: 4})); n != 6 {
 		t.Errorf("%d grants to bob", n)
 	}
 	if ids := w.Grants(t, &kms.ListGrantsRequest{KeyID: key, GrantID: got[2]}); len(ids) != 1 || ids[0] != got[2] {
@@ -229,7 +243,9 @@ func TestGrantListings(t *testing.T) {
 	servicetest.Want(t, "page", err, kms.CodeValidation)
 	retirable, marker := 0, ""
 	for {
-		a := w.Must(t, w.Alice, kms.OpListRetirableGrants, &kms.ListRetirableGrantsRequest{RetiringPrincipal: servicetest.AliceRoot, Limit: 3, Marker: marker}).(*kms.ListGrantsAnswer)
+		a := w.Must(t, w.Alice, kms.OpListRetirableGrants,
+			&kms.ListRetirableGrantsRequest{RetiringPrincipal: servicetest.AliceRoot, Limit: 3,
+				Marker: marker}).(*kms.ListGrantsAnswer)
 		retirable += len(a.Grants)
 		if marker = a.NextMarker; marker == "" {
 			break
@@ -238,8 +254,9 @@ func TestGrantListings(t *testing.T) {
 	if retirable != 8 {
 		t.Errorf("%d grants may be retired", retirable)
 	}
-	// Another account sees none of it.
-	a, err := w.Do(w.Bob, kms.OpListRetirableGrants, &kms.ListRetirableGrantsRequest{RetiringPrincipal: servicetest.AliceRoot})
+	// Another account sees none of these grants.
+	a, err := w.Do(w.Bob, kms.OpListRetirableGrants,
+		&kms.ListRetirableGrantsRequest{RetiringPrincipal: servicetest.AliceRoot})
 	servicetest.Want(t, "bob", err, "")
 	if len(a.(*kms.ListGrantsAnswer).Grants) != 0 {
 		t.Error("bob sees grants of alice")
@@ -252,7 +269,7 @@ func TestGrantListings(t *testing.T) {
 	}
 }
 
-// The limit is counted by the scope; its members are faked by cheap records that name it.
+// The limit counts the records in the scope, so the test fills the scope with cheap fake records.
 func TestGrantLimit(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -274,7 +291,7 @@ func TestGrantLimit(t *testing.T) {
 	q := servicetest.GrantRequest(key)
 	q.Name = "last"
 	w.Grant(t, q)
-	w.Grant(t, q) // the same once more
+	w.Grant(t, q) // Repeating the same grant does not count against the limit.
 	_, err := w.Do(w.Alice, kms.OpCreateGrant, servicetest.GrantRequest(key))
 	servicetest.Want(t, "one more", err, kms.CodeLimitExceeded)
 }

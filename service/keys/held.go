@@ -14,15 +14,18 @@ import (
 // longestWindow is the longest waiting period of a deletion, in ms.
 const longestWindow = 30 * day
 
-// wait is a period, in ms, at whose end key material is destroyed. There is none when until is 0.
-type wait struct{ from, until int64 }
+// waitPeriod is a period, in ms, after which key material is destroyed. If until is 0, no destruction is scheduled.
+type waitPeriod struct{ from, until int64 }
 
-func deletionWait(k *kms.Key) wait { return wait{k.Deletion - int64(k.Window)*day, k.Deletion} }
+func deletionWait(k *kms.Key) waitPeriod {
+	return waitPeriod{k.Deletion - int64(k.Window)*day, k.Deletion}
+}
 
-func expiryWait(m *kms.Material) wait { return wait{m.Created, m.Expires} }
+func expiryWait(m *kms.Material) waitPeriod { return waitPeriod{m.Created, m.Expires} }
 
-// end returns when the material is destroyed, and whether the cluster's record of time allows that by now.
-func (w wait) end(c fsm.Clock) (at int64, allowed bool) {
+// end returns the time at which the material is to be destroyed, and whether the cluster's replicated clock allows the
+// destruction yet.
+func (w waitPeriod) end(c fsm.Clock) (at int64, allowed bool) {
 	switch {
 	case w.until == 0 || c.Holds(w.from, w.until):
 		return w.until, false
@@ -32,20 +35,23 @@ func (w wait) end(c fsm.Clock) (at int64, allowed bool) {
 	return c.End(w.from, w.until), c.Elapsed(w.from, w.until)
 }
 
-// isOver reports, on the leader, whether the wait was waited out or a person has agreed to its end.
-func (w wait) isOver(r *gate.Request) bool {
+// isOver reports whether the period has fully elapsed or an operator has agreed to end it. It must be called on the
+// leader.
+func (w waitPeriod) isOver(r *gate.Request) bool {
 	at, allowed := w.end(r.Node.Seen(r.View.State()))
 	return allowed && r.LogNow() >= at && r.Node.Due(at)
 }
 
-// windowEnd returns the end of a waiting period that begins now. Clocks that are behind for a moment do not shorten
-// it; if they stay behind, their return is a gap.
+// windowEnd returns the end of a waiting period that starts now. It counts from the latest time that the cluster has
+// seen, so clocks that are briefly behind do not shorten the period. If the clocks stay behind, their later jump
+// forward is recorded as a gap.
 func windowEnd(r *gate.Request, days int32) int64 {
 	return max(r.LogNow(), cmp.Or(r.View.State().Clock().Seen, r.View.LogTime())) + int64(days)*day
 }
 
-// Held returns what waits for a release at now, the earliest date first: deletions that are held, and deletions and
-// expiries whose date has passed without being waited out. It looks at the limit keys that are due first.
+// Held returns the destructions that need an operator's release at time now, earliest date first. These are deletions
+// on hold, and deletions and expiries whose date has passed although their waiting period has not fully elapsed. Held
+// examines at most limit keys, in order of due time.
 func Held(v *catalog.View, c fsm.Clock, now int64, limit int) []ceremony.HeldKey {
 	restored := v.Held()
 	horizon := now
@@ -55,13 +61,13 @@ func Held(v *catalog.View, c fsm.Clock, now int64, limit int) []ceremony.HeldKey
 	for _, g := range c.Gaps {
 		horizon = max(horizon, g.To)
 	}
-	late := func(w wait) bool {
+	late := func(w waitPeriod) bool {
 		at, allowed := w.end(c)
 		return w.until > 0 && w.until <= now && (restored || !allowed || at > now)
 	}
 	var all []ceremony.HeldKey
 	for _, k := range v.Due(horizon, limit) {
-		add := func(what string, w wait) {
+		add := func(what string, w waitPeriod) {
 			all = append(all, ceremony.HeldKey{ARN: k.ARN, What: what, Date: kms.Time(w.until), Passed: w.until <= now})
 		}
 		if m := expired(k, late); m != nil {
@@ -75,10 +81,11 @@ func Held(v *catalog.View, c fsm.Clock, now int64, limit int) []ceremony.HeldKey
 	return all
 }
 
-// guardMaterial refuses a key whose destruction has reached its material, and else guards that it does not meanwhile.
+// guardMaterial returns an error if the destruction of k has already removed some of its material. Otherwise it adds a
+// guard that fails the transaction if material is removed concurrently.
 func guardMaterial(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	if !k.Destroying {
-		return nil // every first step writes the key's record, which is guarded
+		return nil // Destruction starts by writing the key's record, which is already guarded.
 	}
 	ids := r.View.IDs()
 	gone := func(m kms.Material) bool { return !m.Missing && !r.View.Has(ids.Material(m.ID)) }
@@ -86,7 +93,7 @@ func guardMaterial(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 		return kms.Errorf(kms.CodeInvalidState, "%s is being destroyed: some of its key material is gone.", k.ARN)
 	}
 	if live := liveMaterials(r, k); len(live) > 0 {
-		c.Guard(r.View.Guard(ids.Material(live[0].ID))) // materials are destroyed in this order
+		c.Guard(r.View.Guard(ids.Material(live[0].ID))) // The first live material is destroyed first.
 	}
 	return nil
 }

@@ -23,55 +23,59 @@ import (
 )
 
 func importHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpGetParametersForImport] = gate.Read(nil, importParameters, gate.RequestConditions(ofImportParameters))
-	all[kms.OpImportKeyMaterial] = gate.Write(checkImport, importMaterial, replayImport, gate.RequestConditions(ofImport), gate.AuditResponse(materialElements))
-	all[kms.OpDeleteImportedKeyMaterial] = gate.Write(nil, deleteImported, replayUnimport, gate.AuditResponse(materialElements))
+	all[kms.OpGetParametersForImport] = gate.Read(nil, importParameters,
+		gate.RequestConditions(importParametersConditions))
+	all[kms.OpImportKeyMaterial] = gate.Write(checkImport, importMaterial, replayImport,
+		gate.RequestConditions(importConditions), gate.AuditResponse(materialAudit))
+	all[kms.OpDeleteImportedKeyMaterial] = gate.Write(nil, deleteImported, replayDeleteImported,
+		gate.AuditResponse(materialAudit))
 }
 
-func ofImportParameters(_ *gate.Facts, q *kms.GetParametersForImportRequest, name string) (policy.Values, bool) {
+func importParametersConditions(_ *gate.Facts, q *kms.GetParametersForImportRequest, name string) (
+	policy.Values, bool) {
 	if name == "kms:wrappingalgorithm" {
 		return gate.One(string(q.WrappingAlgorithm))
 	}
 	return gate.When(name, "kms:wrappingkeyspec", string(q.WrappingKeySpec))
 }
 
-func ofImport(_ *gate.Facts, q *kms.ImportKeyMaterialRequest, name string) (policy.Values, bool) {
+func importConditions(_ *gate.Facts, q *kms.ImportKeyMaterialRequest, name string) (policy.Values, bool) {
 	if name == "kms:validto" && q.ValidTo != nil {
 		return policy.One(q.ValidTo.UTC().Format(time.RFC3339)), true
 	}
 	return gate.When(name, "kms:expirationmodel", string(q.ExpirationModel))
 }
 
-func materialElements(_ *gate.Request, a *kms.KeyMaterialAnswer) []audit.Pair {
+func materialAudit(_ *gate.Request, a *kms.KeyMaterialAnswer) []audit.Pair {
 	return audit.Texts("keyId", a.KeyID, "keyMaterialId", a.KeyMaterialID)
 }
 
 const (
 	importPurpose  = "import"
-	importLifetime = day // ms that an import token is good for
+	importLifetime = day // lifetime of an import token, in ms
 )
 
-// importToken is what an import token holds, sealed: the private wrapping key is kept nowhere else, so that any
-// node can take the material and nothing is written for a ceremony that may never end.
+// importToken is the plaintext of an encrypted import token. The private wrapping key exists only in the token, so any
+// node can accept the material and nothing is stored for an import that may never be completed.
 type importToken struct {
-	Schema    uint8                 `cbor:"0,keyasint"` // 1
+	Schema    uint8                 `cbor:"0,keyasint"` // always 1
 	Key       string                `cbor:"1,keyasint"` // ARN
 	Algorithm kms.WrappingAlgorithm `cbor:"2,keyasint"`
 	Private   kms.Sensitive         `cbor:"3,keyasint"` // PKCS#8
 	Expires   int64                 `cbor:"4,keyasint"` // Unix milliseconds, log time
 }
 
-// imports refuses keys that take no material from outside.
-func imports(k *catalog.Key) error {
+// checkImportable rejects a key whose origin is not EXTERNAL.
+func checkImportable(k *catalog.Key) error {
 	if k.Origin != kms.OriginExternal {
 		return kms.Errorf(kms.CodeUnsupported, "%s origin is %s which is not valid for this operation.", k.ARN, k.Origin)
 	}
 	return nil
 }
 
-// wraps refuses wrapping algorithms that material of a spec does not fit into, see
+// checkWrapping rejects a wrapping algorithm and wrapping key that cannot hold material of the given key spec. See
 // https://docs.aws.amazon.com/kms/latest/developerguide/importing-keys-get-public-key-and-token.html
-func wraps(a kms.WrappingAlgorithm, wrapping, spec kms.KeySpec) error {
+func checkWrapping(a kms.WrappingAlgorithm, wrapping, spec kms.KeySpec) error {
 	direct := a == kms.WrapRSAESOAEPSHA1 || a == kms.WrapRSAESOAEPSHA256
 	switch {
 	case !direct:
@@ -89,14 +93,15 @@ func importParameters(r *gate.Request, q *kms.GetParametersForImportRequest) (an
 	if err != nil {
 		return nil, err
 	}
-	if err := imports(k); err != nil {
+	if err := checkImportable(k); err != nil {
 		return nil, err
 	}
 	if err := kms.CheckState(r.Op.States, k.State, k.ARN); err != nil {
 		return nil, err
 	}
-	// What the mode of this process does not do is refused here, before the material is wrapped for it.
-	if err := cmp.Or(wraps(q.WrappingAlgorithm, q.WrappingKeySpec, k.Spec), material.Wraps(q.WrappingAlgorithm), material.Served(k.Spec)); err != nil {
+	// Reject algorithms that FIPS mode forbids now, before the caller wraps any material.
+	if err := cmp.Or(checkWrapping(q.WrappingAlgorithm, q.WrappingKeySpec, k.Spec),
+		material.CheckWrappingAlgorithm(q.WrappingAlgorithm), material.CheckSupported(k.Spec)); err != nil {
 		return nil, err
 	}
 	leave, err := r.EnterHeavy(q.WrappingKeySpec)
@@ -104,7 +109,7 @@ func importParameters(r *gate.Request, q *kms.GetParametersForImportRequest) (an
 		return nil, err
 	}
 	defer leave()
-	private, public, err := material.Wrapping(q.WrappingKeySpec)
+	private, public, err := material.GenerateWrappingKey(q.WrappingKeySpec)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +127,8 @@ func importParameters(r *gate.Request, q *kms.GetParametersForImportRequest) (an
 	return &kms.GetParametersForImportAnswer{KeyID: k.ARN, ImportToken: token, PublicKey: public, ParametersValidTo: kms.Time(t.Expires)}, nil
 }
 
-// openImportToken returns what a token of this key holds. The caller wipes the private key.
+// openImportToken decrypts an import token and checks that it is for key k and has not expired. The caller must wipe
+// the private key.
 func openImportToken(r *gate.Request, k *catalog.Key, token []byte) (t importToken, err error) {
 	plain, err := r.View.OpenToken(importPurpose, nil, token)
 	if err != nil {
@@ -164,11 +170,11 @@ func checkImport(r *gate.Request, q *kms.ImportKeyMaterialRequest) error {
 	return validate.Named("MaterialNote").Refuse("keyMaterialDescription", q.KeyMaterialDescription)
 }
 
-// importMaterial takes wrapped material into a key.
+// importMaterial imports wrapped material into a key.
 func importMaterial(r *gate.Request, q *kms.ImportKeyMaterialRequest) (*gate.Change, error) {
-	k, c, err := begin(r, "key.material_imported")
+	k, c, err := beginKeyChange(r, "key.material_imported")
 	if err == nil {
-		err = imports(k)
+		err = checkImportable(k)
 	}
 	if err != nil {
 		return nil, err
@@ -177,7 +183,8 @@ func importMaterial(r *gate.Request, q *kms.ImportKeyMaterialRequest) (*gate.Cha
 	if q.ValidTo != nil {
 		expires = q.ValidTo.UnixMilli()
 		if now := r.LogNow(); expires <= now || expires > now+maxMaterialDays*day {
-			return nil, kms.Errorf(kms.CodeValidation, "ValidTo must be in the future and within %d days.", maxMaterialDays)
+			return nil, kms.Errorf(kms.CodeValidation, "ValidTo must be in the future and within %d days.",
+				maxMaterialDays)
 		}
 	}
 	plain, err := unwrap(r, k, q)
@@ -196,7 +203,7 @@ func importMaterial(r *gate.Request, q *kms.ImportKeyMaterialRequest) (*gate.Cha
 	}
 	m := kms.Material{ID: id, Created: r.LogNow(), Expires: expires, Description: q.KeyMaterialDescription}
 	if q.KeyMaterialID != "" && q.KeyMaterialID != m.ID {
-		return nil, errOtherMaterial()
+		return nil, errIncorrectMaterial()
 	}
 	changed := k.Key
 	changed.Materials = slices.Clone(k.Materials)
@@ -204,14 +211,14 @@ func importMaterial(r *gate.Request, q *kms.ImportKeyMaterialRequest) (*gate.Cha
 	if q.Vault != nil {
 		err = placeMoved(r, k, &changed, &m, q.Vault)
 	} else {
-		added, err = place(k, &changed, &m, q.ImportType)
+		added, err = placeImported(k, &changed, &m, q.ImportType)
 	}
 	if err != nil {
 		return nil, err
 	}
 	changed.State = changed.AfterImport()
 	c.Answer = &kms.KeyMaterialAnswer{KeyID: k.ARN, KeyMaterialID: m.ID}
-	if c, err = finish(r, c, &changed); err != nil {
+	if c, err = finishKeyChange(r, c, &changed); err != nil {
 		return nil, err
 	}
 	if added {
@@ -222,8 +229,8 @@ func importMaterial(r *gate.Request, q *kms.ImportKeyMaterialRequest) (*gate.Cha
 	return c, writeMaterial(r, c, &changed, m, kms.Sensitive(plain))
 }
 
-// importedID returns the id of imported material: the same for the same material of the same key, in whatever
-// encoding it comes, and a keyed hash that tells nothing of it.
+// importedID returns the ID of imported material. The same material in the same key always gets the same ID, regardless
+// of its encoding. The ID is a keyed hash, so it reveals nothing about the material.
 func importedID(r *gate.Request, k *catalog.Key, plain secret.Bytes) (string, error) {
 	ids := r.View.IDs()
 	key := ids.Hash("material fingerprint")
@@ -236,7 +243,7 @@ func importedID(r *gate.Request, k *catalog.Key, plain secret.Bytes) (string, er
 	return hex.EncodeToString(id[:]), nil
 }
 
-// unwrap returns the material of a request in the encoding that is stored.
+// unwrap decrypts the request's key material and returns it in the encoding used for storage.
 func unwrap(r *gate.Request, k *catalog.Key, q *kms.ImportKeyMaterialRequest) (secret.Bytes, error) {
 	t, err := openImportToken(r, k, q.ImportToken)
 	if err != nil {
@@ -254,13 +261,13 @@ func unwrap(r *gate.Request, k *catalog.Key, q *kms.ImportKeyMaterialRequest) (s
 	return material.ParseImport(k.Spec, wrapped)
 }
 
-func errOtherMaterial() error {
+func errIncorrectMaterial() error {
 	return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key material is not the one that was imported into this key before; to rotate a symmetric key, announce it with the import type NEW_KEY_MATERIAL.")
 }
 
-// place puts imported material where it belongs in a key, changed from k, and gives it its version. It reports
-// whether the key has not had it before; related keys have to know it then.
-func place(k *catalog.Key, changed *kms.Key, m *kms.Material, how kms.ImportType) (added bool, err error) {
+// placeImported adds imported material m to changed, a copy of k, and sets m's version. It reports whether the material
+// is new to the key, in which case it must be announced to the related keys.
+func placeImported(k *catalog.Key, changed *kms.Key, m *kms.Material, how kms.ImportType) (added bool, err error) {
 	if how == "" {
 		how = kms.ImportExistingMaterial
 		if len(k.Materials) == 0 {
@@ -282,20 +289,20 @@ func place(k *catalog.Key, changed *kms.Key, m *kms.Material, how kms.ImportType
 		changed.Announced = &again
 		return false, nil
 	case how == kms.ImportExistingMaterial:
-		return false, errOtherMaterial()
+		return false, errIncorrectMaterial()
 	case k.Replica():
 		return false, kms.Errorf(kms.CodeUnsupported, "New key material is imported into the primary key first: %s is a replica.", k.ARN)
 	case len(k.Materials) > 0 && k.Spec != kms.SymmetricDefault:
-		return false, errOtherMaterial()
+		return false, errIncorrectMaterial()
 	case k.Announced != nil:
 		return false, kms.Errorf(kms.CodeInvalidState, "%s has the key material %s pending rotation already, so %s cannot be imported: rotate to it or delete it first.", k.ARN, k.Announced.ID, m.ID)
 	}
 	m.Version = k.NextVersion()
-	putNew(changed, *m)
+	addNewMaterial(changed, *m)
 	return true, nil
 }
 
-// reimported returns material that a key had as it is after its import again. m gets its version.
+// reimported returns the entry was, updated for a re-import of the same material as m. It also sets m's version.
 func reimported(was kms.Material, m *kms.Material) kms.Material {
 	m.Version = was.Version
 	was.Missing, was.Expires, was.Created = false, m.Expires, m.Created
@@ -305,8 +312,8 @@ func reimported(was kms.Material, m *kms.Material) kms.Material {
 	return was
 }
 
-// putNew makes material the first one of a key, or the announced next one.
-func putNew(k *kms.Key, m kms.Material) {
+// addNewMaterial makes m the key's first material or, if the key already has material, the announced next material.
+func addNewMaterial(k *kms.Key, m kms.Material) {
 	if len(k.Materials) == 0 {
 		k.Materials = []kms.Material{m}
 	} else {
@@ -314,7 +321,8 @@ func putNew(k *kms.Key, m kms.Material) {
 	}
 }
 
-// announce makes material known to the related keys, as missing until it is imported there too.
+// announce adds new material to the related multi-Region keys. Each of them marks it as missing until it is imported
+// there too.
 func announce(r *gate.Request, c *gate.Change, k *catalog.Key, m kms.Material) error {
 	related, err := related(r, k, c)
 	if err != nil {
@@ -323,8 +331,8 @@ func announce(r *gate.Request, c *gate.Change, k *catalog.Key, m kms.Material) e
 	for _, other := range related {
 		theirs, missing := other.Key, m
 		theirs.Materials = slices.Clone(other.Materials)
-		forget(&missing)
-		putNew(&theirs, missing)
+		markNotImported(&missing)
+		addNewMaterial(&theirs, missing)
 		if err := writeKey(r, c, &theirs); err != nil {
 			return err
 		}
@@ -350,11 +358,12 @@ func replayImport(r *gate.Request, rs *gate.Records) (any, error) {
 	return &kms.KeyMaterialAnswer{KeyID: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), KeyMaterialID: materialOf(rs)}, nil
 }
 
-// deleteImported deletes the current material or the one of an id; what is missing already stays missing.
+// deleteImported deletes the material with the requested ID, or the current material by default. Deleting material that
+// is already missing is not an error.
 func deleteImported(r *gate.Request, q *kms.DeleteImportedKeyMaterialRequest) (*gate.Change, error) {
-	k, c, err := begin(r, "key.material_deleted")
+	k, c, err := beginKeyChange(r, "key.material_deleted")
 	if err == nil {
-		err = imports(k)
+		err = checkImportable(k)
 	}
 	if err != nil {
 		return nil, err
@@ -363,13 +372,15 @@ func deleteImported(r *gate.Request, q *kms.DeleteImportedKeyMaterialRequest) (*
 	if id == "" {
 		id = k.Current().ID
 	}
-	if k.Moved() { // without one version the whole key is unusable, and after a wrapped export nobody has a copy to import again
+	// One missing version makes the whole key unusable, and after a wrapped export from Vault nobody has a copy to
+	// import again.
+	if k.Moved() {
 		return nil, kms.Errorf(kms.CodeUnsupported, "%s was moved from Vault, and this may be the last copy of its material. Disable the key, or retire old versions with min_decryption_version.", k.ARN)
 	}
 	c.Answer = &kms.KeyMaterialAnswer{KeyID: k.ARN, KeyMaterialID: id}
 	changed := k.Key
 	if id == "" { // nothing was ever imported
-		return finish(r, c, &changed)
+		return finishKeyChange(r, c, &changed)
 	}
 	if err := dropMaterial(r, c, k, &changed, id); err != nil {
 		return nil, err
@@ -377,8 +388,9 @@ func deleteImported(r *gate.Request, q *kms.DeleteImportedKeyMaterialRequest) (*
 	return c, nil
 }
 
-// dropMaterial takes imported material out of a key, changed from k, writes the key, first, and deletes the
-// record unless a related key still has it. Announced material is forgotten, on a primary key by all.
+// dropMaterial removes imported material from changed, a copy of k. It writes the key first and then deletes the
+// material's record, unless a related key still uses it. If announced material is dropped from a primary key, all
+// related keys drop it too.
 func dropMaterial(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, id string) error {
 	at := slices.IndexFunc(k.Materials, func(m kms.Material) bool { return m.ID == id })
 	announced := k.Announced != nil && k.Announced.ID == id
@@ -395,17 +407,17 @@ func dropMaterial(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.
 	forgets := announced && !k.Replica()
 	switch {
 	case at >= 0:
-		forget(&changed.Materials[at])
+		markNotImported(&changed.Materials[at])
 		version = changed.Materials[at].Version
 	case merged >= 0:
 		changed.Merged = slices.Clone(k.Merged)
-		forget(&changed.Merged[merged])
+		markNotImported(&changed.Merged[merged])
 		version = changed.Merged[merged].Version
 	case forgets:
 		version, changed.Announced = k.Announced.Version, nil
 	default:
 		mine := *k.Announced
-		forget(&mine)
+		markNotImported(&mine)
 		version, changed.Announced = mine.Version, &mine
 	}
 	changed.State = changed.AfterImport()
@@ -430,7 +442,7 @@ func dropMaterial(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.
 	return deleteMaterial(r, c, k.Raw, version, id)
 }
 
-// deleteMaterial deletes the record of material, if there is one. The tombstone holds nothing of it.
+// deleteMaterial deletes a material record if it exists. The tombstone contains no key material.
 func deleteMaterial(r *gate.Request, c *gate.Change, raw [16]byte, version uint32, id string) error {
 	ref := r.View.IDs().Material(id)
 	if !r.View.Has(ref) {
@@ -439,9 +451,10 @@ func deleteMaterial(r *gate.Request, c *gate.Change, raw [16]byte, version uint3
 	return c.Delete(r, ref, &catalog.Material{Schema: 1, KeyID: raw, Version: version})
 }
 
-// replayUnimport names the material that the request named, or the one that was deleted; what was missing
-// already was the current one.
-func replayUnimport(r *gate.Request, rs *gate.Records) (any, error) {
+// replayDeleteImported responds to a retried DeleteImportedKeyMaterial. It reports the material ID from the request or,
+// failing that, the ID of the deleted record. If there is neither, the material was already missing, and the original
+// request meant the current material.
+func replayDeleteImported(r *gate.Request, rs *gate.Records) (any, error) {
 	k, err := replayedKey(r, rs)
 	if err != nil {
 		return nil, err

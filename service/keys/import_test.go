@@ -29,14 +29,14 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// live reports whether there is a record of a material.
+// live reports whether the material with this id has a live record.
 func (w *world) live(id string) bool {
 	ref := catalog.IDs{}.Material(id)
 	_, live := w.State().Revision(ref.Kind, ref.ID)
 	return live
 }
 
-// pass lets time pass and does what is due then.
+// pass advances time by d and runs the scheduled work that is then due.
 func (w *world) pass(t testing.TB, d time.Duration) {
 	t.Helper()
 	w.Advance(d)
@@ -45,15 +45,16 @@ func (w *world) pass(t testing.TB, d time.Duration) {
 	}
 }
 
-// What imports say.
+// Options that modify an import request.
 func asNew(q *kms.ImportKeyMaterialRequest)      { q.ImportType = kms.ImportNewMaterial }
 func asExisting(q *kms.ImportKeyMaterialRequest) { q.ImportType = kms.ImportExistingMaterial }
 func until(at *time.Time) func(*kms.ImportKeyMaterialRequest) {
 	return func(q *kms.ImportKeyMaterialRequest) { q.ExpirationModel, q.ValidTo = kms.MaterialExpires, at }
 }
 
-// customers makes material of a spec as a customer would, and returns the public key that belongs to it, if any.
-func customers(t *testing.T, do servicetest.Caller, spec kms.KeySpec) (plain, public []byte) {
+// customerMaterial generates material of a spec as a customer would. It also returns the matching public key, if there
+// is one.
+func customerMaterial(t *testing.T, do servicetest.Caller, spec kms.KeySpec) (plain, public []byte) {
 	t.Helper()
 	var key crypto.Signer
 	var err error
@@ -80,9 +81,10 @@ func customers(t *testing.T, do servicetest.Caller, spec kms.KeySpec) (plain, pu
 		key, err = ecdsa.GenerateKey(elliptic.P521(), rand.Reader)
 	case kms.ECCNISTEdwards25519:
 		_, key, err = ed25519.GenerateKey(rand.Reader)
-	case kms.ECCSECGP256K1: // which crypto/x509 does not write
+	case kms.ECCSECGP256K1: // crypto/x509 cannot encode keys on this curve.
 		under := do.Must(t, kms.OpCreateKey, servicetest.SymmetricKey).(*kms.KeyAnswer).Key.KeyID
-		p := do.Must(t, kms.OpGenerateDataKeyPair, &kms.GenerateDataKeyPairRequest{KeyID: under, KeyPairSpec: spec}).(*kms.GenerateDataKeyPairAnswer)
+		p := do.Must(t, kms.OpGenerateDataKeyPair, &kms.GenerateDataKeyPairRequest{KeyID: under,
+			KeyPairSpec: spec}).(*kms.GenerateDataKeyPairAnswer)
 		return p.PrivateKeyPlaintext, p.PublicKey
 	default:
 		t.Fatalf("customers makes no material of %s", spec)
@@ -111,8 +113,8 @@ func spki(t *testing.T, key any) []byte {
 	return der
 }
 
-// Every spec that can be imported is, with every algorithm that its material fits into, and the key computes with
-// just that material. Where it does not fit, no wrapping key is given.
+// Every importable spec is imported with every wrapping algorithm that its material fits, and the key then uses exactly
+// that material. If the material does not fit an algorithm, no wrapping key is issued.
 func TestImportOfEverySpec(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long, and nothing runs beside anything: the run without -short has it")
@@ -121,7 +123,7 @@ func TestImportOfEverySpec(t *testing.T) {
 	do := w.In("")
 	for _, spec := range kms.KeySpecs {
 		s, known := spec.Spec()
-		if !known || material.Served(spec) != nil {
+		if !known || material.CheckSupported(spec) != nil {
 			continue
 		}
 		usage := s.Usages[len(s.Usages)-1]
@@ -131,7 +133,7 @@ func TestImportOfEverySpec(t *testing.T) {
 			continue
 		}
 		t.Run(string(spec), func(t *testing.T) {
-			plain, public := customers(t, do, spec)
+			plain, public := customerMaterial(t, do, spec)
 			isRSA := spec == kms.RSA2048 || spec == kms.RSA3072 || spec == kms.RSA4096
 			for _, a := range kms.WrappingAlgorithms {
 				sha1 := a == kms.WrapRSAESOAEPSHA1 || a == kms.WrapRSAAESSHA1
@@ -159,7 +161,8 @@ func TestImportOfEverySpec(t *testing.T) {
 				}
 				switch {
 				case public != nil:
-					got := do.Must(t, kms.OpGetPublicKey, &kms.GetPublicKeyRequest{KeyID: key}).(*kms.GetPublicKeyAnswer).PublicKey
+					got := do.Must(t, kms.OpGetPublicKey,
+						&kms.GetPublicKeyRequest{KeyID: key}).(*kms.GetPublicKeyAnswer).PublicKey
 					if !bytes.Equal(got, public) {
 						t.Errorf("%s: the key has another public key", a)
 					}
@@ -167,7 +170,8 @@ func TestImportOfEverySpec(t *testing.T) {
 					h := map[kms.KeySpec]crypto.Hash{kms.HMAC224: crypto.SHA224, kms.HMAC256: crypto.SHA256, kms.HMAC384: crypto.SHA384, kms.HMAC512: crypto.SHA512}[spec]
 					mac := hmac.New(h.New, plain)
 					mac.Write([]byte(servicetest.Message))
-					got := do.Must(t, kms.OpGenerateMac, &kms.GenerateMacRequest{KeyID: key, Message: []byte(servicetest.Message), MacAlgorithm: s.Mac[0]}).(*kms.GenerateMacAnswer).Mac
+					got := do.Must(t, kms.OpGenerateMac, &kms.GenerateMacRequest{KeyID: key,
+						Message: []byte(servicetest.Message), MacAlgorithm: s.Mac[0]}).(*kms.GenerateMacAnswer).Mac
 					if !hmac.Equal(got, mac.Sum(nil)) {
 						t.Errorf("%s: the key makes another MAC", a)
 					}
@@ -178,7 +182,9 @@ func TestImportOfEverySpec(t *testing.T) {
 					}
 					do.Decrypts(t, key, do.Encrypt(t, key), id)
 				}
-				if !direct { // the same again is the same; a spec other than symmetric never gets other material
+				// Importing the same material again gives the same id. A key that is not symmetric never accepts
+				// different material.
+				if !direct {
 					if again := c.Complete(t, plain); again != id {
 						t.Errorf("%s: the same material has the ids %s and %s", a, id, again)
 					}
@@ -191,17 +197,19 @@ func TestImportOfEverySpec(t *testing.T) {
 	}
 }
 
-// otherMaterial brings what a key cannot take: other material, of its spec and of none.
-// An HMAC key of more bytes than its digest has, which nodes of release 1 would take for damaged, is imported once none can come back.
+// Release 1 nodes would treat an HMAC key that is longer than its digest as damaged, so such a key can be imported only
+// once no release 1 node can return.
 func TestImportOfLongMacKeys(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	do := w.In("")
-	key := do.Must(t, kms.OpCreateKey, &kms.CreateKeyRequest{KeySpec: kms.HMAC256, KeyUsage: kms.GenerateVerifyMac, Origin: kms.OriginExternal}).(*kms.KeyAnswer).Key.KeyID
+	key := do.Must(t, kms.OpCreateKey, &kms.CreateKeyRequest{KeySpec: kms.HMAC256, KeyUsage: kms.GenerateVerifyMac,
+		Origin: kms.OriginExternal}).(*kms.KeyAnswer).Key.KeyID
 	c, plain := do.BeginImport(t, key), servicetest.RandomBytes(100)
 	w.Refused(t, "before the level is taken", do, kms.OpImportKeyMaterial, c.Request(t, plain), kms.CodeLevelNotTaken)
 	w.TakeLevel()
 	c.Complete(t, plain)
-	mac := do.Must(t, kms.OpGenerateMac, &kms.GenerateMacRequest{KeyID: key, MacAlgorithm: kms.HMACSHA256, Message: []byte(servicetest.Message)}).(*kms.GenerateMacAnswer).Mac
+	mac := do.Must(t, kms.OpGenerateMac, &kms.GenerateMacRequest{KeyID: key, MacAlgorithm: kms.HMACSHA256,
+		Message: []byte(servicetest.Message)}).(*kms.GenerateMacAnswer).Mac
 	h := hmac.New(sha256.New, plain)
 	h.Write([]byte(servicetest.Message))
 	if !hmac.Equal(mac, h.Sum(nil)) {
@@ -211,18 +219,20 @@ func TestImportOfLongMacKeys(t *testing.T) {
 
 func (w *world) otherMaterial(t *testing.T, do servicetest.Caller, c *servicetest.Import, spec kms.KeySpec) {
 	t.Helper()
-	other, _ := customers(t, do, spec)
+	other, _ := customerMaterial(t, do, spec)
 	w.Refused(t, "other material", do, kms.OpImportKeyMaterial, c.Request(t, other), kms.CodeIncorrectKeyMaterial)
 	if spec != kms.SymmetricDefault {
-		w.Refused(t, "new material", do, kms.OpImportKeyMaterial, c.Request(t, other, asNew), kms.CodeIncorrectKeyMaterial)
+		w.Refused(t, "new material", do, kms.OpImportKeyMaterial, c.Request(t, other, asNew),
+			kms.CodeIncorrectKeyMaterial)
 	}
-	w.Refused(t, "no material of the spec", do, kms.OpImportKeyMaterial, c.Request(t, servicetest.RandomBytes(17)), kms.CodeIncorrectKeyMaterial)
+	w.Refused(t, "no material of the spec", do, kms.OpImportKeyMaterial, c.Request(t, servicetest.RandomBytes(17)),
+		kms.CodeIncorrectKeyMaterial)
 	q := c.Request(t, other)
 	q.EncryptedKeyMaterial[len(q.EncryptedKeyMaterial)-1] ^= 1
 	w.Refused(t, "what does not open", do, kms.OpImportKeyMaterial, q, kms.CodeInvalidCiphertext)
 }
 
-// An import token is good for one key of one cluster, for a day, on any node.
+// An import token is valid for one key of one cluster, for a day, on any node.
 func TestImportTokens(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	do := w.In("")
@@ -241,14 +251,16 @@ func TestImportTokens(t *testing.T) {
 	}
 	for at := range len(q.ImportToken) {
 		if at < 64 || at%97 == 0 || at == len(q.ImportToken)-1 {
-			refused(fmt.Sprintf("byte %d changed", at), servicetest.FlipBit(q.ImportToken, at), kms.CodeInvalidImportToken)
+			refused(fmt.Sprintf("byte %d changed", at), servicetest.FlipBit(q.ImportToken, at),
+				kms.CodeInvalidImportToken)
 		}
 	}
 	refused("cut", q.ImportToken[:len(q.ImportToken)-1], kms.CodeInvalidImportToken)
 	refused("one byte", []byte{1}, kms.CodeInvalidImportToken)
-	refused("another key's", do.BeginImport(t, w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID).Answer.ImportToken, kms.CodeInvalidImportToken)
+	refused("another key's", do.BeginImport(t, w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID).Answer.ImportToken,
+		kms.CodeInvalidImportToken)
 
-	// Of another cluster, for a key of the same name.
+	// Try a token from another cluster, for a key with the same name.
 	stranger := newWorld(t, servicetest.Options{})
 	b := stranger.Barrier()
 	defer b.Wipe()
@@ -267,7 +279,7 @@ func TestImportTokens(t *testing.T) {
 	}
 	refused("another cluster's", stranger.In("").BeginImport(t, key).Answer.ImportToken, kms.CodeInvalidImportToken)
 
-	// The node that made it need not be the one that takes it, and the private key is in no record.
+	// A different node can accept the token, and the private wrapping key is not stored in any record.
 	second := w.Cluster.Node(servicetest.Options{})
 	answer, err := second.Do(w.Alice, kms.OpImportKeyMaterial, q)
 	servicetest.Want(t, "on another node", err, "")
@@ -275,11 +287,12 @@ func TestImportTokens(t *testing.T) {
 	do.Decrypts(t, key, do.Encrypt(t, key), answer.(*kms.KeyMaterialAnswer).KeyMaterialID)
 
 	w.Advance(c.Answer.ParametersValidTo.Sub(kms.Time(w.State().LogTime())) - time.Millisecond)
-	do.Must(t, kms.OpImportKeyMaterial, q) // in its last millisecond; the command of it is the next one
+	// The token is in its last millisecond. This import's own command moves log time past the limit.
+	do.Must(t, kms.OpImportKeyMaterial, q)
 	w.Refused(t, "after a day", do, kms.OpImportKeyMaterial, q, kms.CodeExpiredImportToken)
 }
 
-// keyRef returns where the record of a key of alice's is.
+// keyRef returns the reference to the record of one of alice's keys.
 func (w *world) keyRef(t *testing.T, key string) fsm.Ref {
 	t.Helper()
 	b := w.Barrier()
@@ -287,7 +300,7 @@ func (w *world) keyRef(t *testing.T, key string) fsm.Ref {
 	return catalog.NewIDs(b).Key(servicetest.AliceScope, key)
 }
 
-// Keys whose material the cluster made take none, and words that AWS KMS does not know are refused.
+// A key whose material the cluster generated accepts no import, and parameter values unknown to AWS KMS are refused.
 func TestImportParameters(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	own, key := w.CreateKey(w.Alice), w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID
@@ -308,7 +321,7 @@ func TestImportParameters(t *testing.T) {
 	})
 }
 
-// What may be said with an import.
+// TestImportRequests checks which parameters an import accepts.
 func TestImportRequests(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	do := w.In("")
@@ -336,30 +349,36 @@ func TestImportRequests(t *testing.T) {
 	} {
 		w.Refused(t, what, do, kms.OpImportKeyMaterial, c.Request(t, plain, change), kms.CodeValidation)
 	}
-	w.Refused(t, "existing material of a key that had none", do, kms.OpImportKeyMaterial, c.Request(t, plain, asExisting), kms.CodeIncorrectKeyMaterial)
+	w.Refused(t, "existing material of a key that had none", do, kms.OpImportKeyMaterial,
+		c.Request(t, plain, asExisting), kms.CodeIncorrectKeyMaterial)
 	w.Refused(t, "another id", do, kms.OpImportKeyMaterial,
-		c.Request(t, plain, func(q *kms.ImportKeyMaterialRequest) { q.KeyMaterialID = strings.Repeat("0", 64) }), kms.CodeIncorrectKeyMaterial)
+		c.Request(t, plain, func(q *kms.ImportKeyMaterialRequest) { q.KeyMaterialID = strings.Repeat("0", 64) }),
+		kms.CodeIncorrectKeyMaterial)
 	do.WantState(t, key, kms.StatePendingImport)
 
 	if k := do.Describe(t, key); k.ExpirationModel != "" || k.ValidTo != nil || k.CurrentKeyMaterialID != "" {
 		t.Errorf("without material: %+v", k)
 	}
 	last := w.After(365 * days)
-	id := c.Complete(t, plain, until(last), func(q *kms.ImportKeyMaterialRequest) { q.KeyMaterialDescription = "the first" })
-	if k := do.Describe(t, key); k.ExpirationModel != kms.MaterialExpires || k.ValidTo == nil || !k.ValidTo.Equal(*last) || k.CurrentKeyMaterialID != id {
+	id := c.Complete(t, plain, until(last), func(q *kms.ImportKeyMaterialRequest) {
+		q.KeyMaterialDescription = "the first"
+	})
+	if k := do.Describe(t, key); k.ExpirationModel != kms.MaterialExpires || k.ValidTo == nil ||
+		!k.ValidTo.Equal(*last) || k.CurrentKeyMaterialID != id {
 		t.Errorf("with material that expires: %+v", k)
 	}
 	c.Complete(t, plain, func(q *kms.ImportKeyMaterialRequest) { q.KeyMaterialID = id })
 	if k := do.Describe(t, key); k.ExpirationModel != kms.MaterialDoesNotExpire || k.ValidTo != nil {
 		t.Errorf("imported again without expiry: %+v", k)
 	}
-	a := do.Must(t, kms.OpListKeyRotations, &kms.ListKeyRotationsRequest{KeyID: key, IncludeKeyMaterial: "ALL_KEY_MATERIAL"}).(*kms.ListKeyRotationsAnswer)
+	a := do.Must(t, kms.OpListKeyRotations,
+		&kms.ListKeyRotationsRequest{KeyID: key, IncludeKeyMaterial: "ALL_KEY_MATERIAL"}).(*kms.ListKeyRotationsAnswer)
 	if e := a.Rotations; len(e) != 1 || e[0].KeyMaterialDescription != "the first" || e[0].ExpirationModel != kms.MaterialDoesNotExpire || e[0].RotationDate != nil {
 		t.Errorf("listed: %+v", e)
 	}
 }
 
-// Material that expires is destroyed when its time has come, and the key works again when it is brought again.
+// Expiring material is destroyed when it expires, and the key works again once the material is reimported.
 func TestImportExpires(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	do := w.In("")
@@ -393,7 +412,8 @@ func TestImportExpires(t *testing.T) {
 	}
 	do.Decrypts(t, key, ciphertext, id)
 
-	// Brought again before its time it stays for the new time. A disabled key that loses it comes back enabled.
+	// Material that is reimported before it expires gets the new expiry time. A disabled key that loses its material is
+	// enabled after a reimport.
 	c.Complete(t, plain, until(w.After(5*time.Hour)))
 	w.pass(t, 4*time.Hour)
 	do.Decrypts(t, key, ciphertext, id)
@@ -401,7 +421,7 @@ func TestImportExpires(t *testing.T) {
 	w.pass(t, 2*time.Hour)
 	do.WantState(t, key, kms.StatePendingImport)
 
-	// A key that is pending deletion loses its material too, and is then pending import after the deletion is cancelled.
+	// A key that is pending deletion also loses expired material, and is pending import once the deletion is canceled.
 	c.Complete(t, plain, until(w.After(time.Hour)))
 	do.WantState(t, key, kms.StateEnabled)
 	w.Must(t, w.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key})
@@ -414,8 +434,7 @@ func TestImportExpires(t *testing.T) {
 	do.WantState(t, key, kms.StatePendingImport)
 }
 
-// Deleted material comes back by importing the same.
-// What has expired is not used, however late the scheduler is.
+// Expired material is not used, however late the scheduler is.
 func TestExpiredMaterialIsNotUsed(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	do := w.In("")
@@ -423,7 +442,8 @@ func TestExpiredMaterialIsNotUsed(t *testing.T) {
 	do.BeginImport(t, key).Complete(t, servicetest.RandomBytes(32), until(w.After(time.Hour)))
 	ciphertext := do.Encrypt(t, key)
 	w.Advance(time.Hour)
-	w.Refused(t, "encrypt", do, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x")}, kms.CodeInvalidState)
+	w.Refused(t, "encrypt", do, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x")},
+		kms.CodeInvalidState)
 	w.Refused(t, "decrypt", do, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext}, kms.CodeInvalidState)
 	do.WantState(t, key, kms.StatePendingImport)
 	if k := do.Describe(t, key); k.Enabled || k.ExpirationModel != "" || k.ValidTo != nil {
@@ -441,9 +461,11 @@ func TestImportAgain(t *testing.T) {
 	c, plain := do.BeginImport(t, key), servicetest.RandomBytes(32)
 	id := c.Complete(t, plain)
 	ciphertext := do.Encrypt(t, key)
-	for range 2 { // the second time nothing is there to delete
-		a := do.Must(t, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key}).(*kms.KeyMaterialAnswer)
-		if a.KeyMaterialID != id || a.KeyID != "arn:aws:kms:"+servicetest.FirstRegion+":"+servicetest.AliceID+":key/"+key {
+	for range 2 { // The second time, there is nothing to delete.
+		a := do.Must(t, kms.OpDeleteImportedKeyMaterial,
+			&kms.DeleteImportedKeyMaterialRequest{KeyID: key}).(*kms.KeyMaterialAnswer)
+		if a.KeyMaterialID != id ||
+			a.KeyID != "arn:aws:kms:"+servicetest.FirstRegion+":"+servicetest.AliceID+":key/"+key {
 			t.Errorf("deleted %+v", a)
 		}
 		do.WantState(t, key, kms.StatePendingImport)
@@ -451,27 +473,31 @@ func TestImportAgain(t *testing.T) {
 			t.Error("the material is still there")
 		}
 	}
-	w.Refused(t, "encrypt", do, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte(servicetest.Message)}, kms.CodeInvalidState)
-	w.Refused(t, "other material", do, kms.OpImportKeyMaterial, c.Request(t, servicetest.RandomBytes(32)), kms.CodeIncorrectKeyMaterial)
-	w.Refused(t, "the same as new", do, kms.OpImportKeyMaterial, c.Request(t, plain, asNew), kms.CodeIncorrectKeyMaterial)
+	w.Refused(t, "encrypt", do, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte(servicetest.Message)},
+		kms.CodeInvalidState)
+	w.Refused(t, "other material", do, kms.OpImportKeyMaterial, c.Request(t, servicetest.RandomBytes(32)),
+		kms.CodeIncorrectKeyMaterial)
+	w.Refused(t, "the same as new", do, kms.OpImportKeyMaterial, c.Request(t, plain, asNew),
+		kms.CodeIncorrectKeyMaterial)
 	if again := c.Complete(t, plain, asExisting); again != id {
 		t.Errorf("the same material has the ids %s and %s", id, again)
 	}
 	do.WantState(t, key, kms.StateEnabled)
 	do.Decrypts(t, key, ciphertext, id)
 
-	// The id says nothing about the material: another key that has the same has another id.
+	// The id reveals nothing about the material: another key with the same material gets a different id.
 	other := do.BeginImport(t, w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID)
 	if got := other.Complete(t, plain); got == id {
 		t.Error("two keys tell that they have the same material")
 	}
 }
 
-// An RSA key is the same key in whatever order its primes are written.
+// An RSA key counts as the same key regardless of the order of its primes.
 func TestImportOfTheSameRSAKey(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	do := w.In("")
-	key := w.NewKey(t, w.Alice, &kms.CreateKeyRequest{KeySpec: kms.RSA2048, KeyUsage: kms.SignVerify, Origin: kms.OriginExternal}).KeyID
+	key := w.NewKey(t, w.Alice, &kms.CreateKeyRequest{KeySpec: kms.RSA2048, KeyUsage: kms.SignVerify,
+		Origin: kms.OriginExternal}).KeyID
 	c := do.BeginImportWith(t, key, kms.WrapRSAAESSHA256, kms.RSA2048)
 	first, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
@@ -490,7 +516,7 @@ func TestImportOfTheSameRSAKey(t *testing.T) {
 	do.WantState(t, key, kms.StateEnabled)
 }
 
-// New material is announced, becomes the current one by rotation on demand, and what it replaced still decrypts.
+// New material is announced and becomes current through an on-demand rotation. The replaced material still decrypts.
 func TestImportAndRotate(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	do := w.In("")
@@ -504,7 +530,8 @@ func TestImportAndRotate(t *testing.T) {
 	first := c.Complete(t, plains[0], asNew)
 	old := do.Encrypt(t, key)
 	servicetest.Want(t, "nothing is announced", rotate(), kms.CodeInvalidState)
-	w.Refused(t, "automatic rotation", do, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key}, kms.CodeUnsupported)
+	w.Refused(t, "automatic rotation", do, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key},
+		kms.CodeUnsupported)
 
 	second := c.Complete(t, plains[1], asNew, until(w.After(100*24*time.Hour)))
 	do.WantMaterials(t, key, "CURRENT IMPORTED", "PENDING_ROTATION IMPORTED")
@@ -512,21 +539,24 @@ func TestImportAndRotate(t *testing.T) {
 		t.Errorf("with announced material: %+v", k)
 	}
 	do.Decrypts(t, key, do.Encrypt(t, key), first)
-	w.Refused(t, "a second announcement", do, kms.OpImportKeyMaterial, c.Request(t, plains[2], asNew), kms.CodeInvalidState)
+	w.Refused(t, "a second announcement", do, kms.OpImportKeyMaterial, c.Request(t, plains[2], asNew),
+		kms.CodeInvalidState)
 	_, pending := do(kms.OpImportKeyMaterial, c.Request(t, plains[2], asNew))
-	w.Refused(t, "the announced as new", do, kms.OpImportKeyMaterial, c.Request(t, plains[1], asNew), kms.CodeIncorrectKeyMaterial)
+	w.Refused(t, "the announced as new", do, kms.OpImportKeyMaterial, c.Request(t, plains[1], asNew),
+		kms.CodeIncorrectKeyMaterial)
 	if c.Complete(t, plains[1], until(w.After(100*24*time.Hour))) != second || c.Complete(t, plains[0]) != first {
 		t.Error("material that is imported again has another id")
 	}
 
-	// Without its record announced material cannot become the current one, nor does its lack stop the key.
+	// Announced material that has lost its record cannot become current, but its absence does not stop the key from
+	// working.
 	c.Complete(t, plains[1], until(w.After(time.Hour)))
 	w.pass(t, 2*time.Hour)
 	do.WantState(t, key, kms.StateEnabled)
 	if w.live(second) {
 		t.Error("announced material did not expire")
 	}
-	do.WantMaterials(t, key, "CURRENT IMPORTED") // on a primary or single key it is forgotten
+	do.WantMaterials(t, key, "CURRENT IMPORTED") // A primary or single-Region key forgets the expired announcement.
 	servicetest.Want(t, "what was announced expired", rotate(), kms.CodeInvalidState)
 
 	second = c.Complete(t, plains[1], asNew)
@@ -540,7 +570,7 @@ func TestImportAndRotate(t *testing.T) {
 	do.Decrypts(t, key, young, second)
 	servicetest.Want(t, "rotated already", rotate(), kms.CodeInvalidState)
 
-	// Announced material goes without a trace.
+	// Deleted announced material leaves no trace.
 	third := c.Complete(t, plains[2], asNew)
 	if said := fmt.Sprint(pending); !strings.Contains(said, second) || !strings.Contains(said, third) {
 		t.Errorf("the refusal of a second announcement does not name both materials: %s", said)
@@ -552,7 +582,7 @@ func TestImportAndRotate(t *testing.T) {
 	do.WantMaterials(t, key, "NON_CURRENT IMPORTED", "CURRENT IMPORTED ON_DEMAND")
 	do.WantState(t, key, kms.StateEnabled)
 
-	// A key that lacks the old one is as unusable as one that lacks the current one.
+	// A key that lacks old material is as unusable as a key that lacks its current material.
 	for _, lost := range []struct {
 		id    string
 		plain []byte
@@ -570,14 +600,15 @@ func TestImportAndRotate(t *testing.T) {
 		}
 		do.WantState(t, key, kms.StatePendingImport)
 		for _, ciphertext := range [][]byte{old, young} {
-			w.Refused(t, "decrypt", do, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext}, kms.CodeInvalidState)
+			w.Refused(t, "decrypt", do, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext},
+				kms.CodeInvalidState)
 		}
 		c.Complete(t, lost.plain)
 		do.Decrypts(t, key, old, first)
 		do.Decrypts(t, key, young, second)
 	}
 
-	// The one that expires first counts for the key.
+	// The key reports the expiry time of the material that expires first.
 	at := w.After(time.Hour)
 	c.Complete(t, plains[0], until(at))
 	if k := do.Describe(t, key); k.ExpirationModel != kms.MaterialExpires || k.ValidTo == nil || !k.ValidTo.Equal(*at) {
@@ -593,7 +624,7 @@ func TestImportAndRotate(t *testing.T) {
 		t.Errorf("listed %v, want %v", ids, both)
 	}
 
-	// The key goes with all its material.
+	// Deleting the key deletes all of its material.
 	c.Complete(t, plains[0])
 	do.Must(t, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: new(7)})
 	w.pass(t, 8*24*time.Hour)
@@ -602,7 +633,7 @@ func TestImportAndRotate(t *testing.T) {
 	}
 }
 
-// Announced material that has expired does not become the current one, however late the scheduler is.
+// Announced material that has expired does not become current, however late the scheduler is.
 func TestExpiredMaterialIsNotRotatedTo(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	do := w.In("")

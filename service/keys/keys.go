@@ -1,4 +1,5 @@
-// Package keys has the operations that manage keys, with their aliases, grants, tags, policies, material and regions.
+// Package keys implements the operations that manage keys and their aliases, grants, tags, policies, material and
+// regions.
 package keys
 
 import (
@@ -17,16 +18,16 @@ import (
 	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
-// Bind binds what acts on keys, and on what belongs to them.
+// Bind registers the handlers and field parsers of the key management operations in t.
 func Bind(t *gate.Table) {
 	maps.Copy(t.Parsers, map[string]gate.FieldParser{
-		"TargetKey":      takeTarget,
-		"KeyPolicy":      takeKeyPolicy,
-		"KeyPolicyName":  gate.StringParser(takeKeyPolicyName),
-		"Region":         gate.StringParser(takeRegion),
-		"AliasName":      gate.StringParser(takeAliasName),
-		"Principal":      gate.StringParser(takePrincipal),
-		"GrantOrGrantee": gate.StringParser(takeGrantOrGrantee),
+		"TargetKey":      parseTargetKey,
+		"KeyPolicy":      parseKeyPolicy,
+		"KeyPolicyName":  gate.StringParser(parseKeyPolicyName),
+		"Region":         gate.StringParser(parseRegion),
+		"AliasName":      gate.StringParser(parseAliasName),
+		"Principal":      gate.StringParser(parsePrincipal),
+		"GrantOrGrantee": gate.StringParser(parseGrantOrGrantee),
 	})
 	keyHandlers(t.Handlers)
 	releaseHandlers(t.Handlers)
@@ -42,31 +43,34 @@ func Bind(t *gate.Table) {
 	t.Answers[questionUsage] = gate.Answering(answerUsage)
 }
 
-// AWS KMS's limits on stored resources. Limits on a single request are in package check.
+// These are AWS KMS's limits on stored resources. The limits on a single request are in package validate.
 const (
-	maxKeyText      = 40 << 10  // bytes of description and tags
-	maxAllText      = 112 << 10 // of a key in all its regions together
-	maxKeyRegions   = 8
-	maxGrantsOfKey  = 50_000
-	maxOnDemand     = 25
-	defaultRotation = 365
-	maxMaterialDays = 365 // days that imported material may live
+	maxKeyText           = 40 << 10  // bytes of description and tags
+	maxKeyTextAllRegions = 112 << 10 // the same, summed over all regions of a multi-Region key
+	maxKeyRegions        = 8
+	maxGrantsOfKey       = 50_000
+	maxOnDemandRotations = 25
+	defaultRotationDays  = 365
+	maxMaterialDays      = 365 // longest lifetime of imported material that expires
 )
 
 func keyHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpCreateKey] = gate.Write(checkCreateKey, createKey, replayKey, gate.RequestConditions(ofCreateKey), gate.AuditResponse(createdKeyElements))
-	all[kms.OpDescribeKey] = gate.Read(nil, DescribeKey, Makes("kms:DescribeKey"))
+	all[kms.OpCreateKey] = gate.Write(checkCreateKey, createKey, replayKey, gate.RequestConditions(createKeyConditions),
+		gate.AuditResponse(createKeyAudit))
+	all[kms.OpDescribeKey] = gate.Read(nil, DescribeKey, CreatesManagedKey("kms:DescribeKey"))
 	all[kms.OpGetKeyLastUsage] = gate.Read(nil, lastUsage)
 	all[kms.OpListKeys] = gate.Read(nil, listKeys)
 	all[kms.OpSearchKeys] = gate.Read(checkSearchKeys, searchKeys)
 	all[kms.OpEnableKey] = gate.Write(nil, setState(kms.StateEnabled, "key.enabled"), replayKey)
-	all[kms.OpDisableKey] = gate.Write(nil, setState(kms.StateDisabled, "key.disabled"), replayKey, gate.Conditions(trailingDays))
+	all[kms.OpDisableKey] = gate.Write(nil, setState(kms.StateDisabled, "key.disabled"), replayKey,
+		gate.Conditions(trailingDays))
 	all[kms.OpUpdateKeyDescription] = gate.Write(nil, updateDescription, replayKey)
-	all[kms.OpScheduleKeyDeletion] = gate.Write(nil, scheduleDeletion, replayDeletion, gate.Conditions(ofDeletion), gate.AuditResponse(deletionElements))
+	all[kms.OpScheduleKeyDeletion] = gate.Write(nil, scheduleDeletion, replayDeletion,
+		gate.Conditions(deletionConditions), gate.AuditResponse(deletionAudit))
 	all[kms.OpCancelKeyDeletion] = gate.Write(nil, cancelDeletion, replayKey)
 }
 
-func ofCreateKey(_ *gate.Facts, q *kms.CreateKeyRequest, name string) (policy.Values, bool) {
+func createKeyConditions(_ *gate.Facts, q *kms.CreateKeyRequest, name string) (policy.Values, bool) {
 	spec, usage, origin, _ := kindOf(q)
 	switch name {
 	case "kms:keyspec", "kms:customermasterkeyspec":
@@ -82,19 +86,21 @@ func ofCreateKey(_ *gate.Facts, q *kms.CreateKeyRequest, name string) (policy.Va
 			return policy.One("PRIMARY"), true
 		}
 	}
-	return bypasses(name, q.BypassPolicyLockoutSafetyCheck)
+	return bypassCondition(name, q.BypassPolicyLockoutSafetyCheck)
 }
 
-func ofDeletion(f *gate.Facts, name string) (policy.Values, bool) {
-	if q, ok := f.Message.(*kms.ScheduleKeyDeletionRequest); ok && name == "kms:schedulekeydeletionpendingwindowindays" {
-		return policy.One(strconv.Itoa(gate.OrElse(q.PendingWindowInDays, defaultWindow))), true
+func deletionConditions(f *gate.Facts, name string) (policy.Values, bool) {
+	if q, ok := f.Message.(*kms.ScheduleKeyDeletionRequest); ok &&
+		name == "kms:schedulekeydeletionpendingwindowindays" {
+		return policy.One(strconv.Itoa(gate.OrElse(q.PendingWindowInDays, defaultWindowDays))), true
 	}
 	return trailingDays(f, name)
 }
 
-// trailingDays is the condition key for how many whole days the key has not been used on any member. If a member does not answer, it is 0, so
-// that a policy that asks for a number of days does not allow the request. Only operations that stop a key's use have it, since it waits for
-// the members.
+// trailingDays supplies the condition key kms:TrailingDaysWithoutKeyUsage, the number of whole days since the key was
+// last used on any member. If a member does not respond, the value is 0, so a policy that requires a minimum number of
+// days denies the request. Computing the value waits for all members, so only the operations that take a key out of use
+// offer it.
 func trailingDays(f *gate.Facts, name string) (policy.Values, bool) {
 	if name != "kms:trailingdayswithoutkeyusage" || f.Key == nil {
 		return policy.Values{}, false
@@ -110,13 +116,13 @@ func trailingDays(f *gate.Facts, name string) (policy.Values, bool) {
 		last = max(last, use.At)
 	}
 	days := max(0, r.LogNow()-last) / day
-	if _, _, err := r.View.Usage(f.Key); err != nil || silent > 0 { // what is not known may be a use
+	if _, _, err := r.View.Usage(f.Key); err != nil || silent > 0 { // Assume that unknown usage was recent.
 		days = 0
 	}
 	return f.Keep(name, policy.One(strconv.FormatInt(days, 10)), true)
 }
 
-// Metadata describes a key.
+// Metadata returns the response that describes key k.
 func Metadata(r *gate.Request, k *kms.Key) *kms.KeyAnswer {
 	now := r.LogNow()
 	state := k.StateAt(now)
@@ -168,14 +174,15 @@ func Metadata(r *gate.Request, k *kms.Key) *kms.KeyAnswer {
 	return &kms.KeyAnswer{Key: m}
 }
 
-// describeExpiry tells when a key of imported material loses some of it first.
+// describeExpiry sets the expiration fields of m for a key with imported material. ValidTo is the earliest expiry of
+// any material that is still present.
 func describeExpiry(m *kms.KeyMetadata, k *kms.Key, now int64) {
 	if k.Origin != kms.OriginExternal {
 		return
 	}
 	some, first := false, int64(0)
 	for i := range k.Materials {
-		if one := &k.Materials[i]; present(one, now) {
+		if one := &k.Materials[i]; isMaterialUsable(one, now) {
 			some = true
 			if one.Expires > 0 && (first == 0 || one.Expires < first) {
 				first = one.Expires
@@ -204,7 +211,7 @@ func checkCreateKey(r *gate.Request, q *kms.CreateKeyRequest) error {
 	return err
 }
 
-// kindOf returns what a request asks for, with the defaults of AWS KMS.
+// kindOf returns the key spec, usage and origin that q asks for, with the defaults of AWS KMS applied.
 func kindOf(q *kms.CreateKeyRequest) (kms.KeySpec, kms.KeyUsage, kms.Origin, error) {
 	name, usage, origin := q.KeySpec, q.KeyUsage, q.Origin
 	if name == "" {
@@ -229,7 +236,7 @@ func kindOf(q *kms.CreateKeyRequest) (kms.KeySpec, kms.KeyUsage, kms.Origin, err
 	case origin == kms.OriginExternal && !spec.Importable:
 		return name, usage, origin, kms.Errorf(kms.CodeUnsupported, "Key material of key spec %s cannot be imported.", name)
 	}
-	return name, usage, origin, material.Served(name)
+	return name, usage, origin, material.CheckSupported(name)
 }
 
 func createKey(r *gate.Request, q *kms.CreateKeyRequest) (*gate.Change, error) {
@@ -256,7 +263,7 @@ func createKey(r *gate.Request, q *kms.CreateKeyRequest) (*gate.Change, error) {
 	}
 	keyResource(r, k)
 	if q.AliasName != "" {
-		if err := nameNewKey(r, c, k, document, q.AliasName); err != nil {
+		if err := aliasNewKey(r, c, k, document, q.AliasName); err != nil {
 			return nil, err
 		}
 	}
@@ -264,7 +271,8 @@ func createKey(r *gate.Request, q *kms.CreateKeyRequest) (*gate.Change, error) {
 	return c, nil
 }
 
-// newKey makes the metadata of a key, with one material unless that is imported.
+// newKey builds the metadata of a new key. The key gets its first material version unless its material is to be
+// imported.
 func newKey(r *gate.Request, q *kms.CreateKeyRequest) (*kms.Key, error) {
 	spec, usage, origin, err := kindOf(q)
 	if err != nil {
@@ -272,7 +280,7 @@ func newKey(r *gate.Request, q *kms.CreateKeyRequest) (*kms.Key, error) {
 	}
 	var id [16]byte
 	rand.Read(id[:])
-	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80 // a UUID of version 4
+	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80 // version 4 UUID
 	now := r.LogNow()
 	k := &kms.Key{
 		Schema: 1, Scope: r.Scope, ID: kms.KeyIDFromBytes(id),
@@ -306,7 +314,8 @@ func newMaterialID() string {
 	return hex.EncodeToString(id[:])
 }
 
-// writeNewKey writes a key that was not there, within the account's limit, with the material it has.
+// writeNewKey writes a new key, enforcing the account's key limit. It also generates and writes the key's material,
+// unless the material is imported or the key is a replica key.
 func writeNewKey(r *gate.Request, c *gate.Change, k *kms.Key) error {
 	ids := r.View.IDs()
 	keys := ids.KeysOf(k.Scope.Account)
@@ -326,15 +335,16 @@ func writeNewKey(r *gate.Request, c *gate.Change, k *kms.Key) error {
 	return writeMaterial(r, c, k, k.Current(), kms.Sensitive(plain))
 }
 
-// writeKey writes the record of a key. Description and tags are bounded in bytes too, so that the records of all
-// regions of a key fit into one transaction; in up to four regions, text of one byte a character never gets there.
+// writeKey writes the record of a key. It limits the size of the description and tags in bytes, so that the key's
+// records in all regions fit into one transaction. ASCII text cannot reach this limit if the key has at most four
+// regions.
 func writeKey(r *gate.Request, c *gate.Change, k *kms.Key) error {
 	text, highest := len(k.Description), maxKeyText
 	for key, value := range k.Tags {
 		text += len(key) + len(value)
 	}
 	if k.MultiRegion != nil {
-		highest = min(highest, maxAllText/len(k.MultiRegion.Regions))
+		highest = min(highest, maxKeyTextAllRegions/len(k.MultiRegion.Regions))
 	}
 	if text > highest && !k.Destroying {
 		return kms.Errorf(kms.CodeLimitExceeded, "The description and tags of this key have at most %d bytes in UTF-8.", highest)
@@ -343,7 +353,7 @@ func writeKey(r *gate.Request, c *gate.Change, k *kms.Key) error {
 	return c.Put(r, ids.Key(k.Scope, k.ID), k, ids.KeysOf(k.Scope.Account))
 }
 
-// writeMaterial writes the record of one material of a key.
+// writeMaterial writes the record for one version of a key's material.
 func writeMaterial(r *gate.Request, c *gate.Change, k *kms.Key, m kms.Material, plain kms.Sensitive) error {
 	raw, err := kms.KeyIDBytes(k.ID)
 	if err != nil {
@@ -352,14 +362,16 @@ func writeMaterial(r *gate.Request, c *gate.Change, k *kms.Key, m kms.Material, 
 	return c.Put(r, r.View.IDs().Material(m.ID), &catalog.Material{Schema: 1, KeyID: raw, Version: m.Version, Plain: plain})
 }
 
-// keyResource notes a key that was made, for the audit record; of one that was there it is noted already.
+// keyResource adds a newly created key to the resources of the audit record. An existing key was already added when it
+// was looked up.
 func keyResource(r *gate.Request, k *kms.Key) {
 	if !r.HasResource() {
 		r.Resource(kms.ARN(r.Partition, k.Scope, "key/"+k.ID), gate.TypeKey)
 	}
 }
 
-// replayedKey returns the key that an earlier request made or changed, as it is now or was last.
+// replayedKey returns the key that an earlier request created or changed, in its current state or, if deleted, its last
+// state.
 func replayedKey(r *gate.Request, rs *gate.Records) (*kms.Key, error) {
 	k, err := gate.Record[kms.Key](rs, fsm.KindKey)
 	if err != nil {
@@ -379,7 +391,7 @@ func replayedKey(r *gate.Request, rs *gate.Records) (*kms.Key, error) {
 
 var replayKey = gate.Replay(replayedKey, Metadata)
 
-// DescribeKey answers what a key is, and who uses it.
+// DescribeKey returns a key's metadata and, for callers in the key's account, its recent usage.
 func DescribeKey(r *gate.Request, _ *kms.DescribeKeyRequest) (any, error) {
 	k, err := r.UseKey(r.Key, r.Op.Action, nil)
 	if err != nil {
@@ -390,15 +402,16 @@ func DescribeKey(r *gate.Request, _ *kms.DescribeKeyRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if k.Scope.Account == r.Scope.Account { // other accounts do not learn who uses it
+	if k.Scope.Account == r.Scope.Account { // Other accounts must not learn who uses the key.
 		answer.Key.LastUse, answer.Key.RecentCallers = lastUse(r, u), useEntries(r, u.Callers)
 	}
 	return answer, nil
 }
 
-// begin resolves and authorizes the key that a change is about, and returns the change with the guards of
-// what was read. The key's state allows the operation. Managed keys are changed by the scheduler only.
-func begin(r *gate.Request, event string) (*catalog.Key, *gate.Change, error) {
+// beginKeyChange resolves and authorizes the request's key and checks that its state allows the operation. It returns
+// the key and a change that guards the records it read. Managed keys are rejected, because only the scheduler may
+// change them.
+func beginKeyChange(r *gate.Request, event string) (*catalog.Key, *gate.Change, error) {
 	k, err := r.UseKey(r.Key, r.Op.Action, nil)
 	if err != nil {
 		return nil, nil, err
@@ -413,29 +426,29 @@ func begin(r *gate.Request, event string) (*catalog.Key, *gate.Change, error) {
 	return k, &gate.Change{Event: event, Guards: guardKey(r, k, r.Key)}, nil
 }
 
-// finish writes the key as it is changed, and answers it.
-func finish(r *gate.Request, c *gate.Change, k *kms.Key) (*gate.Change, error) {
+// finishKeyChange writes the modified key. The response defaults to the key's metadata.
+func finishKeyChange(r *gate.Request, c *gate.Change, k *kms.Key) (*gate.Change, error) {
 	if c.Answer == nil {
 		c.Answer = Metadata(r, k)
 	}
 	return c, writeKey(r, c, k)
 }
 
-// setState moves a key between Enabled and Disabled. A key that is there already is written again:
-// the answer tells a state that the log has confirmed.
+// setState returns a handler that moves a key between Enabled and Disabled. The key is written even if it is already in
+// that state, so that the response reports a state that the Raft log has confirmed.
 func setState(to kms.KeyState, event string) func(*gate.Request, *kms.KeyRequest) (*gate.Change, error) {
 	return func(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
-		k, c, err := begin(r, event)
+		k, c, err := beginKeyChange(r, event)
 		if err != nil {
 			return nil, err
 		}
 		changed := k.Key
 		changed.State = to
-		return finish(r, c, &changed)
+		return finishKeyChange(r, c, &changed)
 	}
 }
 
-// guardKey guards a key as it was resolved, the alias included that led to it.
+// guardKey returns guards for a resolved key and, if ref is an alias, for that alias.
 func guardKey(r *gate.Request, k *catalog.Key, ref kms.KeyRef) []fsm.Guard {
 	guards := []fsm.Guard{k.Guard()}
 	if ref.Alias != "" {
@@ -447,32 +460,32 @@ func guardKey(r *gate.Request, k *catalog.Key, ref kms.KeyRef) []fsm.Guard {
 }
 
 func updateDescription(r *gate.Request, q *kms.UpdateKeyDescriptionRequest) (*gate.Change, error) {
-	k, c, err := begin(r, "key.described")
+	k, c, err := beginKeyChange(r, "key.described")
 	if err != nil {
 		return nil, err
 	}
 	changed := k.Key
 	changed.Description = q.Description
-	return finish(r, c, &changed)
+	return finishKeyChange(r, c, &changed)
 }
 
 const (
-	day           = 24 * 60 * 60 * 1000 // ms
-	defaultWindow = 30                  // days
+	day               = 24 * 60 * 60 * 1000 // ms
+	defaultWindowDays = 30                  // days
 )
 
-// scheduleDeletion makes a key unusable now and lets the scheduler destroy it after the window. The window of a
-// primary key begins when its last replica is destroyed. The answer tells who used the key, and so does
-// every later description: what all members remember is written with it.
+// scheduleDeletion makes a key unusable now and lets the scheduler destroy it after the waiting period. For a primary
+// key, the period starts when its last replica key is destroyed. The key's usage is gathered from all members and
+// stored in the same transaction, so both this response and later descriptions show who used the key.
 func scheduleDeletion(r *gate.Request, q *kms.ScheduleKeyDeletionRequest) (*gate.Change, error) {
-	k, c, err := begin(r, "key.deletion_scheduled")
+	k, c, err := beginKeyChange(r, "key.deletion_scheduled")
 	if err != nil {
 		return nil, err
 	}
-	if err := holdsNoSecrets(r, c, k); err != nil {
+	if err := checkNoSecrets(r, c, k); err != nil {
 		return nil, err
 	}
-	window := gate.OrElse(q.PendingWindowInDays, defaultWindow)
+	window := gate.OrElse(q.PendingWindowInDays, defaultWindowDays)
 	changed := k.Key
 	changed.State, changed.Window = kms.StatePendingDeletion, int32(window)
 	changed.Deletion = windowEnd(r, changed.Window)
@@ -487,12 +500,12 @@ func scheduleDeletion(r *gate.Request, q *kms.ScheduleKeyDeletionRequest) (*gate
 		return nil, err
 	}
 	c.Answer = deletionAnswer(r, &changed, u)
-	return finish(r, c, &changed)
+	return finishKeyChange(r, c, &changed)
 }
 
-// holdsNoSecrets refuses the deletion of a key that secrets are encrypted under. The waiting period would warn nobody: a database reads
-// its key when it starts, which may be months later.
-func holdsNoSecrets(r *gate.Request, c *gate.Change, k *catalog.Key) error {
+// checkNoSecrets rejects the deletion of a key under which secrets are encrypted. The waiting period would give no
+// warning here, because a database reads its key only at startup, which may be months later.
+func checkNoSecrets(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	values := r.View.IDs().SecretValuesUnder(k.Scope, k.ID)
 	if r.View.Members(values) > 0 {
 		return kms.Errorf(kms.CodeInvalidState, "%s cannot be deleted while secrets are encrypted under it; 'lockstep secret list --key %s' names them. "+
@@ -509,7 +522,7 @@ func deletionAnswer(r *gate.Request, k *kms.Key, u kms.Usage) *kms.KeyAnswer {
 	return answer
 }
 
-// replayDeletion answers a deletion that an earlier request scheduled, with the use that it wrote.
+// replayDeletion responds to a retried ScheduleKeyDeletion, with the usage that the original request stored.
 func replayDeletion(r *gate.Request, rs *gate.Records) (any, error) {
 	k, err := replayedKey(r, rs)
 	if err != nil {
@@ -518,15 +531,17 @@ func replayDeletion(r *gate.Request, rs *gate.Records) (any, error) {
 	var u kms.Usage
 	if written, err := gate.Record[kms.Usage](rs, fsm.KindUsage); err == nil {
 		u = *written
-	} else if kms.CodeOf(err) == kms.CodeSealed { // else nobody had used the key, or the record does not open
+	} else if kms.CodeOf(err) == kms.CodeSealed {
+		// Other errors mean that the key was never used or that its usage record is unreadable.
 		return nil, err
 	}
 	return deletionAnswer(r, k, u), nil
 }
 
-// cancelDeletion brings a key back, disabled. That is possible as long as it has its material, whatever the date.
+// cancelDeletion cancels a scheduled deletion and leaves the key disabled. This works as long as the key still has its
+// material, even after the deletion date.
 func cancelDeletion(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
-	k, c, err := begin(r, "key.deletion_cancelled")
+	k, c, err := beginKeyChange(r, "key.deletion_cancelled")
 	if err != nil {
 		return nil, err
 	}
@@ -536,7 +551,7 @@ func cancelDeletion(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
 	changed := k.Key
 	changed.Window, changed.Deletion, changed.Destroying = 0, 0, false
 	changed.State = k.AfterCancel()
-	return finish(r, c, &changed)
+	return finishKeyChange(r, c, &changed)
 }
 
 func listKeys(r *gate.Request, q *kms.ListRequest) (any, error) {

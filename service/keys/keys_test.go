@@ -22,7 +22,8 @@ func TestControlDecisions(t *testing.T) {
 	}
 	w.Judge(t, []servicetest.Verdict{
 		{"words of the defaults", kms.OpCreateKey, &kms.CreateKeyRequest{KeySpec: "SYMMETRIC_DEFAULT", KeyUsage: "ENCRYPT_DECRYPT", Origin: "AWS_KMS"}, "", ""},
-		{"default policy", kms.OpCreateKey, &kms.CreateKeyRequest{Policy: servicetest.DefaultPolicy(servicetest.AliceID)}, "", ""},
+		{"default policy", kms.OpCreateKey,
+			&kms.CreateKeyRequest{Policy: servicetest.DefaultPolicy(servicetest.AliceID)}, "", ""},
 		{"no policy", kms.OpCreateKey, &kms.CreateKeyRequest{Policy: "{}"}, kms.CodeMalformedPolicy, "line 1, column"},
 		{"RSA without a usage", kms.OpCreateKey, &kms.CreateKeyRequest{KeySpec: "RSA_2048"}, kms.CodeValidation, "You must specify a KeyUsage"},
 		{"SM2", kms.OpCreateKey, &kms.CreateKeyRequest{KeySpec: "SM2", KeyUsage: "SIGN_VERIFY"}, kms.CodeUnsupported, "SM2"},
@@ -46,13 +47,15 @@ func TestControlDecisions(t *testing.T) {
 		{"no base64", kms.OpListKeys, &kms.ListRequest{Marker: "***"}, kms.CodeInvalidMarker, "marker is invalid"},
 
 		{"first", kms.OpCreateAlias, alias("alias/a", key), "", ""},
-		{"again", kms.OpCreateAlias, alias("alias/a", other), kms.CodeAlreadyExists, "An alias with the name arn:aws:kms:us-east-1:" + servicetest.AliceID + ":alias/a already exists"},
+		{"again", kms.OpCreateAlias, alias("alias/a", other), kms.CodeAlreadyExists,
+			"An alias with the name arn:aws:kms:us-east-1:" + servicetest.AliceID + ":alias/a already exists"},
 		{"no prefix", kms.OpCreateAlias, alias("a", key), kms.CodeInvalidAliasName, `Alias must start with the prefix "alias/".`},
 		{"reserved", kms.OpCreateAlias, alias("alias/aws/s3", key), kms.CodeInvalidAliasName, "reserved"},
 		{"characters", kms.OpCreateAlias, alias("alias/ä", key), kms.CodeInvalidAliasName, ""},
 		{"to an alias", kms.OpCreateAlias, alias("alias/b", "alias/a"), kms.CodeValidation, "Aliases must refer to keys. Not aliases"},
 		{"to nothing", kms.OpCreateAlias, alias("alias/b", "00000000-0000-4000-8000-000000000001"), kms.CodeNotFound, "does not exist"},
-		{"to a foreign key", kms.OpCreateAlias, alias("alias/b", "arn:aws:kms:us-east-1:"+servicetest.BobID+":key/"+key), kms.CodeAccessDenied, ""},
+		{"to a foreign key", kms.OpCreateAlias,
+			alias("alias/b", "arn:aws:kms:us-east-1:"+servicetest.BobID+":key/"+key), kms.CodeAccessDenied, ""},
 		{"move", kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/a", TargetKeyID: other}, "", ""},
 		{"stay", kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/a", TargetKeyID: other}, "", ""},
 		{"missing", kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/none", TargetKeyID: key}, kms.CodeNotFound, "is not found"},
@@ -68,7 +71,7 @@ func TestControlDecisions(t *testing.T) {
 		{"an alias that is taken", kms.OpCreateKey, &kms.CreateKeyRequest{AliasName: "alias/born", Description: "not made"}, kms.CodeAlreadyExists, "alias/born already exists"},
 		{"an alias that is none", kms.OpCreateKey, &kms.CreateKeyRequest{AliasName: "born"}, kms.CodeInvalidAliasName, ""},
 	})
-	w.Alice = w.Root // the rows below are the operator's
+	w.Alice = w.Root // The rows below run as the operator.
 	w.Judge(t, []servicetest.Verdict{
 		{"chosen", kms.OpCreateAccount, &kms.CreateAccountRequest{AccountID: "123456789012"}, "", ""},
 		{"taken", kms.OpCreateAccount, &kms.CreateAccountRequest{AccountID: "123456789012"}, kms.CodeAlreadyExists, ""},
@@ -92,8 +95,8 @@ func TestControlDecisions(t *testing.T) {
 	}
 }
 
-// TestKeyAndAliasAreOne makes a key with an alias for who may make only one of both, on a policy that bars it, and twice with one
-// idempotency key: both are there then, or neither.
+// TestKeyAndAliasAreOne checks that a key and its alias are created together or not at all. It tries a caller that may
+// create only one of them, a policy that denies the alias, and a repeated idempotency key.
 func TestKeyAndAliasAreOne(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	keyAlone := w.NewUser(t, "key", servicetest.Permit("kms:CreateKey", "*"))
@@ -101,7 +104,8 @@ func TestKeyAndAliasAreOne(t *testing.T) {
 	named := &kms.CreateKeyRequest{AliasName: "alias/app"}
 	_, err := w.Do(keyAlone, kms.OpCreateKey, named)
 	servicetest.Want(t, "who may make no alias", err, kms.CodeAccessDenied)
-	_, err = w.Do(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{AliasName: "alias/app", Policy: servicetest.Delegating(servicetest.DenyTo(servicetest.AliceRoot, "kms:CreateAlias"))})
+	_, err = w.Do(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{AliasName: "alias/app",
+		Policy: servicetest.Delegating(servicetest.DenyTo(servicetest.AliceRoot, "kms:CreateAlias"))})
 	servicetest.Want(t, "a key policy that bars it", err, kms.CodeAccessDenied)
 	if keys := w.Keys(t, w.Alice); len(keys) != 0 {
 		t.Fatalf("keys without their alias: %v", keys)
@@ -129,14 +133,17 @@ func TestControlAnswers(t *testing.T) {
 		return answer
 	}
 	k := do(kms.OpCreateKey, &kms.CreateKeyRequest{Description: "d"}).(*kms.KeyAnswer).Key
-	if k.ARN != "arn:aws:kms:eu-west-1:"+servicetest.AliceID+":key/"+k.KeyID || k.AccountID != servicetest.AliceID || k.Region != "eu-west-1" || !k.Enabled ||
+	if k.ARN != "arn:aws:kms:eu-west-1:"+servicetest.AliceID+":key/"+k.KeyID || k.AccountID != servicetest.AliceID ||
+		k.Region != "eu-west-1" || !k.Enabled ||
 		k.KeyState != kms.StateEnabled || k.KeyManager != "CUSTOMER" || k.Description != "d" || k.CreatedAt.UnixMilli() < servicetest.Epoch {
 		t.Errorf("created %+v", k)
 	}
 	if got := do(kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: k.ARN}).(*kms.KeyAnswer).Key; got.ARN != k.ARN || got.CurrentKeyMaterialID != k.CurrentKeyMaterialID {
 		t.Errorf("described %+v, created %+v", got, k)
 	}
-	if p := do(kms.OpGetKeyPolicy, &kms.KeyRequest{KeyID: k.KeyID}).(*kms.GetKeyPolicyAnswer); p.Policy != auth.DefaultKeyPolicy("aws", servicetest.AliceID) || p.PolicyName != "default" || p.KeyID != k.ARN {
+	if p := do(kms.OpGetKeyPolicy,
+		&kms.KeyRequest{KeyID: k.KeyID}).(*kms.GetKeyPolicyAnswer); p.Policy != auth.DefaultKeyPolicy("aws",
+		servicetest.AliceID) || p.PolicyName != "default" || p.KeyID != k.ARN {
 		t.Errorf("policy %+v", p)
 	}
 	for _, op := range []*kms.Operation{kms.OpDisableKey, kms.OpDisableKey, kms.OpEnableKey, kms.OpEnableKey} {
@@ -145,7 +152,9 @@ func TestControlAnswers(t *testing.T) {
 			t.Errorf("%s: %+v", op.Name, got)
 		}
 	}
-	if id := do(kms.OpGetCallerIdentity, &kms.Empty{}).(*kms.CallerIdentityAnswer); id.ARN != "arn:aws:iam::"+servicetest.AliceID+":root" || id.Account != servicetest.AliceID || id.UserID != servicetest.AliceID {
+	if id := do(kms.OpGetCallerIdentity,
+		&kms.Empty{}).(*kms.CallerIdentityAnswer); id.ARN != "arn:aws:iam::"+servicetest.AliceID+":root" ||
+		id.Account != servicetest.AliceID || id.UserID != servicetest.AliceID {
 		t.Errorf("identity %+v", id)
 	}
 
@@ -217,7 +226,8 @@ func TestPaging(t *testing.T) {
 				target = keys[1]
 			}
 		}
-		_, err := w.Do(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/" + strconv.Itoa(100+i), TargetKeyID: target})
+		_, err := w.Do(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/" + strconv.Itoa(100+i),
+			TargetKeyID: target})
 		servicetest.Want(t, "alias", err, "")
 	}
 	for filter, n := range map[string]int{"": 12, first: 8} {
@@ -235,7 +245,7 @@ func TestPaging(t *testing.T) {
 		}
 	}
 
-	// A marker is of one listing of one account.
+	// A marker is valid only for the listing and the account that produced it.
 	answer, err := w.Do(w.Alice, kms.OpListKeys, &kms.ListRequest{Limit: 1})
 	servicetest.Want(t, "list", err, "")
 	marker := answer.(*kms.ListKeysAnswer).NextMarker
@@ -252,7 +262,8 @@ func TestPaging(t *testing.T) {
 	}
 	answer, err = w.Do(w.Root, kms.OpListAccounts, &kms.ListRequest{Limit: 2, Marker: accounts.NextMarker})
 	servicetest.Want(t, "accounts", err, "")
-	if rest := answer.(*kms.ListAccountsAnswer); len(rest.Accounts) != 1 || rest.Accounts[0].AccountID != servicetest.BobID || rest.NextMarker != "" {
+	if rest := answer.(*kms.ListAccountsAnswer); len(rest.Accounts) != 1 ||
+		rest.Accounts[0].AccountID != servicetest.BobID || rest.NextMarker != "" {
 		t.Errorf("rest of the accounts %+v", rest)
 	}
 }
@@ -264,9 +275,10 @@ func TestLimits(t *testing.T) {
 	w.CreateKey(w.Alice)
 	_, err := w.Do(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{})
 	servicetest.Want(t, "a fourth key", err, kms.CodeLimitExceeded)
-	w.CreateKey(w.Bob) // another account's
+	w.CreateKey(w.Bob) // Another account is not affected by the limit.
 	for i := range 50 {
-		_, err := w.Do(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/" + strconv.Itoa(i), TargetKeyID: key})
+		_, err := w.Do(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/" + strconv.Itoa(i),
+			TargetKeyID: key})
 		servicetest.Want(t, "alias", err, "")
 	}
 	_, err = w.Do(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/50", TargetKeyID: key})

@@ -14,38 +14,44 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// One page of ListLockedKeys costs at most lockedEffort, in units of a key with the default policy, and a little more
-// for its last key.
+// These constants limit the work for one page of ListLockedKeys. Effort is measured in units of one key with the
+// default policy. A page ends with the key that reaches maxLockedEffort.
 const (
-	lockedEffort   = 200_000
-	decisionEffort = 4   // of one decision
-	bytesPerEffort = 16  // of a policy that is compiled
-	workPerEffort  = 100 // of a decision, in policy.Work
-	lockedPage     = 1000
-	maxManagers    = 1000 // identities of an account that are tried
+	maxLockedEffort = 200_000
+	decisionEffort  = 4   // cost of one policy decision
+	bytesPerEffort  = 16  // bytes of compiled policy text per unit of effort
+	workPerEffort   = 100 // policy.Work per unit of effort
+	lockedPage      = 1000
+	maxManagers     = 1000 // maximum number of an account's identities to try
 )
 
-// chosenKeys are the condition keys whose values depend on who asks from where, or that the account's root can arrange.
-var chosenKeys = []string{"aws:sourceip", "aws:securetransport", "aws:useragent", "aws:principaltag", "aws:userid",
+// controllableConditions lists the condition keys whose values depend on the caller and its location, or that the
+// account's root can control.
+var controllableConditions = []string{"aws:sourceip", "aws:securetransport", "aws:useragent", "aws:principaltag",
+	"aws:userid",
 	"aws:tokenissuetime", "aws:federatedprovider", "kms:bypasspolicylockoutsafetycheck"}
 
-// endOfTime is later than the dates in policies, except for those that stand for never.
+// endOfTime sets the time condition keys to a date later than any real date in a policy. Only dates that stand for
+// "never" are later.
 var endOfTime = auth.FoldKeys(map[string][]string{
 	"aws:CurrentTime": {"2999-01-01T00:00:00Z"}, "aws:EpochTime": {"32472144000"}})
 
-// allowAll stands for the identity policies of everybody: the root of an account can always change those.
+// allowAll replaces the identity policies of every identity in the search, because an account's root can always change
+// those policies.
 var allowAll = sync.OnceValue(func() *policy.Document {
 	d, _ := policy.Parse(policy.IdentityPolicy,
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"}]}`)
 	return d
 })
 
-// lockSearch is one page of the search for keys whose policy nobody can change.
+// lockSearch holds the state of one page of the search for keys whose policy can no longer be changed.
 type lockSearch struct {
-	r        *gate.Request
-	effort   int
-	compiled map[string]*policy.Document // by text; the catalog would keep what it compiles, for idle keys too
-	managers []*auth.Principal           // of the account that is being searched, its root first
+	r      *gate.Request
+	effort int
+	// compiled caches policies by their text. Compiling them through the catalog would keep them in memory, even for
+	// idle keys.
+	compiled map[string]*policy.Document
+	managers []*auth.Principal // identities of the account being searched, root first
 	found    []kms.LockedKey
 }
 
@@ -93,7 +99,8 @@ func parseLockedMarker(marker string) (s kms.Scope, after [16]byte, err error) {
 	return s, after, kms.Errorf(kms.CodeInvalidMarker, "The marker is not one of this listing.")
 }
 
-// search looks at the keys of a scope after one. If the page is full before their end, it returns the last one.
+// search examines the keys of a scope whose ids are greater than after. If the page fills up, it returns the last key
+// examined, and otherwise nil.
 func (s *lockSearch) search(at kms.Scope, after [16]byte) *catalog.Key {
 	v := s.r.View
 	for page := v.Keys(at, after, lockedPage); len(page) > 0; page = v.Keys(at, page[len(page)-1].Raw, lockedPage) {
@@ -102,7 +109,7 @@ func (s *lockSearch) search(at kms.Scope, after [16]byte) *catalog.Key {
 				s.found = append(s.found, kms.LockedKey{ARN: k.ARN, Lock: lock, KeyState: k.StateAt(s.r.LogNow()),
 					DeletionDate: deletionDate(s.r, &k.Key)})
 			}
-			if s.effort++; s.effort >= lockedEffort || len(s.found) == lockedPage {
+			if s.effort++; s.effort >= maxLockedEffort || len(s.found) == lockedPage {
 				return k
 			}
 		}
@@ -110,7 +117,8 @@ func (s *lockSearch) search(at kms.Scope, after [16]byte) *catalog.Key {
 	return nil
 }
 
-// lockOf returns "" for a key whose policy somebody can change, now and later.
+// lockOf classifies how a key is locked. It returns "" if some identity can change the key's policy both now and in the
+// future.
 func (s *lockSearch) lockOf(k *catalog.Key) kms.Lock {
 	if k.DefaultPolicy || k.Managed != "" || k.Destroying || k.Policy.Document == nil {
 		return ""
@@ -124,7 +132,7 @@ func (s *lockSearch) lockOf(k *catalog.Key) kms.Lock {
 	if sure && s.anybodyMay(put, k, d, endOfTime) {
 		return ""
 	}
-	free := slices.Clone(chosenKeys)
+	free := slices.Clone(controllableConditions)
 	isFree := func(name string) bool { return slices.Contains(free, name) }
 	if s.anybodyMay(kms.OpTagResource, k, d.Assuming(isFree), nil) {
 		free = append(free, "aws:resourcetag")
@@ -134,7 +142,8 @@ func (s *lockSearch) lockOf(k *catalog.Key) kms.Lock {
 	}
 	atBest := d.Assuming(isFree)
 	switch {
-	case !sure && len(s.managers) >= maxManagers: // The one who may can be among those that were not tried.
+	case !sure && len(s.managers) >= maxManagers:
+		// An identity that was not tried might be allowed to change the policy.
 		return kms.LockConditional
 	case !s.anybodyMay(put, k, atBest, nil):
 		return kms.LockNow
@@ -154,8 +163,8 @@ func (s *lockSearch) compile(text string) *policy.Document {
 	return d
 }
 
-// anybodyMay reports whether a policy lets some identity of the key's account do an operation, from the caller's
-// address. Other accounts cannot manage a key. given replaces the values of condition keys.
+// anybodyMay reports whether policy d lets any identity of the key's account perform op from the caller's address.
+// Other accounts are not tried, because they cannot manage a key. given overrides the values of condition keys.
 func (s *lockSearch) anybodyMay(op *kms.Operation, k *catalog.Key, d *policy.Document, given map[string][]string) bool {
 	may := func(p *auth.Principal) bool {
 		work := policy.Work(policy.MaxWork)
@@ -167,7 +176,7 @@ func (s *lockSearch) anybodyMay(op *kms.Operation, k *catalog.Key, d *policy.Doc
 		return decision.Allow()
 	}
 	if s.managers == nil {
-		for _, who := range s.r.View.Everybody(k.Scope.Account, "", maxManagers) {
+		for _, who := range s.r.View.PrincipalIdentities(k.Scope.Account, "", maxManagers) {
 			if p := s.manager(who); p != nil {
 				s.managers = append(s.managers, p)
 			}
@@ -175,11 +184,11 @@ func (s *lockSearch) anybodyMay(op *kms.Operation, k *catalog.Key, d *policy.Doc
 		s.effort += decisionEffort * len(s.managers)
 	}
 	return len(s.managers) > 0 && may(s.managers[0]) ||
-		slices.ContainsFunc(s.named(k.Scope.Account, d), may) || slices.ContainsFunc(s.managers, may)
+		slices.ContainsFunc(s.namedPrincipals(k.Scope.Account, d), may) || slices.ContainsFunc(s.managers, may)
 }
 
-// named returns the users, roles and sessions of an account that a policy names and that exist.
-func (s *lockSearch) named(account string, d *policy.Document) (all []*auth.Principal) {
+// namedPrincipals returns the existing users, roles and role sessions of an account that policy d names.
+func (s *lockSearch) namedPrincipals(account string, d *policy.Document) (all []*auth.Principal) {
 	for _, arn := range d.Principals() {
 		_, resource, _ := strings.Cut(arn, "::"+account+":")
 		path := strings.Split(resource, "/")
@@ -197,7 +206,7 @@ func (s *lockSearch) named(account string, d *policy.Document) (all []*auth.Prin
 			continue
 		}
 		if p := s.manager(who); p != nil {
-			if path[0] == "assumed-role" { // Whoever assumes a role chooses the name of the session.
+			if path[0] == "assumed-role" { // The caller that assumes a role chooses the session name.
 				p.ARN = arn
 			}
 			all = append(all, p)
@@ -206,7 +215,7 @@ func (s *lockSearch) named(account string, d *policy.Document) (all []*auth.Prin
 	return all
 }
 
-// manager returns an identity as a principal that only the key policy limits.
+// manager returns a principal for the identity that is limited only by the key policy.
 func (s *lockSearch) manager(who *catalog.Identity) *auth.Principal {
 	p := s.r.View.PrincipalOf(who)
 	if p == nil {

@@ -7,7 +7,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// What only the request that brings a policy says does not keep the key changeable: the next one does not say it.
+// The lockout check must ignore conditions that only the current request satisfies, because the next PutKeyPolicy
+// request would not satisfy them.
 func TestLockoutCheckJudgesTheNextRequest(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	tags := map[string]string{"x": "1"}
@@ -17,7 +18,7 @@ func TestLockoutCheckJudgesTheNextRequest(t *testing.T) {
 		`{"StringEquals":{"kms:ReplicaRegion":"` + servicetest.SecondRegion + `"}}`: kms.CodeMalformedPolicy,
 		`{"Null":{"kms:BypassPolicyLockoutSafetyCheck":"true"}}`:                    kms.CodeMalformedPolicy,
 		`{"Null":{"aws:RequestTag/x":"true"}}`:                                      "",
-		`{"StringEquals":{"aws:ResourceTag/x":"1"}}`:                                "", // the key has it
+		`{"StringEquals":{"aws:ResourceTag/x":"1"}}`:                                "", // The key has this tag.
 		`{"Bool":{"kms:BypassPolicyLockoutSafetyCheck":"false"}}`:                   "",
 	} {
 		document := servicetest.Policy(servicetest.AllowTo(servicetest.AliceRoot, "kms:*", condition))
@@ -27,7 +28,8 @@ func TestLockoutCheckJudgesTheNextRequest(t *testing.T) {
 			request any
 		}{
 			{kms.OpCreateKey, &kms.CreateKeyRequest{Tags: tags, Policy: document}},
-			{kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: old, ReplicaRegion: servicetest.SecondRegion, Tags: tags, Policy: document}},
+			{kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: old, ReplicaRegion: servicetest.SecondRegion,
+				Tags: tags, Policy: document}},
 			{kms.OpPutKeyPolicy, &kms.PutKeyPolicyRequest{KeyID: old, Policy: document}},
 		} {
 			_, err := w.Do(w.Alice, call.op, call.request)

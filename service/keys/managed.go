@@ -12,44 +12,50 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// Managed keys come into being when an alias/aws/NAME of an account and region is used for the first time.
-// They rotate yearly. Nobody can disable or delete them, or change their description: begin refuses it.
+// A managed key is created when an alias of the form alias/aws/NAME is first used in an account and region. Managed
+// keys rotate yearly. They cannot be disabled or deleted and their description cannot be changed, which begin enforces.
 
-// managedName is what a managed alias is called: as a service is.
+// managedName matches the NAME part of a managed alias, which has the form of a service name.
 var managedName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
 
-// Makes declares that the operation creates a managed alias's key on first use, if the caller may perform action on that key.
-func Makes(action string) gate.Option {
+// CreatesManagedKey returns an option that makes the operation create a managed alias's key on first use, if the caller
+// may perform action on that key.
+func CreatesManagedKey(action string) gate.Option {
 	return func(u *gate.Handler) {
-		u.First = func(r *gate.Request, alias string, refusal error) error {
+		u.OnMissingAlias = func(r *gate.Request, alias string, refusal error) error {
 			name, managed := strings.CutPrefix(alias, kms.ManagedAliasPrefix)
 			if !managed || !managedName.MatchString(name) {
 				return refusal
 			}
-			return &gate.NeedsCreate{Refusal: refusal, Make: func(ctx context.Context) error { return makeManaged(r, ctx, action, alias) }}
+			return &gate.NeedsCreate{Refusal: refusal, Make: func(ctx context.Context) error {
+				return makeManaged(r, ctx, action, alias)
+			}}
 		}
 	}
 }
 
-// Managed returns the key of a managed alias for an operation that has authorized the caller in its own way. Before the first use the error
-// is a *gate.Unmade.
+// Managed returns the key of a managed alias. It is for operations that have already authorized the caller themselves.
+// If the key does not exist yet, the error is a *gate.NeedsCreate.
 func Managed(r *gate.Request, alias string) (*catalog.Key, error) {
 	k, _, err := r.LookUp(r.Scope, kms.KeyRef{Alias: alias})
 	if errors.Is(err, catalog.ErrNotFound) {
-		err = &gate.NeedsCreate{Refusal: err, Make: func(ctx context.Context) error { return makeManaged(r, ctx, "", alias) }}
+		err = &gate.NeedsCreate{Refusal: err, Make: func(ctx context.Context) error {
+			return makeManaged(r, ctx, "", alias)
+		}}
 	}
 	return k, err
 }
 
-// managedKey decides on making the key of a managed alias, if that key's policy will allow the caller the action, or if there is no action.
-func managedKey(r *gate.Request, action, alias string) (*gate.Change, error) {
+// planManagedKey returns the change that creates the key of a managed alias. Unless action is empty, the new key's
+// policy must allow the caller that action.
+func planManagedKey(r *gate.Request, action, alias string) (*gate.Change, error) {
 	k, err := newKey(r, &kms.CreateKeyRequest{Description: "Default key of " + alias + "."})
 	if err != nil {
 		return nil, err
 	}
 	now := r.LogNow()
 	k.Managed = alias
-	k.Rotation = &kms.Rotation{Period: defaultRotation, Next: nextRotation(now, defaultRotation)}
+	k.Rotation = &kms.Rotation{Period: defaultRotationDays, Next: nextRotation(now, defaultRotationDays)}
 	if action != "" {
 		made := &catalog.Key{Key: *k, ARN: kms.ARN(r.Partition, k.Scope, "key/"+k.ID)}
 		err = r.Allow(&auth.Query{Action: action, Resource: made.ARN, ResourceAccount: k.Scope.Account,
@@ -75,10 +81,11 @@ func managedKey(r *gate.Request, action, alias string) (*gate.Change, error) {
 		ids.AliasesOf(k.Scope, k.ID), managed)
 }
 
-// maxManaged is how many managed keys an account has in a region at most: nobody can delete one.
+// maxManaged is the maximum number of managed keys per account and region. The limit matters because managed keys
+// cannot be deleted.
 const maxManaged = 64
 
-// makeManaged makes the key of a managed alias, or finds that another request made it meanwhile.
+// makeManaged creates the key of a managed alias, unless a concurrent request has already created it.
 func makeManaged(r *gate.Request, ctx context.Context, action, alias string) error {
 	if err := r.CheckAudit(); err != nil {
 		return err
@@ -88,13 +95,13 @@ func makeManaged(r *gate.Request, ctx context.Context, action, alias string) err
 		if _, err := r.View.Alias(r.Scope, alias); err == nil {
 			return nil, nil
 		}
-		c, err := managedKey(r, action, alias)
+		c, err := planManagedKey(r, action, alias)
 		if err == nil {
 			arn = c.Answer.(*kms.KeyAnswer).Key.ARN
 		}
 		return c, err
 	})
-	if done || kms.CodeOf(err) == kms.CodeOutcomeUnknown { // what may have been made is recorded too
+	if done || kms.CodeOf(err) == kms.CodeOutcomeUnknown { // A key that may have been created is audited too.
 		if blocked := r.AuditEvent(kms.OpCreateKey.Name, r.Scope, arn, err); err == nil {
 			err = blocked
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// A managed key comes into being with its first use, whatever node is asked, and is the same one for every other.
+// A managed key is created on first use, through any node, and all other nodes then use the same key.
 func TestManagedKeyComesIntoBeing(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	second := w.Cluster.Node(servicetest.Options{})
@@ -21,7 +21,9 @@ func TestManagedKeyComesIntoBeing(t *testing.T) {
 		op      *kms.Operation
 		request func(alias string) any
 	}{
-		{kms.OpEncrypt, func(a string) any { return &kms.EncryptRequest{KeyID: a, Plaintext: []byte(servicetest.Message)} }},
+		{kms.OpEncrypt, func(a string) any {
+			return &kms.EncryptRequest{KeyID: a, Plaintext: []byte(servicetest.Message)}
+		}},
 		{kms.OpReEncrypt, func(a string) any { return &kms.ReEncryptRequest{KeyID: a, CiphertextBlob: blob} }},
 		{kms.OpGenerateDataKey, func(a string) any { return &kms.GenerateDataKeyRequest{KeyID: a, KeySpec: kms.DataKeyAES256} }},
 		{kms.OpGenerateDataKeyWithoutPlaintext, func(a string) any { return &kms.GenerateDataKeyRequest{KeyID: a, KeySpec: kms.DataKeyAES256} }},
@@ -47,7 +49,8 @@ func TestManagedKeyComesIntoBeing(t *testing.T) {
 					continue
 				}
 				made++
-				if text := fmt.Sprint(r); !strings.Contains(text, k.ARN) || !strings.Contains(text, w.Alice.AccessKeyID) || !strings.Contains(text, "192.0.2.1") {
+				if text := fmt.Sprint(r); !strings.Contains(text, k.ARN) ||
+					!strings.Contains(text, w.Alice.AccessKeyID) || !strings.Contains(text, "192.0.2.1") {
 					t.Errorf("%s: the making is audited as %v", row.op.Name, r)
 				}
 			}
@@ -65,7 +68,8 @@ func TestManagedKeyComesIntoBeing(t *testing.T) {
 	}
 
 	// Another account has a key of its own.
-	if mine, theirs := w.DescribeAs(t, w.Alice, servicetest.ManagedAlias), w.DescribeAs(t, w.Bob, servicetest.ManagedAlias); mine.KeyID == theirs.KeyID || theirs.AccountID != servicetest.BobID {
+	if mine, theirs := w.DescribeAs(t, w.Alice, servicetest.ManagedAlias), w.DescribeAs(t, w.Bob,
+		servicetest.ManagedAlias); mine.KeyID == theirs.KeyID || theirs.AccountID != servicetest.BobID {
 		t.Errorf("%s has %s, %s has %s", mine.AccountID, mine.KeyID, theirs.AccountID, theirs.KeyID)
 	}
 	sealed := w.Encrypt(t, w.Alice, servicetest.ManagedAlias, servicetest.Message, nil)
@@ -80,7 +84,7 @@ func TestManagedKeyComesIntoBeing(t *testing.T) {
 	}
 }
 
-// What cannot use a key that is made now does not make one.
+// A request that could not use a newly created key does not create a managed key.
 func TestManagedKeyIsNotMade(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	key := w.CreateKey(w.Alice)
@@ -93,13 +97,18 @@ func TestManagedKeyIsNotMade(t *testing.T) {
 	dryEncrypt := enc(servicetest.ManagedAlias)
 	dryEncrypt.DryRun = true
 	rows := []servicetest.Verdict{
-		{"decrypt", kms.OpDecrypt, &kms.DecryptRequest{KeyID: servicetest.ManagedAlias, CiphertextBlob: blob}, kms.CodeNotFound, ""},
-		{"source", kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: key, SourceKeyID: servicetest.ManagedAlias, CiphertextBlob: blob}, kms.CodeNotFound, ""},
+		{"decrypt", kms.OpDecrypt, &kms.DecryptRequest{KeyID: servicetest.ManagedAlias, CiphertextBlob: blob},
+			kms.CodeNotFound, ""},
+		{"source", kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: key, SourceKeyID: servicetest.ManagedAlias,
+			CiphertextBlob: blob}, kms.CodeNotFound, ""},
 		{"RSA", kms.OpEncrypt, rsa, kms.CodeNotFound, ""},
 		{"dry run", kms.OpEncrypt, dryEncrypt, kms.CodeDryRun, ""},
-		{"dry run", kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: servicetest.ManagedAlias, CiphertextBlob: blob, DryRun: true}, kms.CodeDryRun, ""},
-		{"dry run", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: servicetest.ManagedAlias, KeySpec: kms.DataKeyAES256, DryRun: true}, kms.CodeDryRun, ""},
-		{"dry run", kms.OpGenerateDataKeyPair, &kms.GenerateDataKeyPairRequest{KeyID: servicetest.ManagedAlias, KeyPairSpec: kms.ECCNISTP256, DryRun: true}, kms.CodeDryRun, ""},
+		{"dry run", kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: servicetest.ManagedAlias, CiphertextBlob: blob,
+			DryRun: true}, kms.CodeDryRun, ""},
+		{"dry run", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: servicetest.ManagedAlias,
+			KeySpec: kms.DataKeyAES256, DryRun: true}, kms.CodeDryRun, ""},
+		{"dry run", kms.OpGenerateDataKeyPair, &kms.GenerateDataKeyPairRequest{KeyID: servicetest.ManagedAlias,
+			KeyPairSpec: kms.ECCNISTP256, DryRun: true}, kms.CodeDryRun, ""},
 	}
 	for _, op := range kms.Operations {
 		if op.Resource == kms.ResourceKey && !op.Crypto && op != kms.OpDescribeKey {
@@ -116,7 +125,8 @@ func TestManagedKeyIsNotMade(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"A", "a_b", "-a", "a-", "a/b", strings.Repeat("a", 33)} {
-		rows = append(rows, servicetest.Verdict{name, kms.OpEncrypt, enc(kms.ManagedAliasPrefix + name), kms.CodeNotFound, ""})
+		rows = append(rows, servicetest.Verdict{name, kms.OpEncrypt, enc(kms.ManagedAliasPrefix + name),
+			kms.CodeNotFound, ""})
 	}
 	index := w.State().Index()
 	w.Judge(t, rows)
@@ -126,7 +136,7 @@ func TestManagedKeyIsNotMade(t *testing.T) {
 	w.Encrypt(t, w.Alice, kms.ManagedAliasPrefix+strings.Repeat("a", 32), servicetest.Message, nil)
 }
 
-// Two nodes that are asked at once make one key.
+// Concurrent first uses on two nodes create a single key.
 func TestManagedKeyMadeByTwo(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	second := w.Cluster.Node(servicetest.Options{})
@@ -135,7 +145,8 @@ func TestManagedKeyMadeByTwo(t *testing.T) {
 	w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 		once.Do(func() {
 			var err error
-			if theirs, err = second.Do(w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: servicetest.ManagedAlias}); err != nil {
+			if theirs, err = second.Do(w.Alice, kms.OpDescribeKey,
+				&kms.DescribeKeyRequest{KeyID: servicetest.ManagedAlias}); err != nil {
 				t.Error(err)
 			}
 		})
@@ -155,7 +166,8 @@ func TestManagedKeyMadeByTwo(t *testing.T) {
 	for i := range 8 {
 		wg.Go(func() {
 			n := []*servicetest.Node{w.Node, second}[i%2]
-			if _, err := n.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: "alias/aws/many", Plaintext: []byte(servicetest.Message)}); err != nil {
+			if _, err := n.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: "alias/aws/many",
+				Plaintext: []byte(servicetest.Message)}); err != nil {
 				t.Error(err)
 			}
 		})
@@ -166,7 +178,7 @@ func TestManagedKeyMadeByTwo(t *testing.T) {
 	}
 }
 
-// Nobody changes a managed key, and no alias of a customer's leads to it.
+// A managed key cannot be changed, and a customer's alias cannot point to it.
 func TestManagedKeyIsChangedByNobody(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	k := w.DescribeAs(t, w.Alice, servicetest.ManagedAlias)
@@ -174,7 +186,7 @@ func TestManagedKeyIsChangedByNobody(t *testing.T) {
 	w.Must(t, w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: own})
 	index, walked := w.State().Index(), 0
 	for _, op := range kms.Operations {
-		// Of grants there are none to end, and deleting an alias names no key.
+		// A managed key has no grants to revoke or retire, and DeleteAlias does not name a key.
 		if !op.Mutates || op.Resource != kms.ResourceKey && op != kms.OpCreateAlias && op != kms.OpUpdateAlias || op == kms.OpRevokeGrant || op == kms.OpRetireGrant {
 			continue
 		}
@@ -193,34 +205,39 @@ func TestManagedKeyIsChangedByNobody(t *testing.T) {
 		t.Errorf("%d operations were walked, the log went from %d to %d", walked, index, w.State().Index())
 	}
 	w.Judge(t, []servicetest.Verdict{
-		{"moved", kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: servicetest.ManagedAlias, TargetKeyID: own}, kms.CodeInvalidAliasName, ""},
-		{"deleted", kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: servicetest.ManagedAlias}, kms.CodeInvalidAliasName, ""},
+		{"moved", kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: servicetest.ManagedAlias, TargetKeyID: own},
+			kms.CodeInvalidAliasName, ""},
+		{"deleted", kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: servicetest.ManagedAlias},
+			kms.CodeInvalidAliasName, ""},
 		{"made", kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/aws/other", TargetKeyID: own}, kms.CodeInvalidAliasName, ""},
 	})
 }
 
-// A managed key rotates yearly, and what it encrypted before is decrypted.
+// A managed key rotates yearly, and still decrypts its earlier ciphertexts.
 func TestManagedKeyRotates(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	blob := w.Encrypt(t, w.Alice, servicetest.ManagedAlias, servicetest.Message, nil)
 	before := w.DescribeAs(t, w.Alice, servicetest.ManagedAlias)
-	status := w.Must(t, w.Alice, kms.OpGetKeyRotationStatus, &kms.KeyRequest{KeyID: servicetest.ManagedAlias}).(*kms.KeyRotationStatusAnswer)
+	status := w.Must(t, w.Alice, kms.OpGetKeyRotationStatus,
+		&kms.KeyRequest{KeyID: servicetest.ManagedAlias}).(*kms.KeyRotationStatusAnswer)
 	if !status.KeyRotationEnabled || status.RotationPeriodInDays != 365 {
 		t.Errorf("its rotation is %+v", status)
 	}
 	for _, days := range []int{364, 2} {
 		w.Advance(time.Duration(days) * 24 * time.Hour)
 		servicetest.Want(t, "run", w.RunDue(t.Context()), "")
-		if rotated := w.DescribeAs(t, w.Alice, servicetest.ManagedAlias).CurrentKeyMaterialID != before.CurrentKeyMaterialID; rotated != (days == 2) {
+		if rotated := w.DescribeAs(t, w.Alice,
+			servicetest.ManagedAlias).CurrentKeyMaterialID != before.CurrentKeyMaterialID; rotated != (days == 2) {
 			t.Errorf("after %d days more it is rotated: %v", days, rotated)
 		}
 	}
-	if got := w.Must(t, w.Alice, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: blob}).(*kms.DecryptAnswer); string(got.Plaintext) != servicetest.Message {
+	if got := w.Must(t, w.Alice, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: blob}).(*kms.DecryptAnswer); string(
+		got.Plaintext) != servicetest.Message {
 		t.Errorf("decrypted %q", got.Plaintext)
 	}
 }
 
-// An account has 64 managed keys in a region: the next one is refused, those that are there go on.
+// An account can have 64 managed keys in a region. The next key is refused, and the existing keys keep working.
 func TestManagedKeysAreLimited(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	for i := range 64 {
@@ -236,7 +253,7 @@ func TestManagedKeysAreLimited(t *testing.T) {
 	servicetest.Want(t, "in another region", err, "")
 }
 
-// A ciphertext that does not open makes no managed key, neither as what it is moved to nor as what it is opened with.
+// A ciphertext that cannot be decrypted creates no managed key, neither as the destination key nor as the source key.
 func TestManagedKeysAreNotMadeForNothing(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	ciphertext := w.Encrypt(t, w.Alice, w.CreateKey(w.Alice), "x", nil)
@@ -245,7 +262,8 @@ func TestManagedKeysAreNotMadeForNothing(t *testing.T) {
 	changed[len(changed)-1] ^= 1
 	_, err := w.Do(w.Alice, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: "alias/aws/ebs", CiphertextBlob: changed})
 	servicetest.Want(t, "changed", err, kms.CodeInvalidCiphertext)
-	_, err = w.Do(w.Alice, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: "alias/aws/ebs", SourceKeyID: "alias/aws/ebs", CiphertextBlob: ciphertext})
+	_, err = w.Do(w.Alice, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: "alias/aws/ebs", SourceKeyID: "alias/aws/ebs",
+		CiphertextBlob: ciphertext})
 	servicetest.Want(t, "from itself", err, kms.CodeNotFound)
 	if after := len(w.Keys(t, w.Alice)); after != before {
 		t.Errorf("%d keys were made", after-before)

@@ -12,7 +12,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// A key that is moved from Vault is imported version by version, each under the number that Vault's ciphertexts name.
+// A key that is migrated from Vault is imported one version at a time. Each version keeps the number that Vault's
+// ciphertexts refer to.
 
 func checkMoved(r *gate.Request, q *kms.ImportKeyMaterialRequest) error {
 	r.NoteInt("vaultVersion", q.Vault.Version)
@@ -24,16 +25,18 @@ func checkMoved(r *gate.Request, q *kms.ImportKeyMaterialRequest) error {
 	return nil
 }
 
-// placeMoved is place for a version from Vault. It never replaces material: a version that the key has must come the same again.
+// placeMoved adds an imported Vault version to a key's materials. It never replaces material: if the key already has
+// that version, the imported material must be identical.
 func placeMoved(r *gate.Request, k *catalog.Key, changed *kms.Key, m *kms.Material, v *kms.VaultImport) error {
 	if err := r.View.Allow(level.MovedKeys); err != nil {
 		return err
 	}
-	id := r.View.IDs().Hash("moved material", m.ID, strconv.Itoa(v.Version)) // two versions may have the same bytes, but not the same record
+	// Two versions may have the same bytes, but they must not share a record.
+	id := r.View.IDs().Hash("moved material", m.ID, strconv.Itoa(v.Version))
 	m.ID, m.Version, m.Vault = hex.EncodeToString(id[:]), uint32(v.Version), &kms.VaultForm{Cipher: v.Cipher, KDF: v.KDF}
 	at, has := slices.BinarySearchFunc(k.Materials, m.Version, func(m kms.Material, version uint32) int { return cmp.Compare(m.Version, version) })
 	symmetric := k.Spec == kms.SymmetricDefault
-	rotates := k.Moved() && at == len(k.Materials) // it would encrypt from now on
+	rotates := k.Moved() && at == len(k.Materials) // whether the imported version would become the current version
 	switch {
 	case k.MultiRegion != nil:
 		return kms.Errorf(kms.CodeUnsupported, "Key material from Vault cannot be imported into a multi-Region key.")
@@ -67,7 +70,8 @@ func placeMoved(r *gate.Request, k *catalog.Key, changed *kms.Key, m *kms.Materi
 	return nil
 }
 
-// madeHere reports whether material of a key that was moved comes from a later rotation.
-func madeHere(k *catalog.Key, id string) bool {
+// rotatedAfterMove reports whether k was migrated from Vault and the material with this id comes from a later rotation
+// in this cluster.
+func rotatedAfterMove(k *catalog.Key, id string) bool {
 	return k.Moved() && slices.ContainsFunc(k.Materials, func(m kms.Material) bool { return m.ID == id && m.Vault == nil })
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// vaultHello is "hello" under vaultMaterial, as version 3.
+// vaultHello is "hello" encrypted under vaultMaterial as version 3.
 const vaultHello = "vault:v3:AAECAwQFBgcICQoLL2e6d6onl/81O4oEbSgjbc2dBXu7"
 
 var vaultMaterial, _ = base64.StdEncoding.DecodeString("AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=")
@@ -25,7 +25,8 @@ func TestMovedKeyLosesNoMaterial(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	do, key := w.In(servicetest.FirstRegion), w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID
 	c := do.BeginImport(t, key)
-	w.Refused(t, "at level 1", do, kms.OpImportKeyMaterial, c.Request(t, vaultMaterial, fromVault(3, "")), kms.CodeLevelNotTaken)
+	w.Refused(t, "at level 1", do, kms.OpImportKeyMaterial, c.Request(t, vaultMaterial, fromVault(3, "")),
+		kms.CodeLevelNotTaken)
 	w.TakeLevel()
 	id := c.Complete(t, vaultMaterial, fromVault(3, ""))
 	c.Complete(t, vaultMaterial, fromVault(2, ""))
@@ -38,7 +39,8 @@ func TestMovedKeyLosesNoMaterial(t *testing.T) {
 	} {
 		w.Refused(t, what, do, kms.OpImportKeyMaterial, q, kms.CodeIncorrectKeyMaterial)
 	}
-	importer := w.NewUser(t, "importer", `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*","Action":"kms:ImportKeyMaterial"}}`)
+	importer := w.NewUser(t, "importer",
+		`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*","Action":"kms:ImportKeyMaterial"}}`)
 	w.Must(t, importer, kms.OpImportKeyMaterial, c.Request(t, servicetest.RandomBytes(32), fromVault(1, "")))
 	_, err := w.Do(importer, kms.OpImportKeyMaterial, c.Request(t, servicetest.RandomBytes(32), fromVault(4, "")))
 	servicetest.Want(t, "a rotation by import", err, kms.CodeAccessDenied)
@@ -47,21 +49,28 @@ func TestMovedKeyLosesNoMaterial(t *testing.T) {
 	if do.Describe(t, key).CurrentKeyMaterialID == id {
 		t.Error("it was not rotated")
 	}
-	w.Refused(t, "the only copy", do, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key, KeyMaterialID: id}, kms.CodeUnsupported)
-	w.Refused(t, "after a rotation here", do, kms.OpImportKeyMaterial, do.BeginImport(t, key).Request(t, servicetest.RandomBytes(32), fromVault(9, "")), kms.CodeIncorrectKeyMaterial)
-	if a := do.Must(t, kms.OpDecrypt, &kms.DecryptRequest{KeyID: key, CiphertextBlob: []byte(vaultHello)}).(*kms.DecryptAnswer); string(a.Plaintext) != "hello" || a.KeyMaterialID != id {
+	w.Refused(t, "the only copy", do, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key,
+		KeyMaterialID: id}, kms.CodeUnsupported)
+	w.Refused(t, "after a rotation here", do, kms.OpImportKeyMaterial,
+		do.BeginImport(t, key).Request(t, servicetest.RandomBytes(32), fromVault(9, "")), kms.CodeIncorrectKeyMaterial)
+	a := do.Must(t, kms.OpDecrypt, &kms.DecryptRequest{KeyID: key,
+		CiphertextBlob: []byte(vaultHello)}).(*kms.DecryptAnswer)
+	if string(a.Plaintext) != "hello" || a.KeyMaterialID != id {
 		t.Errorf("%q with %s", []byte(a.Plaintext), a.KeyMaterialID)
 	}
 
-	// The same bytes, imported in the usual way, do not open Vault's form.
+	// The same bytes, imported in the usual way, do not decrypt Vault's ciphertext format.
 	plain := w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID
 	c = do.BeginImport(t, plain)
 	c.Complete(t, vaultMaterial)
-	w.Refused(t, "into another key", do, kms.OpImportKeyMaterial, c.Request(t, servicetest.RandomBytes(32), fromVault(2, "")), kms.CodeIncorrectKeyMaterial)
-	w.Refused(t, "with another key", do, kms.OpDecrypt, &kms.DecryptRequest{KeyID: plain, CiphertextBlob: []byte("vault:v1" + vaultHello[8:])}, kms.CodeInvalidCiphertext)
+	w.Refused(t, "into another key", do, kms.OpImportKeyMaterial,
+		c.Request(t, servicetest.RandomBytes(32), fromVault(2, "")), kms.CodeIncorrectKeyMaterial)
+	w.Refused(t, "with another key", do, kms.OpDecrypt, &kms.DecryptRequest{KeyID: plain,
+		CiphertextBlob: []byte("vault:v1" + vaultHello[8:])}, kms.CodeInvalidCiphertext)
 }
 
-// A right that depends on the encryption context must not open a ciphertext that was made without it.
+// A permission that depends on the encryption context must not allow decrypting a ciphertext that was made without that
+// context.
 func TestMovedCiphertextProvesItsContext(t *testing.T) {
 	w, do := servicetest.NewestWorld(t, servicetest.TwoRegions)
 	key := w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID
@@ -76,10 +85,12 @@ func TestMovedCiphertextProvesItsContext(t *testing.T) {
 		decrypting(withData, kms.VaultAssociatedData, "YWR=")} {
 		w.Refused(t, fmt.Sprint(q.EncryptionContext), do, kms.OpDecrypt, q, kms.CodeInvalidCiphertext)
 	}
-	tenant := w.NewUser(t, "tenant", `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*","Action":"kms:Decrypt",
+	tenant := w.NewUser(t, "tenant", `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*",`+
+		`"Action":"kms:Decrypt",
 		"Condition":{"StringEquals":{"kms:EncryptionContext:vault:context":"Y3R4"}}}}`)
 	_, err := w.Do(tenant, kms.OpDecrypt, decrypting(vaultHello, kms.VaultContext, "Y3R4"))
 	servicetest.Want(t, "a context that Vault ignored", err, kms.CodeAccessDenied)
 	long := base64.StdEncoding.AppendEncode([]byte("vault:v3:"), make([]byte, 6100))
-	w.Refused(t, "too long once it is rewrapped", do, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: key, SourceKeyID: key, CiphertextBlob: long}, kms.CodeValidation)
+	w.Refused(t, "too long once it is rewrapped", do, kms.OpReEncrypt,
+		&kms.ReEncryptRequest{KeyID: key, SourceKeyID: key, CiphertextBlob: long}, kms.CodeValidation)
 }

@@ -17,32 +17,32 @@ import (
 
 func policyHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetKeyPolicy] = gate.Read(nil, getKeyPolicy)
-	all[kms.OpPutKeyPolicy] = gate.Write(nil, putKeyPolicy, replayPolicy, gate.RequestConditions(ofPutPolicy))
+	all[kms.OpPutKeyPolicy] = gate.Write(nil, putKeyPolicy, replayPolicy, gate.RequestConditions(putPolicyConditions))
 	all[kms.OpListKeyPolicies] = gate.Read(checkKeyList("Page1000"), listPolicies)
 	all[kms.OpResetKeyPolicy] = gate.Write(nil, resetKeyPolicy, gate.Replay(replayedReset, resetAnswer), gate.Fresh)
 	all[kms.OpListLockedKeys] = gate.Read(nil, listLockedKeys)
 }
 
-func ofPutPolicy(_ *gate.Facts, q *kms.PutKeyPolicyRequest, name string) (policy.Values, bool) {
-	return bypasses(name, q.BypassPolicyLockoutSafetyCheck)
+func putPolicyConditions(_ *gate.Facts, q *kms.PutKeyPolicyRequest, name string) (policy.Values, bool) {
+	return bypassCondition(name, q.BypassPolicyLockoutSafetyCheck)
 }
 
-func bypasses(name string, is bool) (policy.Values, bool) {
+func bypassCondition(name string, is bool) (policy.Values, bool) {
 	return gate.When(name, "kms:bypasspolicylockoutsafetycheck", strconv.FormatBool(is))
 }
 
-// policyName is the one name that a key's policy has.
+// policyName is the only name that a key policy can have.
 const policyName = "default"
 
-// maxPolicy is the length of a key policy, in bytes.
+// maxPolicy is the maximum length of a key policy, in bytes.
 const maxPolicy = 32 << 10
 
 func defaultPolicy(r *gate.Request) string {
 	return auth.DefaultKeyPolicy(r.Partition, r.Scope.Account)
 }
 
-// takeKeyPolicy refuses a document that is no key policy, naming the place where it is wrong.
-func takeKeyPolicy(r *gate.Request, m *validate.Field, v reflect.Value) error {
+// parseKeyPolicy rejects a document that is not a valid key policy. The error says where the document is wrong.
+func parseKeyPolicy(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	document := kms.PolicyDocument(v.String())
 	switch {
 	case document == "":
@@ -57,7 +57,7 @@ func takeKeyPolicy(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	return err
 }
 
-func takeKeyPolicyName(r *gate.Request, member, name string) error {
+func parseKeyPolicyName(r *gate.Request, member, name string) error {
 	if name != "" && name != policyName {
 		return kms.Errorf(kms.CodeUnsupported, "A key's policy is called default.")
 	}
@@ -65,9 +65,9 @@ func takeKeyPolicyName(r *gate.Request, member, name string) error {
 	return nil
 }
 
-// newPolicy decides on a policy that a key is to have: its principals exist, as far as the caller's account can
-// tell, and the caller can change it again. It returns the document, "" for the account's default policy.
-// https://docs.aws.amazon.com/kms/latest/APIReference/API_PutKeyPolicy.html
+// newPolicy validates a new policy for a key. The principals that it names in the caller's account must exist and,
+// unless bypass is set, the policy must remain changeable. newPolicy returns the document, or "" for the account's
+// default policy. See https://docs.aws.amazon.com/kms/latest/APIReference/API_PutKeyPolicy.html
 func newPolicy(r *gate.Request, k *kms.Key, document kms.PolicyDocument, bypass bool) (string, error) {
 	if document == "" {
 		return "", nil
@@ -88,8 +88,8 @@ func newPolicy(r *gate.Request, k *kms.Key, document kms.PolicyDocument, bypass 
 	return string(document), nil
 }
 
-// mayPutPolicy reports whether the caller, or the root of the account, could put a policy on the key if it had this one: by a
-// request of its own, which has nothing of what this one asks for.
+// mayPutPolicy reports whether the caller or the account's root could call PutKeyPolicy if the key had policy d. It
+// evaluates a plain PutKeyPolicy request that has none of the current request's parameters.
 func mayPutPolicy(r *gate.Request, k *kms.Key, d *policy.Document) bool {
 	root := &auth.Principal{Account: k.Scope.Account, ARN: r.RootARN(k.Scope.Account), UserID: k.Scope.Account, Type: kms.TypeRoot}
 	raw, err := kms.KeyIDBytes(k.ID)
@@ -112,8 +112,8 @@ func mayPutPolicy(r *gate.Request, k *kms.Key, d *policy.Document) bool {
 	return false
 }
 
-// checkPrincipals refuses a policy that names users or roles of the caller's account that do not exist. It does not check those of other
-// accounts, which would reveal them.
+// checkPrincipals rejects a policy that names nonexistent users or roles of the caller's account. Principals of other
+// accounts are not checked, because that would reveal whether they exist.
 func checkPrincipals(r *gate.Request, d *policy.Document) error {
 	head := "arn:" + r.Partition + ":iam::" + r.Scope.Account + ":"
 	for _, arn := range d.Principals() {
@@ -134,8 +134,8 @@ func checkPrincipals(r *gate.Request, d *policy.Document) error {
 	return nil
 }
 
-// writePolicy makes a document the policy of a key that had the one of old, "" meaning the default policy. A policy that
-// is not the default one has a record.
+// writePolicy replaces a key's policy old with document. In both, "" means the default policy, which is the only policy
+// that has no record.
 func writePolicy(r *gate.Request, c *gate.Change, k *kms.Key, old, document string) error {
 	k.DefaultPolicy = document == ""
 	ref := r.View.IDs().Policy(k.Scope, k.ID)
@@ -159,7 +159,7 @@ func getKeyPolicy(r *gate.Request, _ *kms.KeyRequest) (any, error) {
 }
 
 func putKeyPolicy(r *gate.Request, q *kms.PutKeyPolicyRequest) (*gate.Change, error) {
-	k, c, err := begin(r, "policy.changed")
+	k, c, err := beginKeyChange(r, "policy.changed")
 	if err != nil {
 		return nil, err
 	}
@@ -176,7 +176,7 @@ func putKeyPolicy(r *gate.Request, q *kms.PutKeyPolicyRequest) (*gate.Change, er
 		return nil, err
 	}
 	c.Answer = policyAnswer(r, &changed, document)
-	return finish(r, c, &changed)
+	return finishKeyChange(r, c, &changed)
 }
 
 func policyAnswer(r *gate.Request, k *kms.Key, document string) *kms.GetKeyPolicyAnswer {
@@ -186,8 +186,8 @@ func policyAnswer(r *gate.Request, k *kms.Key, document string) *kms.GetKeyPolic
 	return &kms.GetKeyPolicyAnswer{KeyID: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), PolicyName: policyName, Policy: document}
 }
 
-// replayPolicy answers the policy that an earlier request wrote, which was this one: what the key has now may be
-// another's.
+// replayPolicy builds the response to a retried PutKeyPolicy. It takes the policy from the request, because another
+// request may have changed the key's policy since.
 func replayPolicy(r *gate.Request, rs *gate.Records) (any, error) {
 	k, err := replayedKey(r, rs)
 	if err != nil {

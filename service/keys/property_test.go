@@ -21,24 +21,24 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// history is a random life of many keys, made through two nodes.
+// history is a random sequence of operations on many keys, made through two nodes.
 type history struct {
 	t     *rapid.T
 	c     *servicetest.Cluster
-	nodes []*servicetest.Node // two; the second lags and is replaced now and then
+	nodes []*servicetest.Node // two nodes; the second lags and is replaced now and then
 	alice servicetest.Credentials
 	wrap  *wrapping
 
 	keys      []place
 	spec      map[string]kms.KeySpec
 	products  []product
-	materials map[string][]byte // of external keys, what was imported, by material id
+	materials map[string][]byte // imported material of external keys, by material id
 	grants    map[place][]string
-	steps     []string // what was done, for a failure's message
+	steps     []string // the operations so far, for the failure message
 	passed    time.Duration
 }
 
-// now is log time: every command of the log moves it by a millisecond.
+// now returns the log time. Every command in the log advances it by a millisecond.
 func (h *history) now() int64 {
 	return servicetest.Epoch + h.passed.Milliseconds() + int64(h.c.State().Index())
 }
@@ -46,19 +46,20 @@ func (h *history) now() int64 {
 // place is one key in one region.
 type place struct{ id, region string }
 
-// product is what a key made of message.
+// product is a ciphertext or MAC that a key made from message.
 type product struct {
 	key   string
 	bytes []byte
 }
 
-// wrapping is one RSA key for all imports: making one for each would take longer than everything else.
+// wrapping is a single RSA key shared by all imports. Generating a key for each import would take longer than the rest
+// of the test.
 type wrapping struct {
 	private []byte
 	public  *rsa.PublicKey
 }
 
-// token makes an import token as the cluster would give it, for the wrapping key that is there already.
+// token creates an import token as the cluster would, but for the shared wrapping key.
 func (w *wrapping) token(v *catalog.View, arn string, now int64) ([]byte, error) {
 	plain, err := cbor.Marshal(map[int]any{0: 1, 1: arn, 2: kms.WrapRSAESOAEPSHA256, 3: w.private, 4: now + 1<<40})
 	if err != nil {
@@ -67,7 +68,7 @@ func (w *wrapping) token(v *catalog.View, arn string, now int64) ([]byte, error)
 	return v.SealToken("import", nil, plain)
 }
 
-// harmless are the refusals that any operation may meet in a random history. Whatever else comes is a fault.
+// harmless lists the error codes that any operation may get in a random history. Any other code is a test failure.
 var harmless = []kms.Code{"", kms.CodeNotFound, kms.CodeAlreadyExists, kms.CodeInvalidState, kms.CodeKeyDisabled, kms.CodeUnsupported, kms.CodeValidation,
 	kms.CodeLimitExceeded, kms.CodeIncorrectKeyMaterial, kms.CodeAccessDenied}
 
@@ -76,7 +77,8 @@ func (h *history) do(n *servicetest.Node, region string, op *kms.Operation, requ
 	call := servicetest.Call(h.alice, op, request)
 	call.Region = region
 	result, err := n.Service.Do(h.t.Context(), call)
-	if op.Crypto && kms.CodeOf(err) == kms.CodeUnavailable { // material went, and the catalog has not followed yet
+	// The material was deleted, and the catalog has not caught up yet.
+	if op.Crypto && kms.CodeOf(err) == kms.CodeUnavailable {
 		if err := n.CatchUp(h.t.Context()); err != nil {
 			h.fail("%v", err)
 		}
@@ -110,7 +112,7 @@ func (h *history) must(n *servicetest.Node, region string, op *kms.Operation, re
 
 func (p place) scope() kms.Scope { return kms.Scope{Account: servicetest.AliceID, Region: p.region} }
 
-// key returns a key as a node that holds everything has it, nil when it is gone.
+// key returns a key as a fully caught-up node sees it, or nil if the key is gone.
 func (h *history) key(n *servicetest.Node, p place) *catalog.Key {
 	if err := n.CatchUp(h.t.Context()); err != nil {
 		h.fail("%v", err)
@@ -129,8 +131,9 @@ func (h *history) key(n *servicetest.Node, p place) *catalog.Key {
 	return k
 }
 
-// kinds are the keys of a history.
-var kinds = []*kms.CreateKeyRequest{servicetest.SymmetricKey, servicetest.MACKey, servicetest.ExternalKey, servicetest.RegionalKey, {MultiRegion: true, Origin: kms.OriginExternal}}
+// kinds lists the kinds of key that a history creates.
+var kinds = []*kms.CreateKeyRequest{servicetest.SymmetricKey, servicetest.MACKey, servicetest.ExternalKey,
+	servicetest.RegionalKey, {MultiRegion: true, Origin: kms.OriginExternal}}
 
 func (h *history) create(n *servicetest.Node) {
 	q := rapid.SampledFrom(kinds).Draw(h.t, "kind")
@@ -138,7 +141,7 @@ func (h *history) create(n *servicetest.Node) {
 	h.keys = append(h.keys, place{k.KeyID, servicetest.FirstRegion})
 	h.spec[k.KeyID] = k.KeySpec
 	if q.Origin == kms.OriginExternal && rapid.IntRange(0, 3).Draw(h.t, "import") > 0 {
-		h.bring(n, place{k.KeyID, servicetest.FirstRegion}, h.newMaterial(), "", false)
+		h.importMaterial(n, place{k.KeyID, servicetest.FirstRegion}, h.newMaterial(), "", false)
 	}
 }
 
@@ -146,8 +149,8 @@ func (h *history) newMaterial() []byte {
 	return []byte(rapid.StringMatching(`[a-z]{32}`).Draw(h.t, "material"))
 }
 
-// bring imports material.
-func (h *history) bring(n *servicetest.Node, p place, plain []byte, how kms.ImportType, expires bool) error {
+// importMaterial imports material into a key.
+func (h *history) importMaterial(n *servicetest.Node, p place, plain []byte, how kms.ImportType, expires bool) error {
 	wrapped, err := rsa.EncryptOAEP(sha256.New(), rand.Reader, h.wrap.public, plain, nil)
 	if err != nil {
 		h.fail("%v", err)
@@ -168,24 +171,27 @@ func (h *history) bring(n *servicetest.Node, p place, plain []byte, how kms.Impo
 	return err
 }
 
-// use makes something with a key.
+// use makes a ciphertext or MAC with a key.
 func (h *history) use(n *servicetest.Node, p place) {
 	if h.spec[p.id] == kms.HMAC256 {
-		if a, err := h.do(n, p.region, kms.OpGenerateMac, servicetest.MACRequest(&servicetest.Subject{Name: p.id})); err == nil {
+		if a, err := h.do(n, p.region, kms.OpGenerateMac,
+			servicetest.MACRequest(&servicetest.Subject{Name: p.id})); err == nil {
 			h.products = append(h.products, product{p.id, a.(*kms.GenerateMacAnswer).Mac})
 		}
 		return
 	}
-	if a, err := h.do(n, p.region, kms.OpEncrypt, &kms.EncryptRequest{KeyID: p.id, Plaintext: []byte(servicetest.Message)}); err == nil {
+	if a, err := h.do(n, p.region, kms.OpEncrypt,
+		&kms.EncryptRequest{KeyID: p.id, Plaintext: []byte(servicetest.Message)}); err == nil {
 		h.products = append(h.products, product{p.id, a.(*kms.EncryptAnswer).CiphertextBlob})
 	}
 }
 
-// works checks that a key serves for what was made with it.
+// works checks that a key can still decrypt or verify something that it made.
 func (h *history) works(n *servicetest.Node, p place, one product) {
 	h.t.Helper()
 	if h.spec[p.id] == kms.HMAC256 {
-		h.must(n, p.region, kms.OpVerifyMac, &kms.VerifyMacRequest{KeyID: p.id, Message: []byte(servicetest.Message), Mac: one.bytes, MacAlgorithm: kms.HMACSHA256})
+		h.must(n, p.region, kms.OpVerifyMac, &kms.VerifyMacRequest{KeyID: p.id, Message: []byte(servicetest.Message),
+			Mac: one.bytes, MacAlgorithm: kms.HMACSHA256})
 		return
 	}
 	a := h.must(n, p.region, kms.OpDecrypt, &kms.DecryptRequest{KeyID: p.id, CiphertextBlob: one.bytes})
@@ -194,7 +200,7 @@ func (h *history) works(n *servicetest.Node, p place, one product) {
 	}
 }
 
-// work lets time pass and does what is due: of the keys those whose day has come are destroyed, and no others.
+// work advances time and runs the scheduled work. It checks that exactly the keys that are due are destroyed.
 func (h *history) work(n *servicetest.Node, passes time.Duration) {
 	h.c.Advance(passes)
 	h.steps = append(h.steps, fmt.Sprintf("%s: %v later", n.Name, passes))
@@ -220,19 +226,21 @@ func (h *history) work(n *servicetest.Node, passes time.Duration) {
 	})
 }
 
-// whats are the numbers of what step does, those that other things wait for more often.
-var whats = []int{0, 1, 2, 3, 4, 5, 6, 6, 6, 7, 8, 8, 9, 9, 10, 11, 11, 12, 12, 13, 13, 14, 15, 16, 17, 17, 18, 18, 19, 20, 20, 20, 21, 21, 22, 22, 22, 23, 23, 24, 24, 25, 26}
+// stepWeights lists the numbers of the actions that step can take. Actions that others depend on appear more often.
+var stepWeights = []int{0, 1, 2, 3, 4, 5, 6, 6, 6, 7, 8, 8, 9, 9, 10, 11, 11, 12, 12, 13, 13, 14, 15, 16, 17, 17, 18,
+	18, 19, 20, 20, 20, 21, 21, 22, 22, 22, 23, 23, 24, 24, 25, 26}
 
-// step does one random thing.
+// step performs one random action.
 func (h *history) step() {
 	n := h.nodes[rapid.IntRange(0, 1).Draw(h.t, "node")]
-	what := rapid.SampledFrom(whats).Draw(h.t, "what")
+	what := rapid.SampledFrom(stepWeights).Draw(h.t, "what")
 	if len(h.keys) == 0 || what == 0 && len(h.keys) < 8 {
 		h.create(n)
 		return
 	}
 	p := rapid.SampledFrom(h.keys).Draw(h.t, "key")
-	of := &servicetest.Subject{ID: p.id, Name: p.id, Alias: rapid.SampledFrom([]string{"alias/a", "alias/b", "alias/c"}).Draw(h.t, "alias")}
+	of := &servicetest.Subject{ID: p.id, Name: p.id,
+		Alias: rapid.SampledFrom([]string{"alias/a", "alias/b", "alias/c"}).Draw(h.t, "alias")}
 	simple := map[int]*kms.Operation{
 		6: kms.OpEnableKey, 7: kms.OpDisableKey, 8: kms.OpRotateKeyOnDemand, 9: kms.OpEnableKeyRotation, 10: kms.OpDisableKeyRotation,
 		11: kms.OpScheduleKeyDeletion, 12: kms.OpCancelKeyDeletion, 13: kms.OpUpdateAlias, 14: kms.OpDeleteAlias, 15: kms.OpTagResource, 16: kms.OpUntagResource,
@@ -251,22 +259,26 @@ func (h *history) step() {
 	case what == 19 && len(h.grants[p]) > 0:
 		h.do(n, p.region, kms.OpRevokeGrant, &kms.RevokeGrantRequest{KeyID: p.id, GrantID: rapid.SampledFrom(h.grants[p]).Draw(h.t, "grant")})
 	case what == 20:
-		if _, err := h.do(n, p.region, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: p.id, ReplicaRegion: servicetest.SecondRegion}); err == nil {
+		if _, err := h.do(n, p.region, kms.OpReplicateKey,
+			&kms.ReplicateKeyRequest{KeyID: p.id, ReplicaRegion: servicetest.SecondRegion}); err == nil {
 			h.keys = append(h.keys, place{p.id, servicetest.SecondRegion})
-		} else if p.region == servicetest.SecondRegion { // promoted, and the first one is gone
-			if _, err := h.do(n, p.region, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: p.id, ReplicaRegion: servicetest.FirstRegion}); err == nil {
+		} else if p.region == servicetest.SecondRegion {
+			// This key was promoted to primary, and the first region's key is gone.
+			if _, err := h.do(n, p.region, kms.OpReplicateKey,
+				&kms.ReplicateKeyRequest{KeyID: p.id, ReplicaRegion: servicetest.FirstRegion}); err == nil {
 				h.keys = append(h.keys, place{p.id, servicetest.FirstRegion})
 			}
 		}
 	case what == 21:
 		h.do(n, p.region, kms.OpUpdatePrimaryRegion, &kms.UpdatePrimaryRegionRequest{KeyID: p.id,
-			PrimaryRegion: map[string]string{servicetest.FirstRegion: servicetest.SecondRegion, servicetest.SecondRegion: servicetest.FirstRegion}[p.region]})
+			PrimaryRegion: map[string]string{servicetest.FirstRegion: servicetest.SecondRegion,
+				servicetest.SecondRegion: servicetest.FirstRegion}[p.region]})
 	case what == 22 && h.spec[p.id] == kms.SymmetricDefault:
 		plain, how := h.newMaterial(), rapid.SampledFrom(append(kms.ImportTypes, "")).Draw(h.t, "import type")
 		if k := h.key(n, p); how == kms.ImportExistingMaterial && len(k.Materials) > 0 {
 			plain = h.materials[rapid.SampledFrom(k.Materials).Draw(h.t, "again").ID]
 		}
-		h.bring(n, p, plain, how, rapid.Bool().Draw(h.t, "expires"))
+		h.importMaterial(n, p, plain, how, rapid.Bool().Draw(h.t, "expires"))
 	case what == 23:
 		q := &kms.DeleteImportedKeyMaterialRequest{KeyID: p.id}
 		if k := h.key(n, p); k.Announced != nil && rapid.Bool().Draw(h.t, "announced") {
@@ -274,7 +286,8 @@ func (h *history) step() {
 		}
 		h.do(n, p.region, kms.OpDeleteImportedKeyMaterial, q)
 	case what == 24:
-		h.work(n, rapid.SampledFrom([]time.Duration{time.Hour, 4 * servicetest.Day, 8 * servicetest.Day, 100 * servicetest.Day}).Draw(h.t, "later"))
+		h.work(n, rapid.SampledFrom([]time.Duration{time.Hour, 4 * servicetest.Day, 8 * servicetest.Day,
+			100 * servicetest.Day}).Draw(h.t, "later"))
 	case what == 25:
 		if err := n.WriteUsage(h.t.Context()); err != nil {
 			h.fail("writing usage: %v", err)
@@ -294,15 +307,15 @@ func (h *history) step() {
 	}
 }
 
-// whole brings a key back to where it can be used, whatever was done to it.
-func (h *history) whole(n *servicetest.Node, p place) {
+// makeUsable brings a key back to a usable state, whatever was done to it.
+func (h *history) makeUsable(n *servicetest.Node, p place) {
 	k := h.key(n, p)
 	if k.State == kms.StatePendingDeletion || k.State == kms.StatePendingReplicaDeletion {
 		h.must(n, p.region, kms.OpCancelKeyDeletion, &kms.KeyRequest{KeyID: p.id})
 	}
 	for _, m := range h.key(n, p).Materials {
 		if m.Missing {
-			if err := h.bring(n, p, h.materials[m.ID], kms.ImportExistingMaterial, false); err != nil {
+			if err := h.importMaterial(n, p, h.materials[m.ID], kms.ImportExistingMaterial, false); err != nil {
 				h.fail("importing material %d into %v again: %v", m.Version, p, err)
 			}
 		}
@@ -312,7 +325,7 @@ func (h *history) whole(n *servicetest.Node, p place) {
 	}
 }
 
-// shownBy writes out everything that a catalog view tells of a tenant.
+// shownBy formats everything that a catalog view shows about a tenant.
 func shownBy(v *catalog.View) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "epoch %d, index %d, unreadable %d\n", v.Epoch(), v.Index(), v.Unreadable())
@@ -360,10 +373,10 @@ func shownBy(v *catalog.View) string {
 	return pointers.ReplaceAllString(b.String(), "")
 }
 
-// pointers are nothing to compare: what they point to is written out beside.
+// pointers matches pointer values, which cannot be compared. The values that they point to are printed separately.
 var pointers = regexp.MustCompile(`:0x[0-9a-f]+`)
 
-// agree fails unless all nodes hold the state that the log makes, and show the same of it.
+// agree checks that all nodes hold the state that the log produces, and that their catalogs show the same.
 func (h *history) agree(nodes ...*servicetest.Node) {
 	h.t.Helper()
 	want := h.c.State().Digest()
@@ -386,7 +399,7 @@ func (h *history) agree(nodes ...*servicetest.Node) {
 	}
 }
 
-// dangling fails when something that belongs to no key is left.
+// dangling fails the test if a record remains that belongs to no key.
 func (h *history) dangling(n *servicetest.Node) {
 	v := n.Catalog.View()
 	ids := v.IDs()
@@ -423,8 +436,8 @@ func (h *history) dangling(n *servicetest.Node) {
 	}
 }
 
-// Whatever is done to keys through whichever node: all nodes hold and show the same, nothing is left of what is
-// destroyed, and what was made with a key that is not serves on every node once the key is whole again.
+// After any sequence of operations through any node, all nodes hold and show the same state, and nothing remains of
+// destroyed keys. Once a surviving key is usable again, its ciphertexts and MACs work on every node.
 func TestLifeOfKeys(t *testing.T) {
 	private, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
@@ -437,7 +450,8 @@ func TestLifeOfKeys(t *testing.T) {
 	w := &wrapping{pkcs8, &private.PublicKey}
 	rapid.Check(t, func(rt *rapid.T) {
 		c := servicetest.New(t)
-		h := &history{t: rt, c: c, wrap: w, nodes: []*servicetest.Node{c.Node(servicetest.TwoRegions), c.Node(servicetest.TwoRegions)},
+		h := &history{t: rt, c: c, wrap: w, nodes: []*servicetest.Node{c.Node(servicetest.TwoRegions),
+			c.Node(servicetest.TwoRegions)},
 			spec: map[string]kms.KeySpec{}, materials: map[string][]byte{}, grants: map[place][]string{}}
 		h.alice = h.nodes[0].CreateAccount(servicetest.AliceID)
 		for range rapid.IntRange(10, 120).Draw(rt, "steps") {
@@ -454,7 +468,7 @@ func TestLifeOfKeys(t *testing.T) {
 		h.work(fresh, 0)
 		h.dangling(fresh)
 		for _, p := range h.keys {
-			h.whole(h.nodes[0], p)
+			h.makeUsable(h.nodes[0], p)
 		}
 		h.agree(all...)
 		for _, one := range h.products {

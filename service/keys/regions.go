@@ -12,28 +12,31 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// A multi-Region key is one key in each of several served regions, with the same id and the same material
-// records. Each has its own state, policy, aliases, grants, tags and description; what they share is
-// written for all of them in one transaction, which guards all of them.
+// A multi-Region key consists of one key in each of several served regions, all with the same id and the same material
+// records. Each regional key has its own state, policy, aliases, grants, tags and description. Shared properties are
+// written to all regional keys in one transaction that guards them all.
 
 func regionHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpReplicateKey] = gate.Write(nil, replicateKey, replayReplicate, gate.RequestConditions(ofReplicate), gate.AuditResponse(replicaElements))
+	all[kms.OpReplicateKey] = gate.Write(nil, replicateKey, replayReplicate,
+		gate.RequestConditions(replicateConditions), gate.AuditResponse(replicateAudit))
 	all[kms.OpUpdatePrimaryRegion] = gate.Write(nil, updatePrimaryRegion, replayKey,
-		gate.ConditionKey("kms:primaryregion", func(q *kms.UpdatePrimaryRegionRequest) string { return q.PrimaryRegion }))
+		gate.ConditionKey("kms:primaryregion", func(q *kms.UpdatePrimaryRegionRequest) string {
+			return q.PrimaryRegion
+		}))
 }
 
-func ofReplicate(_ *gate.Facts, q *kms.ReplicateKeyRequest, name string) (policy.Values, bool) {
+func replicateConditions(_ *gate.Facts, q *kms.ReplicateKeyRequest, name string) (policy.Values, bool) {
 	if name == "kms:replicaregion" {
 		return gate.One(q.ReplicaRegion)
 	}
-	return bypasses(name, q.BypassPolicyLockoutSafetyCheck)
+	return bypassCondition(name, q.BypassPolicyLockoutSafetyCheck)
 }
 
-func replicaElements(_ *gate.Request, a *kms.ReplicateKeyAnswer) []audit.Pair {
-	return []audit.Pair{audit.Members("replicaKeyMetadata", metadataElements(&a.Key)...)}
+func replicateAudit(_ *gate.Request, a *kms.ReplicateKeyAnswer) []audit.Pair {
+	return []audit.Pair{audit.Members("replicaKeyMetadata", keyMetadataAudit(&a.Key)...)}
 }
 
-// multiRegion describes what a multi-Region key belongs to.
+// multiRegion returns the configuration of a multi-Region key: its primary key and its replica keys.
 func multiRegion(r *gate.Request, k *kms.Key) *kms.MultiRegionConfiguration {
 	in := func(region string) kms.RegionalKey {
 		s := kms.Scope{Account: k.Scope.Account, Region: region}
@@ -51,7 +54,8 @@ func multiRegion(r *gate.Request, k *kms.Key) *kms.MultiRegionConfiguration {
 	return m
 }
 
-// related returns the keys of the other regions, and guards them for a change.
+// related returns a multi-Region key's counterparts in the other regions. If c is not nil, it also adds guards for them
+// to c.
 func related(r *gate.Request, k *catalog.Key, c *gate.Change) ([]*catalog.Key, error) {
 	if k.MultiRegion == nil {
 		return nil, nil
@@ -73,7 +77,7 @@ func related(r *gate.Request, k *catalog.Key, c *gate.Change) ([]*catalog.Key, e
 	return all, nil
 }
 
-// primaryOf returns the primary key of a replica, nil for every other key.
+// primaryOf returns the primary key of a replica key, or nil for any other key.
 func primaryOf(r *gate.Request, k *catalog.Key) (*catalog.Key, error) {
 	if !k.Replica() {
 		return nil, nil
@@ -82,16 +86,16 @@ func primaryOf(r *gate.Request, k *catalog.Key) (*catalog.Key, error) {
 	return primary, gate.NotFound(err, "The primary key is not there.")
 }
 
-// beginPrimary is begin for what only primary keys can do.
+// beginPrimary is like begin, but refuses any key that is not a multi-Region primary key.
 func beginPrimary(r *gate.Request, event string) (*catalog.Key, *gate.Change, error) {
-	k, c, err := begin(r, event)
+	k, c, err := beginKeyChange(r, event)
 	if err == nil && !k.Primary() {
 		err = kms.Errorf(kms.CodeUnsupported, "%s is not a multi-region primary key.", k.ARN)
 	}
 	return k, c, err
 }
 
-func takeRegion(r *gate.Request, member, region string) error {
+func parseRegion(r *gate.Request, member, region string) error {
 	switch {
 	case region == "":
 		return validate.Refusal(member, "not be null")
@@ -102,7 +106,7 @@ func takeRegion(r *gate.Request, member, region string) error {
 	return nil
 }
 
-// replicateKey makes a replica. Imported material has to be imported into it too, as at AWS.
+// replicateKey creates a replica key. As at AWS, imported material must be imported separately into the replica key.
 func replicateKey(r *gate.Request, q *kms.ReplicateKeyRequest) (*gate.Change, error) {
 	k, c, err := beginPrimary(r, "key.replicated")
 	if err != nil {
@@ -126,14 +130,14 @@ func replicateKey(r *gate.Request, q *kms.ReplicateKeyRequest) (*gate.Change, er
 	if k.Origin == kms.OriginExternal {
 		replica.State = kms.StatePendingImport
 		for i := range replica.Materials {
-			forget(&replica.Materials[i])
+			markNotImported(&replica.Materials[i])
 		}
 		for i := range replica.Merged {
-			forget(&replica.Merged[i])
+			markNotImported(&replica.Merged[i])
 		}
 		if k.Announced != nil {
 			announced := *k.Announced
-			forget(&announced)
+			markNotImported(&announced)
 			replica.Announced = &announced
 		}
 	}
@@ -155,18 +159,18 @@ func replicateKey(r *gate.Request, q *kms.ReplicateKeyRequest) (*gate.Change, er
 	if err := writeNewKey(r, c, &replica); err != nil {
 		return nil, err
 	}
-	if err := relate(r, c, k, together); err != nil {
+	if err := writeMultiRegion(r, c, k, together); err != nil {
 		return nil, err
 	}
 	c.Answer = replicaAnswer(r, &replica, document)
 	return c, nil
 }
 
-// forget marks material as not imported.
-func forget(m *kms.Material) { m.Missing, m.Expires = true, 0 }
+// markNotImported marks material as not imported.
+func markNotImported(m *kms.Material) { m.Missing, m.Expires = true, 0 }
 
-// relate writes the relation into a key and all that it is related to now.
-func relate(r *gate.Request, c *gate.Change, k *catalog.Key, together *kms.MultiRegion) error {
+// writeMultiRegion stores a new multi-Region configuration in k and in all of k's existing counterparts.
+func writeMultiRegion(r *gate.Request, c *gate.Change, k *catalog.Key, together *kms.MultiRegion) error {
 	related, err := related(r, k, c)
 	if err != nil {
 		return err
@@ -185,7 +189,8 @@ func replicaAnswer(r *gate.Request, k *kms.Key, document string) *kms.ReplicateK
 	return &kms.ReplicateKeyAnswer{Key: Metadata(r, k).Key, Policy: policyAnswer(r, k, document).Policy, Tags: k.Tags}
 }
 
-// replayReplicate answers the replica that an earlier request made; it was written first.
+// replayReplicate builds the response to a retried ReplicateKey. The replica key is the first key record that the
+// original request wrote.
 func replayReplicate(r *gate.Request, rs *gate.Records) (any, error) {
 	k, err := gate.Record[kms.Key](rs, fsm.KindKey)
 	if err != nil {
@@ -198,7 +203,7 @@ func replayReplicate(r *gate.Request, rs *gate.Records) (any, error) {
 	return replicaAnswer(r, k, string(r.Call.Request.(*kms.ReplicateKeyRequest).Policy)), nil
 }
 
-// updatePrimaryRegion makes a replica the primary key. Rotation goes with it.
+// updatePrimaryRegion makes a replica key the primary key. The rotation settings move to the new primary key.
 func updatePrimaryRegion(r *gate.Request, q *kms.UpdatePrimaryRegionRequest) (*gate.Change, error) {
 	k, c, err := beginPrimary(r, "key.primary_moved")
 	if err != nil {

@@ -16,15 +16,16 @@ import (
 
 const thirdRegion = "ap-south-1"
 
-// threeRegions is a world that serves three regions, and alice in each of them.
+// threeRegions returns a world that serves three regions, and a doer for alice in each region.
 func threeRegions(t *testing.T) (w *world, first, second, third servicetest.Caller) {
 	t.Helper()
-	w = newWorld(t, servicetest.Options{Regions: []string{servicetest.FirstRegion, servicetest.SecondRegion, thirdRegion}})
+	w = newWorld(t, servicetest.Options{Regions: []string{servicetest.FirstRegion, servicetest.SecondRegion,
+		thirdRegion}})
 	return w, w.In(servicetest.FirstRegion), w.In(servicetest.SecondRegion), w.In(thirdRegion)
 }
 
-// crosses encrypts in each region and decrypts in each.
-func crosses(t *testing.T, key, material string, all ...servicetest.Caller) {
+// checkCrossRegion encrypts in each region and checks that every region can decrypt the result.
+func checkCrossRegion(t *testing.T, key, material string, all ...servicetest.Caller) {
 	t.Helper()
 	for _, from := range all {
 		ciphertext := from.Encrypt(t, key)
@@ -34,7 +35,7 @@ func crosses(t *testing.T, key, material string, all ...servicetest.Caller) {
 	}
 }
 
-// A replica shares id and material with its primary, and nothing else.
+// A replica key shares its id and material with its primary key, and nothing else.
 func TestRegionsShareMaterial(t *testing.T) {
 	w, first, second, third := threeRegions(t)
 	q := &kms.CreateKeyRequest{MultiRegion: true, Description: "primary", Tags: map[string]string{"a": "1"}}
@@ -54,16 +55,21 @@ func TestRegionsShareMaterial(t *testing.T) {
 	w.Refused(t, "no region", first, kms.OpReplicateKey, to(key, ""), kms.CodeValidation)
 	w.Refused(t, "an unserved region", first, kms.OpReplicateKey, to(key, "eu-central-1"), kms.CodeValidation)
 	w.Refused(t, "its own region", first, kms.OpReplicateKey, to(key, servicetest.FirstRegion), kms.CodeAlreadyExists)
-	w.Refused(t, "a single-region key", first, kms.OpReplicateKey, to(single.KeyID, servicetest.SecondRegion), kms.CodeUnsupported)
-	w.Refused(t, "a key of another region", second, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key}, kms.CodeNotFound)
-	w.Refused(t, "a policy that is none", first, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: servicetest.SecondRegion, Policy: "{}"}, kms.CodeMalformedPolicy)
+	w.Refused(t, "a single-region key", first, kms.OpReplicateKey, to(single.KeyID, servicetest.SecondRegion),
+		kms.CodeUnsupported)
+	w.Refused(t, "a key of another region", second, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key},
+		kms.CodeNotFound)
+	w.Refused(t, "a policy that is none", first, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key,
+		ReplicaRegion: servicetest.SecondRegion, Policy: "{}"}, kms.CodeMalformedPolicy)
 
 	full := to(key, servicetest.SecondRegion)
 	full.Description, full.Tags = "replica", map[string]string{"b": "2"}
 	a := first.Must(t, kms.OpReplicateKey, full).(*kms.ReplicateKeyAnswer)
 	arn := "arn:aws:kms:" + servicetest.SecondRegion + ":" + servicetest.AliceID + ":key/" + key
-	if a.Key.ARN != arn || a.Key.Region != servicetest.SecondRegion || a.Key.Description != "replica" || !maps.Equal(a.Tags, full.Tags) ||
-		a.Policy != auth.DefaultKeyPolicy("aws", servicetest.AliceID) || a.Key.KeyState != kms.StateEnabled || a.Key.CurrentKeyMaterialID != k.CurrentKeyMaterialID {
+	if a.Key.ARN != arn || a.Key.Region != servicetest.SecondRegion || a.Key.Description != "replica" ||
+		!maps.Equal(a.Tags, full.Tags) ||
+		a.Policy != auth.DefaultKeyPolicy("aws", servicetest.AliceID) || a.Key.KeyState != kms.StateEnabled ||
+		a.Key.CurrentKeyMaterialID != k.CurrentKeyMaterialID {
 		t.Errorf("replicated %+v", a)
 	}
 	w.Refused(t, "a region that has one", first, kms.OpReplicateKey, full, kms.CodeAlreadyExists)
@@ -72,19 +78,22 @@ func TestRegionsShareMaterial(t *testing.T) {
 	first.WantRelation(t, key, "PRIMARY", servicetest.FirstRegion, servicetest.SecondRegion, thirdRegion)
 	second.WantRelation(t, key, "REPLICA", servicetest.FirstRegion, servicetest.SecondRegion, thirdRegion)
 	third.WantRelation(t, key, "REPLICA", servicetest.FirstRegion, servicetest.SecondRegion, thirdRegion)
-	crosses(t, key, k.CurrentKeyMaterialID, first, second, third)
+	checkCrossRegion(t, key, k.CurrentKeyMaterialID, first, second, third)
 
-	// What is of one region stays there.
-	w.Refused(t, "the ARN of another region", first, kms.OpEncrypt, &kms.EncryptRequest{KeyID: arn, Plaintext: []byte(servicetest.Message)}, kms.CodeNotFound)
+	// A region's own properties do not affect the other regions.
+	w.Refused(t, "the ARN of another region", first, kms.OpEncrypt,
+		&kms.EncryptRequest{KeyID: arn, Plaintext: []byte(servicetest.Message)}, kms.CodeNotFound)
 	first.Must(t, kms.OpUpdateKeyDescription, &kms.UpdateKeyDescriptionRequest{KeyID: key, Description: "changed"})
 	third.Must(t, kms.OpTagResource, &kms.TagResourceRequest{KeyID: key, Tags: map[string]string{"c": "3"}})
 	second.Must(t, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/here", TargetKeyID: key})
 	for i, do := range []servicetest.Caller{first, second, third} {
 		var tags []string
-		for _, tag := range do.Must(t, kms.OpListResourceTags, &kms.KeyListRequest{KeyID: key}).(*kms.ListResourceTagsAnswer).Tags {
+		for _, tag := range do.Must(t, kms.OpListResourceTags,
+			&kms.KeyListRequest{KeyID: key}).(*kms.ListResourceTagsAnswer).Tags {
 			tags = append(tags, tag.Key+tag.Value)
 		}
-		aliases := len(do.Must(t, kms.OpListAliases, &kms.ListAliasesRequest{KeyID: key}).(*kms.ListAliasesAnswer).Aliases)
+		aliases := len(do.Must(t, kms.OpListAliases,
+			&kms.ListAliasesRequest{KeyID: key}).(*kms.ListAliasesAnswer).Aliases)
 		got := fmt.Sprint(do.Describe(t, key).Description, tags, aliases)
 		if want := []string{"changed[a1]0", "replica[b2]1", "[c3]0"}[i]; strings.ReplaceAll(got, " ", "") != want {
 			t.Errorf("region %d has %s, want %s", i, got, want)
@@ -93,11 +102,12 @@ func TestRegionsShareMaterial(t *testing.T) {
 	second.Must(t, kms.OpDisableKey, &kms.KeyRequest{KeyID: "alias/here"})
 	first.WantState(t, key, kms.StateEnabled)
 	second.WantState(t, key, kms.StateDisabled)
-	w.Refused(t, "where it is disabled", second, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte(servicetest.Message)}, kms.CodeKeyDisabled)
-	crosses(t, key, k.CurrentKeyMaterialID, first, third)
+	w.Refused(t, "where it is disabled", second, kms.OpEncrypt,
+		&kms.EncryptRequest{KeyID: key, Plaintext: []byte(servicetest.Message)}, kms.CodeKeyDisabled)
+	checkCrossRegion(t, key, k.CurrentKeyMaterialID, first, third)
 }
 
-// Keys that sign and that authenticate are the same in all their regions too.
+// Signing keys and MAC keys are also the same in all their regions.
 func TestRegionsOfOtherKeys(t *testing.T) {
 	_, first, second, _ := threeRegions(t)
 	q := *servicetest.SigningKey
@@ -115,7 +125,8 @@ func TestRegionsOfOtherKeys(t *testing.T) {
 	first.Must(t, kms.OpVerifyMac, servicetest.ValidRequests[kms.OpVerifyMac].Request(s))
 }
 
-// The primary key is rotated, for all; when another key becomes the primary, rotation goes with it.
+// Rotating the primary key rotates the key in all regions. When another key becomes the primary, the rotation settings
+// move to it.
 func TestRegionsRotateWithThePrimary(t *testing.T) {
 	w, first, second, third := threeRegions(t)
 	key := first.NewKey(t, servicetest.RegionalKey).KeyID
@@ -137,7 +148,7 @@ func TestRegionsRotateWithThePrimary(t *testing.T) {
 				t.Errorf("%s: region %d has %s, want %s", what, i, got, now)
 			}
 		}
-		crosses(t, key, now, all...)
+		checkCrossRegion(t, key, now, all...)
 	}
 	made := was
 	first.Must(t, kms.OpRotateKeyOnDemand, byKey)
@@ -152,7 +163,8 @@ func TestRegionsRotateWithThePrimary(t *testing.T) {
 
 	first.Must(t, kms.OpEnableKeyRotation, enable)
 	for i, do := range all {
-		if r := do.Rotation(t, key); !r.KeyRotationEnabled || r.RotationPeriodInDays != 90 || r.OnDemandRotations != 1 || r.NextRotationDate == nil {
+		if r := do.Rotation(t, key); !r.KeyRotationEnabled || r.RotationPeriodInDays != 90 ||
+			r.OnDemandRotations != 1 || r.NextRotationDate == nil {
 			t.Errorf("region %d is rotated so: %+v", i, r)
 		}
 	}
@@ -167,9 +179,12 @@ func TestRegionsRotateWithThePrimary(t *testing.T) {
 	w.Refused(t, "to an unserved region", first, kms.OpUpdatePrimaryRegion, move("eu-central-1"), kms.CodeValidation)
 	w.Refused(t, "from a replica", second, kms.OpUpdatePrimaryRegion, move(thirdRegion), kms.CodeUnsupported)
 	second.Must(t, kms.OpDisableKey, byKey)
-	w.Refused(t, "to a disabled replica", first, kms.OpUpdatePrimaryRegion, move(servicetest.SecondRegion), kms.CodeKeyDisabled)
+	w.Refused(t, "to a disabled replica", first, kms.OpUpdatePrimaryRegion, move(servicetest.SecondRegion),
+		kms.CodeKeyDisabled)
 	second.Must(t, kms.OpEnableKey, byKey)
-	if a := first.Must(t, kms.OpUpdatePrimaryRegion, move(servicetest.SecondRegion)).(*kms.KeyAnswer).Key; a.MultiRegionConfiguration.MultiRegionKeyType != "REPLICA" {
+	if a := first.Must(t, kms.OpUpdatePrimaryRegion,
+		move(servicetest.SecondRegion)).(*kms.KeyAnswer).Key; a.MultiRegionConfiguration.MultiRegionKeyType !=
+		"REPLICA" {
 		t.Errorf("the former primary key is answered as %+v", a)
 	}
 	first.WantRelation(t, key, "REPLICA", servicetest.SecondRegion, servicetest.FirstRegion, thirdRegion)
@@ -177,7 +192,8 @@ func TestRegionsRotateWithThePrimary(t *testing.T) {
 	third.WantRelation(t, key, "REPLICA", servicetest.SecondRegion, servicetest.FirstRegion, thirdRegion)
 	w.Refused(t, "the former primary key", first, kms.OpRotateKeyOnDemand, byKey, kms.CodeUnsupported)
 	for i, do := range all {
-		if r := do.Rotation(t, key); !r.KeyRotationEnabled || r.OnDemandRotations != 1 || r.NextRotationDate == nil || !r.NextRotationDate.Equal(next) {
+		if r := do.Rotation(t, key); !r.KeyRotationEnabled || r.OnDemandRotations != 1 || r.NextRotationDate == nil ||
+			!r.NextRotationDate.Equal(next) {
 			t.Errorf("after the move region %d is rotated so: %+v", i, r)
 		}
 	}
@@ -196,10 +212,11 @@ func TestRegionsRotateWithThePrimary(t *testing.T) {
 		t.Errorf("rotations in %v", events)
 	}
 	single := first.NewKey(t, servicetest.RegionalKey).KeyID
-	w.Refused(t, "where it has no replica", first, kms.OpUpdatePrimaryRegion, &kms.UpdatePrimaryRegionRequest{KeyID: single, PrimaryRegion: servicetest.SecondRegion}, kms.CodeUnsupported)
+	w.Refused(t, "where it has no replica", first, kms.OpUpdatePrimaryRegion,
+		&kms.UpdatePrimaryRegionRequest{KeyID: single, PrimaryRegion: servicetest.SecondRegion}, kms.CodeUnsupported)
 }
 
-// A primary key waits for its last replica, and the material goes with the last key.
+// A primary key is not deleted until its last replica key is gone, and the material is deleted with the last key.
 func TestRegionsAreDestroyed(t *testing.T) {
 	const days = 24 * time.Hour
 	w, first, second, third := threeRegions(t)
@@ -209,19 +226,21 @@ func TestRegionsAreDestroyed(t *testing.T) {
 	byKey := &kms.KeyRequest{KeyID: key}
 	schedule := func(do servicetest.Caller, window int) kms.KeyMetadata {
 		t.Helper()
-		return do.Must(t, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: &window}).(*kms.KeyAnswer).Key
+		return do.Must(t, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key,
+			PendingWindowInDays: &window}).(*kms.KeyAnswer).Key
 	}
 	if a := schedule(first, 9); a.KeyState != kms.StatePendingReplicaDeletion || a.DeletionDate != nil || a.PendingDeletionWindowInDays != 9 {
 		t.Errorf("scheduled %+v", a)
 	}
-	crosses(t, key, k.CurrentKeyMaterialID, second, third) // which go on
-	w.Refused(t, "replicate", first, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: servicetest.SecondRegion}, kms.CodeInvalidState)
-	w.pass(t, 30*days) // nothing comes of it
+	checkCrossRegion(t, key, k.CurrentKeyMaterialID, second, third) // The replica keys keep working.
+	w.Refused(t, "replicate", first, kms.OpReplicateKey,
+		&kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: servicetest.SecondRegion}, kms.CodeInvalidState)
+	w.pass(t, 30*days) // Waiting does not delete the primary key.
 	first.WantState(t, key, kms.StatePendingReplicaDeletion)
 	first.Must(t, kms.OpCancelKeyDeletion, byKey)
 	first.WantState(t, key, kms.StateDisabled)
 	first.Must(t, kms.OpEnableKey, byKey)
-	crosses(t, key, k.CurrentKeyMaterialID, first, second, third)
+	checkCrossRegion(t, key, k.CurrentKeyMaterialID, first, second, third)
 	schedule(first, 9)
 
 	ciphertext := third.Encrypt(t, key)
@@ -229,7 +248,8 @@ func TestRegionsAreDestroyed(t *testing.T) {
 		t.Errorf("scheduled %+v", a)
 	}
 	w.pass(t, 7*days)
-	w.Refused(t, "a destroyed replica", second, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key}, kms.CodeNotFound)
+	w.Refused(t, "a destroyed replica", second, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key},
+		kms.CodeNotFound)
 	first.WantState(t, key, kms.StatePendingReplicaDeletion)
 	first.WantRelation(t, key, "PRIMARY", servicetest.FirstRegion, thirdRegion)
 	third.WantRelation(t, key, "REPLICA", servicetest.FirstRegion, thirdRegion)
@@ -239,7 +259,8 @@ func TestRegionsAreDestroyed(t *testing.T) {
 	w.pass(t, 8*days)
 	w.Refused(t, "the last replica", third, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key}, kms.CodeNotFound)
 	got := first.Describe(t, key)
-	if at := w.After(9 * days); got.KeyState != kms.StatePendingDeletion || got.DeletionDate == nil || at.Sub(*got.DeletionDate).Abs() > time.Second {
+	if at := w.After(9 * days); got.KeyState != kms.StatePendingDeletion || got.DeletionDate == nil ||
+		at.Sub(*got.DeletionDate).Abs() > time.Second {
 		t.Fatalf("after its last replica the primary key is %+v, want its deletion at %v", got, at)
 	}
 	first.WantRelation(t, key, "PRIMARY", servicetest.FirstRegion)
@@ -261,31 +282,34 @@ func TestRegionsAreDestroyed(t *testing.T) {
 	}
 }
 
-// A replica of a key of imported material waits for the same material, and material that is announced for it in
-// every region.
+// A replica of a key with imported material needs the same material imported. Announced material must be imported in
+// every region before a rotation.
 func TestRegionsOfImportedMaterial(t *testing.T) {
 	w, first, second, _ := threeRegions(t)
 	key := first.NewKey(t, &kms.CreateKeyRequest{MultiRegion: true, Origin: kms.OriginExternal}).KeyID
-	w.Refused(t, "without material", first, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: servicetest.SecondRegion}, kms.CodeInvalidState)
+	w.Refused(t, "without material", first, kms.OpReplicateKey,
+		&kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: servicetest.SecondRegion}, kms.CodeInvalidState)
 	here, one, two := first.BeginImport(t, key), servicetest.RandomBytes(32), servicetest.RandomBytes(32)
 	id := here.Complete(t, one)
 	ciphertext := first.Encrypt(t, key)
 	first.Replicate(t, key, servicetest.SecondRegion)
 	second.WantState(t, key, kms.StatePendingImport)
 	second.WantMaterials(t, key, "CURRENT PENDING_IMPORT")
-	w.Refused(t, "before its import", second, kms.OpDecrypt, &kms.DecryptRequest{KeyID: key, CiphertextBlob: ciphertext}, kms.CodeInvalidState)
+	w.Refused(t, "before its import", second, kms.OpDecrypt,
+		&kms.DecryptRequest{KeyID: key, CiphertextBlob: ciphertext}, kms.CodeInvalidState)
 	there := second.BeginImport(t, key)
 	q := there.Request(t, one)
 	q.ImportToken = here.Answer.ImportToken
 	w.Refused(t, "a token of the primary key", second, kms.OpImportKeyMaterial, q, kms.CodeInvalidImportToken)
 	w.Refused(t, "other material", second, kms.OpImportKeyMaterial, there.Request(t, two), kms.CodeIncorrectKeyMaterial)
-	w.Refused(t, "new material of a replica", second, kms.OpImportKeyMaterial, there.Request(t, two, asNew), kms.CodeUnsupported)
+	w.Refused(t, "new material of a replica", second, kms.OpImportKeyMaterial, there.Request(t, two, asNew),
+		kms.CodeUnsupported)
 	if got := there.Complete(t, one); got != id {
 		t.Errorf("the replica calls the material %s, the primary key %s", got, id)
 	}
-	crosses(t, key, id, first, second)
+	checkCrossRegion(t, key, id, first, second)
 
-	// It is deleted in one region, and expires in one region, without harm to the other.
+	// Material can be deleted or expire in one region without affecting the other.
 	first.Must(t, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key})
 	first.WantState(t, key, kms.StatePendingImport)
 	second.Decrypts(t, key, ciphertext, id)
@@ -302,7 +326,7 @@ func TestRegionsOfImportedMaterial(t *testing.T) {
 	}
 	there.Complete(t, one)
 
-	// The next material.
+	// Now announce the next material.
 	rotate := func(code kms.Code) {
 		t.Helper()
 		_, err := first(kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key})
@@ -313,28 +337,30 @@ func TestRegionsOfImportedMaterial(t *testing.T) {
 	next := here.Complete(t, two, asNew)
 	first.WantMaterials(t, key, "CURRENT IMPORTED", waiting+" IMPORTED")
 	second.WantMaterials(t, key, "CURRENT IMPORTED", waiting+" PENDING_IMPORT")
-	crosses(t, key, id, first, second) // meanwhile
+	checkCrossRegion(t, key, id, first, second) // The key keeps working in the meantime.
 	rotate(kms.CodeInvalidState)
 	there.Complete(t, two)
 	first.WantMaterials(t, key, "CURRENT IMPORTED", "PENDING_ROTATION IMPORTED")
-	second.Must(t, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key, KeyMaterialID: next})
+	second.Must(t, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key,
+		KeyMaterialID: next})
 	second.WantMaterials(t, key, "CURRENT IMPORTED", waiting+" PENDING_IMPORT")
 	if !w.live(next) {
 		t.Error("announced material is gone, which the primary key has")
 	}
 	rotate(kms.CodeInvalidState)
 	there.Complete(t, two)
-	crosses(t, key, id, first, second)
+	checkCrossRegion(t, key, id, first, second)
 	rotate("")
 	for _, do := range []servicetest.Caller{first, second} {
 		do.WantMaterials(t, key, "NON_CURRENT IMPORTED", "CURRENT IMPORTED ON_DEMAND")
 		do.Decrypts(t, key, ciphertext, id)
 	}
-	crosses(t, key, next, first, second)
+	checkCrossRegion(t, key, next, first, second)
 
-	// Forgotten by the primary key it is forgotten by all.
+	// Deleting announced material from the primary key removes it in all regions.
 	third := here.Complete(t, servicetest.RandomBytes(32), asNew)
-	first.Must(t, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key, KeyMaterialID: third})
+	first.Must(t, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key,
+		KeyMaterialID: third})
 	for _, do := range []servicetest.Caller{first, second} {
 		do.WantMaterials(t, key, "NON_CURRENT IMPORTED", "CURRENT IMPORTED ON_DEMAND")
 		do.WantState(t, key, kms.StateEnabled)
@@ -350,7 +376,7 @@ func TestRegionsOfImportedMaterial(t *testing.T) {
 	}
 }
 
-// A key is in eight regions at most: all of it is written in one transaction.
+// A key can be in at most eight regions, because all its regional keys are written in one transaction.
 func TestRegionsAreLimited(t *testing.T) {
 	var o servicetest.Options
 	for i := range 9 {
@@ -360,35 +386,39 @@ func TestRegionsAreLimited(t *testing.T) {
 	first := w.In("")
 	key := first.NewKey(t, servicetest.RegionalKey).KeyID
 	first.Replicate(t, key, o.Regions[1:8]...)
-	w.Refused(t, "a ninth region", first, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: o.Regions[8]}, kms.CodeLimitExceeded)
+	w.Refused(t, "a ninth region", first, kms.OpReplicateKey,
+		&kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: o.Regions[8]}, kms.CodeLimitExceeded)
 	first.Must(t, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key})
-	crosses(t, key, first.Describe(t, key).CurrentKeyMaterialID, first, w.In(o.Regions[7]))
+	checkCrossRegion(t, key, first.Describe(t, key).CurrentKeyMaterialID, first, w.In(o.Regions[7]))
 
-	// One that is gone makes room.
-	w.In(o.Regions[7]).Must(t, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: new(7)})
+	// Deleting a replica key makes room for another.
+	w.In(o.Regions[7]).Must(t, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key,
+		PendingWindowInDays: new(7)})
 	w.pass(t, 7*24*time.Hour)
 	first.Replicate(t, key, o.Regions[8])
 	w.Refused(t, "an unserved region", w.In("eu-central-1"), kms.OpListKeys, &kms.ListRequest{}, kms.CodeValidation)
 }
 
-// What a change of one region writes for another is decided on that one's record: one that was changed meanwhile, by a
-// decision that is older and comes first, is not overwritten.
+// A change in one region guards the records that it writes for other regions. It must not overwrite a concurrent change
+// there that was decided earlier and committed first.
 func TestRegionsKeepWhatTheOthersChanged(t *testing.T) {
 	w, first, _, _ := threeRegions(t)
 	key := first.NewKey(t, servicetest.RegionalKey).KeyID
 	first.Replicate(t, key, servicetest.SecondRegion)
-	n := w.Cluster.Node(servicetest.Options{Regions: []string{servicetest.FirstRegion, servicetest.SecondRegion, thirdRegion}})
+	n := w.Cluster.Node(servicetest.Options{Regions: []string{servicetest.FirstRegion, servicetest.SecondRegion,
+		thirdRegion}})
 	caughtUp(t, n)
 	decided, may, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	n.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) { close(decided); <-may }})
 	go func() {
-		call := servicetest.Call(w.Alice, kms.OpTagResource, &kms.TagResourceRequest{KeyID: key, Tags: map[string]string{"a": "b"}})
+		call := servicetest.Call(w.Alice, kms.OpTagResource,
+			&kms.TagResourceRequest{KeyID: key, Tags: map[string]string{"a": "b"}})
 		call.Region = servicetest.SecondRegion
 		_, err := n.Service.Do(t.Context(), call)
 		done <- err
 	}()
 	<-decided
-	for range 3 { // so that the other decides on a later state
+	for range 3 { // Advance the log, so that the other change is decided on a later state.
 		w.CreateKey(w.Alice)
 	}
 	var once sync.Once

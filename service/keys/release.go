@@ -15,20 +15,20 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// maxHeld is how many keys an answer names.
+// maxHeld is the maximum number of held keys that a response lists.
 const maxHeld = 1000
 
 func releaseHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpRelease] = gate.Admin(nil, release, gate.AuditResponse(releaseElements))
+	all[kms.OpRelease] = gate.Admin(nil, release, gate.AuditResponse(releaseAudit))
 	all[kms.OpReleaseRestored] = gate.Admin(nil, releaseRestored)
 }
 
-func releaseElements(_ *gate.Request, a *ceremony.ReleaseAnswer) []audit.Pair {
+func releaseAudit(_ *gate.Request, a *ceremony.ReleaseAnswer) []audit.Pair {
 	return []audit.Pair{audit.Bool("released", a.Released), audit.Int("held", int64(a.Held)),
 		audit.Int("passed", int64(a.Passed)), audit.Int("aheadSeconds", a.AheadSeconds)}
 }
 
-// release ends every hold, and sets log time back to the clocks, in one transaction.
+// release ends every hold and resets log time to the voters' clocks, in a single transaction.
 func release(ctx context.Context, caller *gate.Request, q *ceremony.ReleaseRequest) (any, uint64, error) {
 	r, err := caller.Background(ctx)
 	if err != nil {
@@ -42,7 +42,7 @@ func release(ctx context.Context, caller *gate.Request, q *ceremony.ReleaseReque
 		if a.Released = !q.DryRun && (a.Passed == 0 || q.Destroy || q.Agreed == a.List); !a.Released {
 			return nil, nil
 		}
-		return releasing(r.View.State(), now, a), nil
+		return planRelease(r.View.State(), now, a), nil
 	})
 	if err != nil {
 		return nil, 0, err
@@ -50,7 +50,8 @@ func release(ctx context.Context, caller *gate.Request, q *ceremony.ReleaseReque
 	return a, r.View.Index(), nil
 }
 
-// releaseRestored is release for callers that cannot be asked.
+// releaseRestored is like release, but for callers that cannot be asked to confirm. It fails if the release would
+// destroy keys.
 func releaseRestored(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64, error) {
 	answer, index, err := release(ctx, r, &ceremony.ReleaseRequest{})
 	if err != nil {
@@ -63,7 +64,7 @@ func releaseRestored(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, u
 	return &kms.Empty{}, index, nil
 }
 
-// heldNow says what a release at now would let go on.
+// heldNow describes the held work that a release at time now would allow to proceed.
 func heldNow(r *gate.Request, now int64) *ceremony.ReleaseAnswer {
 	held := Held(r.View, r.Node.Seen(r.View.State()), now, math.MaxInt)
 	a := &ceremony.ReleaseAnswer{Held: len(held), Now: kms.Time(now)}
@@ -84,8 +85,8 @@ func heldNow(r *gate.Request, now int64) *ceremony.ReleaseAnswer {
 	return a
 }
 
-// releasing returns the change of a release, or nil when there is nothing to release.
-func releasing(v *fsm.View, now int64, a *ceremony.ReleaseAnswer) *gate.Change {
+// planRelease returns the change that performs a release, or nil if there is nothing to release.
+func planRelease(v *fsm.View, now int64, a *ceremony.ReleaseAnswer) *gate.Change {
 	restored, _ := v.Revision(fsm.KindRestore, fsm.SwitchID)
 	c := &gate.Change{Event: "hold.released"}
 	mark := func(id fsm.ID) {
@@ -96,7 +97,8 @@ func releasing(v *fsm.View, now int64, a *ceremony.ReleaseAnswer) *gate.Change {
 		c.Event = "restore.released"
 		mark(fsm.ReleasedID)
 		c.Guard(fsm.Guard{Kind: fsm.KindRestore, ID: fsm.SwitchID, Revision: restored})
-	} else if a.Held > 0 && v.Clock().Seen == 0 { // without a Clock this record says up to when a person has agreed
+	} else if a.Held > 0 && v.Clock().Seen == 0 {
+		// If the state has no Clock, this record's timestamp marks the time up to which an operator has agreed.
 		mark(fsm.ReleasedID)
 	}
 	if a.SetBack {

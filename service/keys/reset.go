@@ -10,9 +10,9 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// resetKeyPolicy gives a key the default policy without asking the policy that it has. A threshold of key shares stands
-// in for that: whoever has them could read the key from a backup anyway. It writes what PutKeyPolicy writes, so it
-// needs no level.
+// resetKeyPolicy gives a key the default policy, regardless of what its current policy allows. A threshold of key
+// shares authorizes the reset instead, since their holders could read the key from a backup anyway. The reset writes
+// the same records as PutKeyPolicy, so it needs no new format level.
 func resetKeyPolicy(r *gate.Request, q *kms.ResetKeyPolicyRequest) (*gate.Change, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
@@ -39,10 +39,11 @@ func resetKeyPolicy(r *gate.Request, q *kms.ResetKeyPolicyRequest) (*gate.Change
 		return nil, err
 	}
 	c.Answer = answer
-	return finish(r, c, &changed)
+	return finishKeyChange(r, c, &changed)
 }
 
-// ResetTerms returns what holders agree to when the policy of a key is reset. r has the operator account as its scope.
+// ResetTerms returns the terms that share holders agree to when a key's policy is reset. The scope of r is the operator
+// account.
 func ResetTerms(r *gate.Request, key string) (ceremony.Terms, error) {
 	ref, err := r.ParseKey(key)
 	if err != nil {
@@ -55,8 +56,8 @@ func ResetTerms(r *gate.Request, key string) (ceremony.Terms, error) {
 	return ceremony.ResetTerms(k.ARN), nil
 }
 
-// keyToReset finds a key of any account. An alias name is one of the request's account, and a key id is looked for
-// there first.
+// keyToReset finds a key in any account. An alias name is resolved in the request's account. A bare key id is looked up
+// in that account first, and then in all others.
 func keyToReset(r *gate.Request, ref kms.KeyRef) (*catalog.Key, error) {
 	s := r.Scope
 	if ref.Scope.Account != "" {

@@ -17,15 +17,15 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// Bounds of the work for one page of getResources, whatever it finds: how many keys it looks at, and how many decisions it makes on the right to
-// a key's tags, which can be expensive.
+// Limits on the work for one page of getResources, however few keys match: the number of keys scanned, and the number
+// of decisions on whether the caller may list a key's tags, which can be expensive.
 const (
-	maxLookedThrough = 1000
-	maxDecided       = 100
+	maxResourcesScanned  = 1000
+	maxResourceDecisions = 100
 )
 
-// resourcesPurpose is the purpose of the tokens of its pages. Tokens are sealed, since a page may end at a key that the caller must not learn
-// about.
+// resourcesPurpose is the token purpose for the page tokens of getResources. The tokens are encrypted because a page
+// may end at a key that the caller must not learn about.
 const resourcesPurpose = "resources"
 
 func checkGetResources(r *gate.Request, q *kms.GetResourcesRequest) error {
@@ -40,10 +40,10 @@ func checkGetResources(r *gate.Request, q *kms.GetResourcesRequest) error {
 			return kms.Errorf(kms.CodeValidation, "%s is not an ARN.", kms.Printable(arn))
 		}
 	}
-	return takeTagFilters(r, q.TagFilters)
+	return parseTagFilters(r, q.TagFilters)
 }
 
-func takeTagFilters(r *gate.Request, filters []kms.TagFilter) error {
+func parseTagFilters(r *gate.Request, filters []kms.TagFilter) error {
 	var entries []audit.Pair
 	for _, f := range filters {
 		if err := validate.Named("TagKey").Refuse("tagFilters", f.Key); err != nil {
@@ -63,8 +63,8 @@ func takeTagFilters(r *gate.Request, filters []kms.TagFilter) error {
 	return nil
 }
 
-// getResources answers the tagged keys of the caller's account and the call's region whose tags the caller may list:
-// the right to call it shows nothing that ListResourceTags would not.
+// getResources lists the tagged keys in the caller's account and the call's region whose tags the caller may list.
+// Permission to call it therefore reveals nothing that ListResourceTags would not.
 func getResources(r *gate.Request, q *kms.GetResourcesRequest) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func getResources(r *gate.Request, q *kms.GetResourcesRequest) (any, error) {
 		return nil, err
 	}
 	answer := &kms.GetResourcesAnswer{ResourceTagMappingList: []kms.ResourceTagMapping{}}
-	if !namesKeys(q.ResourceTypeFilters) {
+	if !typesIncludeKeys(q.ResourceTypeFilters) {
 		return answer, nil
 	}
 	limit, tags := q.ResourcesPerPage, q.TagsPerPage
@@ -88,8 +88,8 @@ func getResources(r *gate.Request, q *kms.GetResourcesRequest) (any, error) {
 		tags = math.MaxInt
 	}
 	more, decided := false, 0
-	for n, k := range r.View.Keys(r.Scope, last, maxLookedThrough+1) {
-		if n == maxLookedThrough {
+	for n, k := range r.View.Keys(r.Scope, last, maxResourcesScanned+1) {
+		if n == maxResourcesScanned {
 			more = true
 			break
 		}
@@ -98,7 +98,7 @@ func getResources(r *gate.Request, q *kms.GetResourcesRequest) (any, error) {
 			if err != nil {
 				return nil, err
 			}
-			if decided++; decided > maxDecided || !goOn {
+			if decided++; decided > maxResourceDecisions || !goOn {
 				more = true
 				break
 			}
@@ -112,7 +112,7 @@ func getResources(r *gate.Request, q *kms.GetResourcesRequest) (any, error) {
 					break
 				}
 				tags -= len(k.Tags)
-				answer.ResourceTagMappingList = append(answer.ResourceTagMappingList, mapping(k))
+				answer.ResourceTagMappingList = append(answer.ResourceTagMappingList, tagMapping(k))
 			}
 		}
 		last = k.Raw
@@ -125,13 +125,13 @@ func getResources(r *gate.Request, q *kms.GetResourcesRequest) (any, error) {
 	return answer, nil
 }
 
-// sealResources returns the token behind which getResources goes on after a key.
+// sealResources returns an encrypted page token with which getResources continues after the key last.
 func sealResources(r *gate.Request, last [16]byte) (string, error) {
 	token, err := r.View.SealToken(resourcesPurpose, []byte(r.Scope.Account+r.Scope.Region), last[:])
 	return base64.RawURLEncoding.EncodeToString(token), err
 }
 
-// openResources reads a token; the empty one is before everything.
+// openResources decrypts a page token. An empty token means the start of the list.
 func openResources(r *gate.Request, token string) (last [16]byte, err error) {
 	if token == "" {
 		return last, nil
@@ -147,7 +147,8 @@ func openResources(r *gate.Request, token string) (last [16]byte, err error) {
 	return last, err
 }
 
-// listedResources answers those of the ARNs that are keys which getResources would answer too.
+// listedResources serves a GetResources request that lists ARNs. It returns only the listed keys that getResources
+// would also return.
 func listedResources(r *gate.Request, arns []string) (any, error) {
 	answer := &kms.GetResourcesAnswer{ResourceTagMappingList: []kms.ResourceTagMapping{}}
 	for _, arn := range slices.Compact(slices.Sorted(slices.Values(arns))) {
@@ -170,18 +171,19 @@ func listedResources(r *gate.Request, arns []string) (any, error) {
 			return nil, err
 		}
 		if shown {
-			answer.ResourceTagMappingList = append(answer.ResourceTagMappingList, mapping(k))
+			answer.ResourceTagMappingList = append(answer.ResourceTagMappingList, tagMapping(k))
 		}
 	}
 	return answer, nil
 }
 
-// namesKeys reports whether the resource types, each "service" or "service:type", have keys among them.
-func namesKeys(types []string) bool {
+// typesIncludeKeys reports whether the resource type filters, each of the form "service" or "service:type", include KMS
+// keys.
+func typesIncludeKeys(types []string) bool {
 	return len(types) == 0 || slices.Contains(types, "kms") || slices.Contains(types, "kms:key")
 }
 
-// matches reports whether every filter finds a tag.
+// matches reports whether every filter matches one of the tags.
 func matches(filters []kms.TagFilter, tags map[string]string) bool {
 	for _, f := range filters {
 		value, ok := tags[f.Key]
@@ -192,8 +194,8 @@ func matches(filters []kms.TagFilter, tags map[string]string) bool {
 	return true
 }
 
-// showsTags reports whether the key has tags that the caller may list. One whose policy takes too much work is not shown: it must not
-// keep the others from being listed.
+// showsTags reports whether the key has tags that the caller may list. A key whose policy is too expensive to evaluate
+// is hidden, so that it does not prevent other keys from being listed.
 func showsTags(r *gate.Request, k *catalog.Key) (bool, error) {
 	if len(k.Tags) == 0 {
 		return false, nil
@@ -201,7 +203,7 @@ func showsTags(r *gate.Request, k *catalog.Key) (bool, error) {
 	return permitted(r.AllowKey(k, kms.OpListResourceTags.Action, "", nil))
 }
 
-// permitted takes a refusal for a no, so that a listing leaves out what is refused.
+// permitted converts an authorization error into a boolean, so that a listing can skip refused keys instead of failing.
 func permitted(err error) (bool, error) {
 	if code := kms.CodeOf(err); code == kms.CodeAccessDenied || code == kms.CodeLimitExceeded {
 		return false, nil
@@ -209,6 +211,6 @@ func permitted(err error) (bool, error) {
 	return err == nil, err
 }
 
-func mapping(k *catalog.Key) kms.ResourceTagMapping {
+func tagMapping(k *catalog.Key) kms.ResourceTagMapping {
 	return kms.ResourceTagMapping{ResourceARN: k.ARN, Tags: sortedTags(k)}
 }

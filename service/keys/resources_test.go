@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// tagged makes a key of alice's with tags, "name=value" each, and returns its ARN.
+// tagged creates a key for alice with the given "name=value" tags, and returns its ARN.
 func (w *world) tagged(t testing.TB, tags ...string) string {
 	t.Helper()
 	q := &kms.CreateKeyRequest{Tags: map[string]string{}}
@@ -25,7 +25,7 @@ func (w *world) tagged(t testing.TB, tags ...string) string {
 	return w.NewKey(t, w.Alice, q).ARN
 }
 
-// resources returns the ARNs that all pages of a question answer, in order, and how many pages there were.
+// resources returns the ARNs from all pages of a query, in order, and the number of pages.
 func (w *world) resources(t testing.TB, who servicetest.Credentials, q kms.GetResourcesRequest) (arns []string, pages int) {
 	t.Helper()
 	for pages = 1; ; pages++ {
@@ -49,7 +49,8 @@ func TestResourcesByTags(t *testing.T) {
 	a1, a2 := w.tagged(t, "a=1", "b=x"), w.tagged(t, "a=2", "b=x")
 	ab, none := w.tagged(t, "a=", "B=x"), w.CreateKey(w.Alice)
 	w.NewKey(t, w.Bob, &kms.CreateKeyRequest{Tags: map[string]string{"a": "1", "b": "x"}})
-	_, err := w.In(servicetest.SecondRegion)(kms.OpCreateKey, &kms.CreateKeyRequest{Tags: map[string]string{"a": "1", "b": "x"}})
+	_, err := w.In(servicetest.SecondRegion)(kms.OpCreateKey,
+		&kms.CreateKeyRequest{Tags: map[string]string{"a": "1", "b": "x"}})
 	servicetest.Want(t, "a key of another region", err, "")
 	untagged := w.tagged(t, "a=1")
 	w.Must(t, w.Alice, kms.OpUntagResource, &kms.UntagResourceRequest{KeyID: untagged, TagKeys: []string{"a"}})
@@ -76,9 +77,12 @@ func TestResourcesByTags(t *testing.T) {
 		"the service":            {types("ec2", "kms"), []string{a1, a2, ab}},
 		"the type":               {types("kms:key"), []string{a1, a2, ab}},
 		"other types":            {types("ec2", "kms:alias"), nil},
-		"ARNs": {kms.GetResourcesRequest{ResourceARNList: []string{a2, a1, "arn:aws:kms:" + servicetest.FirstRegion + ":" + servicetest.AliceID + ":key/" + none,
-			"arn:aws:kms:" + servicetest.SecondRegion + ":" + servicetest.AliceID + ":" + strings.SplitN(a1, ":", 6)[5], "arn:aws:kms:" + servicetest.FirstRegion + ":" + servicetest.BobID + ":" + strings.SplitN(a1, ":", 6)[5],
-			"arn:aws:kms:" + servicetest.FirstRegion + ":" + servicetest.AliceID + ":alias/a", "arn:aws:s3:::bucket", "arn:nonsense", untagged}}, []string{a1, a2}},
+		"ARNs": {kms.GetResourcesRequest{ResourceARNList: []string{a2, a1, "arn:aws:kms:" + servicetest.FirstRegion +
+			":" + servicetest.AliceID + ":key/" + none,
+			"arn:aws:kms:" + servicetest.SecondRegion + ":" + servicetest.AliceID + ":" + strings.SplitN(a1, ":", 6)[5],
+			"arn:aws:kms:" + servicetest.FirstRegion + ":" + servicetest.BobID + ":" + strings.SplitN(a1, ":", 6)[5],
+			"arn:aws:kms:" + servicetest.FirstRegion + ":" + servicetest.AliceID + ":alias/a", "arn:aws:s3:::bucket",
+			"arn:nonsense", untagged}}, []string{a1, a2}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			slices.Sort(tt.want)
@@ -87,27 +91,34 @@ func TestResourcesByTags(t *testing.T) {
 			}
 		})
 	}
-	answer := w.Must(t, w.Alice, kms.OpGetResources, &kms.GetResourcesRequest{ResourceARNList: []string{a1}}).(*kms.GetResourcesAnswer)
+	answer := w.Must(t, w.Alice, kms.OpGetResources,
+		&kms.GetResourcesRequest{ResourceARNList: []string{a1}}).(*kms.GetResourcesAnswer)
 	if got := fmt.Sprint(answer.ResourceTagMappingList); got != "[{"+a1+" [{a 1} {b x}]}]" {
 		t.Errorf("the tags are %s", got)
 	}
 }
 
-// The right to find keys shows only those whose tags the caller may list.
+// The permission to find keys shows only the keys whose tags the caller may list.
 func TestResourcesNeedTheRightToTheirTags(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	open, shut, other := w.tagged(t, "team=red"), w.tagged(t, "team=red"), w.tagged(t, "team=blue")
-	w.Must(t, w.Alice, kms.OpPutKeyPolicy, &kms.PutKeyPolicyRequest{KeyID: shut, Policy: kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[
-		{"Effect":"Allow","Principal":{"AWS":"` + servicetest.IAMARN(servicetest.AliceID, "root") + `"},"Action":"kms:*","Resource":"*"},
-		{"Effect":"Deny","Principal":{"AWS":"*"},"Action":"kms:ListResourceTags","Resource":"*","Condition":{"StringLike":{"aws:PrincipalArn":"` + servicetest.IAMARN(servicetest.AliceID, "user/*") + `"}}}]}`)})
+	w.Must(t, w.Alice, kms.OpPutKeyPolicy, &kms.PutKeyPolicyRequest{KeyID: shut, Policy: kms.PolicyDocument(
+		`{"Version":"2012-10-17","Statement":[
+		{"Effect":"Allow","Principal":{"AWS":"` + servicetest.IAMARN(servicetest.AliceID,
+			"root") + `"},"Action":"kms:*","Resource":"*"},
+		{"Effect":"Deny","Principal":{"AWS":"*"},"Action":"kms:ListResourceTags","Resource":"*","Condition":{
+			"StringLike":{"aws:PrincipalArn":"` + servicetest.IAMARN(servicetest.AliceID, "user/*") + `"}}}]}`)})
 	for name, tt := range map[string]struct {
 		document kms.PolicyDocument
 		want     []string
 	}{
 		"nothing but to ask": {servicetest.Permit("tag:GetResources", "*"), nil},
 		"every key":          {servicetest.Permit("tag:GetResources kms:ListResourceTags", "*"), []string{open, other}},
-		"one key":            {servicetest.Policy(servicetest.Statement("Allow", "tag:GetResources", "*"), servicetest.Statement("Allow", "kms:ListResourceTags", other)), []string{other}},
-		"keys by their tags": {servicetest.Policy(servicetest.Statement("Allow", "tag:*", "*"), servicetest.Statement("Allow", "kms:List*", "*", `{"StringEquals":{"aws:ResourceTag/team":"red"}}`)), []string{open}},
+		"one key": {servicetest.Policy(servicetest.Statement("Allow", "tag:GetResources", "*"),
+			servicetest.Statement("Allow", "kms:ListResourceTags", other)), []string{other}},
+		"keys by their tags": {servicetest.Policy(servicetest.Statement("Allow", "tag:*", "*"),
+			servicetest.Statement("Allow", "kms:List*", "*", `{"StringEquals":{"aws:ResourceTag/team":"red"}}`)),
+			[]string{open}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			who := w.NewUser(t, strings.ReplaceAll(name, " ", "-"), tt.document)
@@ -119,7 +130,8 @@ func TestResourcesNeedTheRightToTheirTags(t *testing.T) {
 			}
 		})
 	}
-	_, err := w.Do(w.NewUser(t, "lister", servicetest.Permit("kms:*", "*")), kms.OpGetResources, &kms.GetResourcesRequest{})
+	_, err := w.Do(w.NewUser(t, "lister", servicetest.Permit("kms:*", "*")), kms.OpGetResources,
+		&kms.GetResourcesRequest{})
 	servicetest.Want(t, "without tag:GetResources", err, kms.CodeAccessDenied)
 	if got, _ := w.resources(t, w.Alice, kms.GetResourcesRequest{}); len(got) != 3 {
 		t.Errorf("root finds %v", got)
@@ -161,22 +173,25 @@ func TestResourcesInPages(t *testing.T) {
 	servicetest.Want(t, "another listing's marker", err, kms.CodeInvalidMarker)
 }
 
-// One page looks through 1000 keys, whatever it finds; behind them the next page goes on.
+// A page scans at most 1000 keys, however few match. The next page continues after them.
 func TestResourcesAreLookedForInBounds(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	for range 1001 {
 		w.CreateKey(w.Alice)
 	}
 	first := w.tagged(t, "a=1")
-	if got, pages := w.resources(t, w.Alice, kms.GetResourcesRequest{}); pages != 2 || !slices.Equal(got, []string{first}) {
+	if got, pages := w.resources(t, w.Alice, kms.GetResourcesRequest{}); pages != 2 ||
+		!slices.Equal(got, []string{first}) {
 		t.Errorf("%v in %d pages", got, pages)
 	}
-	if got, pages := w.resources(t, w.Alice, kms.GetResourcesRequest{ResourceTypeFilters: []string{"s3"}}); pages != 1 || got != nil {
+	if got, pages := w.resources(t, w.Alice,
+		kms.GetResourcesRequest{ResourceTypeFilters: []string{"s3"}}); pages != 1 || got != nil {
 		t.Errorf("of another type: %v in %d pages", got, pages)
 	}
 }
 
-// Who may list no tags makes a page of few decisions, comes to the end by its tokens, and is shown no key by them.
+// For a caller that may list no tags, each page makes a limited number of decisions. The page tokens lead to the end of
+// the list without revealing any key.
 func TestResourcesOfOthersAreLookedForInBounds(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	for range 250 {
@@ -186,7 +201,8 @@ func TestResourcesOfOthersAreLookedForInBounds(t *testing.T) {
 	if got, pages := w.resources(t, asker, kms.GetResourcesRequest{}); pages != 3 || got != nil {
 		t.Errorf("%d keys in %d pages", len(got), pages)
 	}
-	if got, pages := w.resources(t, w.Alice, kms.GetResourcesRequest{ResourcesPerPage: 100}); pages != 3 || len(slices.Compact(got)) != 250 {
+	if got, pages := w.resources(t, w.Alice, kms.GetResourcesRequest{ResourcesPerPage: 100}); pages != 3 ||
+		len(slices.Compact(got)) != 250 {
 		t.Errorf("root finds %d keys in %d pages", len(got), pages)
 	}
 	if got, pages := w.resources(t, asker, kms.GetResourcesRequest{TagFilters: []kms.TagFilter{{Key: "b"}}}); pages != 1 || got != nil {
@@ -204,7 +220,8 @@ func TestResourcesOfOthersAreLookedForInBounds(t *testing.T) {
 	for name, row := range map[string]struct {
 		who   servicetest.Credentials
 		token string
-	}{"of another account": {w.Bob, token}, "changed": {asker, base64.RawURLEncoding.EncodeToString(sealed)}, "with more": {asker, token + "="}} {
+	}{"of another account": {w.Bob, token}, "changed": {asker, base64.RawURLEncoding.EncodeToString(sealed)},
+		"with more": {asker, token + "="}} {
 		_, err := w.Do(row.who, kms.OpGetResources, &kms.GetResourcesRequest{PaginationToken: row.token})
 		servicetest.Want(t, name, err, kms.CodeInvalidMarker)
 	}

@@ -11,14 +11,15 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// TestDeletionsOfARestoredState restores a state in which a key is to be deleted, after its day: the operator can still cancel that, and nothing is
-// destroyed before he has released the state.
+// TestDeletionsOfARestoredState restores a state in which a key's deletion date has passed. The operator can still
+// cancel the deletion, and nothing is destroyed until the state is released.
 func TestDeletionsOfARestoredState(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	w.TakeLevel()
 	kept, doomed := w.CreateKey(w.Alice), w.CreateKey(w.Alice)
 	for _, key := range []string{kept, doomed} {
-		_, err := w.Do(w.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: new(7)})
+		_, err := w.Do(w.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key,
+			PendingWindowInDays: new(7)})
 		servicetest.Want(t, "scheduling", err, "")
 	}
 	session, err := w.Do(w.Alice, kms.OpGetSessionToken, &kms.GetSessionTokenRequest{})
@@ -29,7 +30,8 @@ func TestDeletionsOfARestoredState(t *testing.T) {
 	}
 	w.Advance(8 * 24 * time.Hour)
 	servicetest.Restore(t, w.Cluster, saved.Bytes())
-	servicetest.Want(t, "a node that has the state before", w.Catalog.WaitOpened(t.Context(), math.MaxInt64), kms.CodeSealed)
+	servicetest.Want(t, "a node that has the state before", w.Catalog.WaitOpened(t.Context(), math.MaxInt64),
+		kms.CodeSealed)
 	w.Node.Unseal()
 
 	servicetest.Want(t, "scheduled work", w.RunDue(t.Context()), "")

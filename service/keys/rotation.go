@@ -15,25 +15,28 @@ import (
 )
 
 func rotationHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpEnableKeyRotation] = gate.Write(nil, enableRotation, gate.Replay(replayedKey, rotation), gate.RequestConditions(ofRotation))
-	all[kms.OpDisableKeyRotation] = gate.Write(nil, disableRotation, gate.Replay(replayedKey, rotation))
+	all[kms.OpEnableKeyRotation] = gate.Write(nil, enableRotation, gate.Replay(replayedKey, rotationAnswer),
+		gate.RequestConditions(rotationConditions))
+	all[kms.OpDisableKeyRotation] = gate.Write(nil, disableRotation, gate.Replay(replayedKey, rotationAnswer))
 	all[kms.OpRotateKeyOnDemand] = gate.Write(nil, rotateOnDemand, replayKey)
 	all[kms.OpGetKeyRotationStatus] = gate.Read(nil, rotationStatus)
 	all[kms.OpListKeyRotations] = gate.Read(nil, listRotations)
 }
 
-func ofRotation(_ *gate.Facts, q *kms.EnableKeyRotationRequest, name string) (policy.Values, bool) {
-	return gate.When(name, "kms:rotationperiodindays", strconv.Itoa(gate.OrElse(q.RotationPeriodInDays, defaultRotation)))
+func rotationConditions(_ *gate.Facts, q *kms.EnableKeyRotationRequest, name string) (policy.Values, bool) {
+	return gate.When(name, "kms:rotationperiodindays",
+		strconv.Itoa(gate.OrElse(q.RotationPeriodInDays, defaultRotationDays)))
 }
 
-// nextRotation returns when a key is rotated whose period begins at a time: up to a day later, so that
-// keys that were made together are not all rotated together.
+// nextRotation returns the rotation time for a period that starts at from. It adds up to a day of jitter, so that keys
+// created together are not all rotated together.
 func nextRotation(from int64, period int32) int64 {
 	return from + int64(period)*day + rand.Int64N(day)
 }
 
-// rotates refuses keys that have no rotation of their own.
-func rotates(k *catalog.Key, onDemand bool) error {
+// checkRotatable returns an error if the key cannot be rotated directly, either automatically or on demand as onDemand
+// says.
+func checkRotatable(k *catalog.Key, onDemand bool) error {
 	switch {
 	case k.Spec != kms.SymmetricDefault:
 		return kms.Errorf(kms.CodeUnsupported, "%s key spec is %s: symmetric encryption keys only are rotated.", k.ARN, k.Spec).WithoutText()
@@ -45,9 +48,9 @@ func rotates(k *catalog.Key, onDemand bool) error {
 	return nil
 }
 
-// enableRotation begins a period now, also where one is running.
+// enableRotation starts a new rotation period now, even if rotation is already enabled.
 func enableRotation(r *gate.Request, q *kms.EnableKeyRotationRequest) (*gate.Change, error) {
-	period := int32(gate.OrElse(q.RotationPeriodInDays, defaultRotation))
+	period := int32(gate.OrElse(q.RotationPeriodInDays, defaultRotationDays))
 	return setRotation(r, "key.rotation_enabled", &kms.Rotation{Period: period, Next: nextRotation(r.LogNow(), period)})
 }
 
@@ -55,26 +58,27 @@ func disableRotation(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
 	return setRotation(r, "key.rotation_disabled", nil)
 }
 
-// setRotation writes the automatic rotation of a key; a primary key has it for all its replicas.
+// setRotation writes a key's automatic rotation setting. A primary key holds the setting for all of its replica keys.
 func setRotation(r *gate.Request, event string, to *kms.Rotation) (*gate.Change, error) {
-	k, c, err := begin(r, event)
+	k, c, err := beginKeyChange(r, event)
 	if err == nil {
-		err = rotates(k, false)
+		err = checkRotatable(k, false)
 	}
 	if err != nil {
 		return nil, err
 	}
 	changed := k.Key
 	changed.Rotation = to
-	c.Answer = rotation(r, &changed)
-	if c, err = finish(r, c, &changed); err != nil {
+	c.Answer = rotationAnswer(r, &changed)
+	if c, err = finishKeyChange(r, c, &changed); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
-// rotation tells how a key is rotated. The primary key of a multi-Region key says it for all.
-func rotation(r *gate.Request, k *kms.Key) *kms.KeyRotationStatusAnswer {
+// rotationAnswer returns a key's rotation status. For a multi-Region key, the primary key's settings apply to all
+// regions.
+func rotationAnswer(r *gate.Request, k *kms.Key) *kms.KeyRotationStatusAnswer {
 	answer := &kms.KeyRotationStatusAnswer{KeyID: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), OnDemandRotations: int(k.OnDemand)}
 	leaves := k.State == kms.StatePendingDeletion || k.State == kms.StatePendingReplicaDeletion
 	if k.Rotation == nil || leaves {
@@ -97,20 +101,20 @@ func rotationStatus(r *gate.Request, _ *kms.KeyRequest) (any, error) {
 	} else if primary != nil {
 		shown.Rotation, shown.OnDemand = primary.Rotation, primary.OnDemand
 	}
-	return rotation(r, &shown), nil
+	return rotationAnswer(r, &shown), nil
 }
 
-// rotateOnDemand makes new material the current one: of imported keys the announced, else random. The
-// automatic date stays where it is.
+// rotateOnDemand makes new material current: the announced material for an imported key, and otherwise random material.
+// The date of the next automatic rotation does not change.
 func rotateOnDemand(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
-	k, c, err := begin(r, "key.rotated")
+	k, c, err := beginKeyChange(r, "key.rotated")
 	if err == nil {
-		err = rotates(k, true)
+		err = checkRotatable(k, true)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if k.OnDemand >= maxOnDemand {
+	if k.OnDemand >= maxOnDemandRotations {
 		return nil, kms.Errorf(kms.CodeLimitExceeded, "The on-demand rotations limit has been reached for the given keyId. No more on-demand rotations can be performed for this key: %s", k.ARN)
 	}
 	changed := k.Key
@@ -126,18 +130,19 @@ func rotateOnDemand(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
 	return c, nil
 }
 
-// present reports whether imported material is there and has not expired, though the scheduler may be late.
-func present(m *kms.Material, now int64) bool {
+// isMaterialUsable reports whether imported material is present and has not expired. It checks the expiry time itself
+// because the scheduler may be late.
+func isMaterialUsable(m *kms.Material, now int64) bool {
 	return !m.Missing && (m.Expires == 0 || now < m.Expires)
 }
 
-// rotate gives a key, changed from k, a new current material, and the same one to its related keys. It
-// writes them all.
+// rotate adds new current material to changed, which is a modified copy of k, and to the related keys in other regions.
+// It adds the writes for all of these keys to c.
 func rotate(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, related []*catalog.Key, how kms.RotationType) error {
 	now := r.LogNow()
 	m := kms.Material{Version: k.NextVersion(), ID: newMaterialID(), Created: now}
 	if k.ImportsRotations() {
-		if k.Announced == nil || !present(k.Announced, now) {
+		if k.Announced == nil || !isMaterialUsable(k.Announced, now) {
 			return kms.Errorf(kms.CodeInvalidState, "No available key material pending rotation for the key: %s.", k.ARN)
 		}
 		m = *k.Announced
@@ -152,7 +157,7 @@ func rotate(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, r
 		theirs := other.Key
 		their := m
 		if k.ImportsRotations() {
-			if other.Announced == nil || !present(other.Announced, now) || other.Announced.ID != m.ID {
+			if other.Announced == nil || !isMaterialUsable(other.Announced, now) || other.Announced.ID != m.ID {
 				return kms.Errorf(kms.CodeInvalidState, "The key material pending rotation is not imported into %s yet.", other.ARN)
 			}
 			their.Created, their.Expires, their.Description = other.Announced.Created, other.Announced.Expires, other.Announced.Description
@@ -173,7 +178,7 @@ func rotate(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, r
 	return writeMaterial(r, c, changed, m, kms.Sensitive(plain))
 }
 
-// allMaterial has a listing include material that no rotation made.
+// allMaterial is the IncludeKeyMaterial value that makes a listing include material that no rotation created.
 const allMaterial = "ALL_KEY_MATERIAL"
 
 func listRotations(r *gate.Request, q *kms.ListKeyRotationsRequest) (any, error) {
@@ -188,7 +193,7 @@ func listRotations(r *gate.Request, q *kms.ListKeyRotationsRequest) (any, error)
 	if err != nil {
 		return nil, err
 	}
-	position := func(m kms.Material) string { // Merged material follows the key's own of the same version.
+	position := func(m kms.Material) string { // Merged material sorts after the key's own material of the same version.
 		at := string(binary.BigEndian.AppendUint32(nil, m.Version))
 		if slices.Contains(k.Merged, m) {
 			at += m.ID
@@ -223,12 +228,12 @@ func rotationEntry(r *gate.Request, k *catalog.Key, m *kms.Material) (kms.Rotati
 	case m.ID == k.Current().ID:
 		e.KeyMaterialState = "CURRENT"
 	}
-	if k.Origin != kms.OriginExternal || madeHere(k, m.ID) {
+	if k.Origin != kms.OriginExternal || rotatedAfterMove(k, m.ID) {
 		return e, nil
 	}
 	e.KeyMaterialDescription, e.ImportState = m.Description, "IMPORTED"
 	switch {
-	case !present(m, r.LogNow()):
+	case !isMaterialUsable(m, r.LogNow()):
 		e.ImportState = "PENDING_IMPORT"
 	case m.Expires > 0:
 		e.ExpirationModel, e.ValidTo = kms.MaterialExpires, kms.When(m.Expires)
@@ -238,14 +243,15 @@ func rotationEntry(r *gate.Request, k *catalog.Key, m *kms.Material) (kms.Rotati
 	return e, nil
 }
 
-// announcedState says what keeps announced material from becoming the current one.
+// announcedState returns the state of a key's announced material, which tells whether it still has to be imported in
+// another region before it can become current.
 func announcedState(r *gate.Request, k *catalog.Key) (string, error) {
 	related, err := related(r, k, nil)
 	if err != nil {
 		return "", err
 	}
 	for _, other := range append(related, k) {
-		if other.Announced == nil || !present(other.Announced, r.LogNow()) {
+		if other.Announced == nil || !isMaterialUsable(other.Announced, r.LogNow()) {
 			return "PENDING_MULTI_REGION_IMPORT_AND_ROTATION", nil
 		}
 	}

@@ -31,7 +31,8 @@ func rotationStatus(t testing.TB, w *servicetest.World, key string) *kms.KeyRota
 func (w *world) listRotations(t testing.TB, key, include string, limit int) (all []kms.RotationEntry) {
 	t.Helper()
 	for marker := ""; ; {
-		a := w.Must(t, w.Alice, kms.OpListKeyRotations, &kms.ListKeyRotationsRequest{KeyID: key, IncludeKeyMaterial: include, Limit: limit, Marker: marker}).(*kms.ListKeyRotationsAnswer)
+		a := w.Must(t, w.Alice, kms.OpListKeyRotations, &kms.ListKeyRotationsRequest{KeyID: key,
+			IncludeKeyMaterial: include, Limit: limit, Marker: marker}).(*kms.ListKeyRotationsAnswer)
 		if limit > 0 && (len(a.Rotations) > limit || a.NextMarker != "" && len(a.Rotations) < limit) {
 			t.Fatalf("a page of %d has %d entries and goes on: %v", limit, len(a.Rotations), a.NextMarker != "")
 		}
@@ -42,11 +43,13 @@ func (w *world) listRotations(t testing.TB, key, include string, limit int) (all
 	}
 }
 
-// The period is 365 days unless it is said, 90 at least and 2560 at most; the next date is up to a day later.
+// TestRotationPeriod checks that the period defaults to 365 days and ranges from 90 to 2560 days. The next rotation
+// date may be up to a day later.
 func TestRotationPeriod(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
-	if got := rotationStatus(t, w.World, key); got.KeyRotationEnabled || got.NextRotationDate != nil || got.RotationPeriodInDays != 0 {
+	if got := rotationStatus(t, w.World, key); got.KeyRotationEnabled || got.NextRotationDate != nil ||
+		got.RotationPeriodInDays != 0 {
 		t.Errorf("a new key: %+v", got)
 	}
 	dates := map[int64]bool{}
@@ -55,21 +58,25 @@ func TestRotationPeriod(t *testing.T) {
 		days   int
 		code   kms.Code
 	}{
-		{new(89), 0, kms.CodeValidation}, {new(2561), 0, kms.CodeValidation}, {new(0), 0, kms.CodeValidation}, {new(-1), 0, kms.CodeValidation},
+		{new(89), 0, kms.CodeValidation}, {new(2561), 0, kms.CodeValidation}, {new(0), 0, kms.CodeValidation},
+		{new(-1), 0, kms.CodeValidation},
 		{new(90), 90, ""}, {new(2560), 2560, ""}, {nil, 365, ""}, {nil, 365, ""}, {nil, 365, ""}, {new(365), 365, ""},
 	} {
 		before := w.State().LogTime()
-		answer, err := w.Do(w.Alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: row.period})
+		answer, err := w.Do(w.Alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key,
+			RotationPeriodInDays: row.period})
 		servicetest.Want(t, fmt.Sprint(row.days), err, row.code)
 		if err != nil {
 			continue
 		}
 		got := answer.(*kms.KeyRotationStatusAnswer)
-		if now := rotationStatus(t, w.World, key); !now.NextRotationDate.Equal(*got.NextRotationDate) || now.RotationPeriodInDays != got.RotationPeriodInDays {
+		if now := rotationStatus(t, w.World, key); !now.NextRotationDate.Equal(*got.NextRotationDate) ||
+			now.RotationPeriodInDays != got.RotationPeriodInDays {
 			t.Errorf("answered %+v, then %+v", got, now)
 		}
 		jitter := got.NextRotationDate.Sub(kms.Time(before).Add(time.Duration(row.days) * servicetest.Day))
-		if !got.KeyRotationEnabled || got.RotationPeriodInDays != row.days || jitter < 0 || jitter > servicetest.Day+time.Second {
+		if !got.KeyRotationEnabled || got.RotationPeriodInDays != row.days || jitter < 0 ||
+			jitter > servicetest.Day+time.Second {
 			t.Errorf("%d days: %+v, %v later", row.days, got, jitter)
 		}
 		if row.days == 365 {
@@ -90,12 +97,13 @@ func TestRotationPeriod(t *testing.T) {
 	}
 }
 
-// A rotation on its date makes one new material. What was encrypted under the old ones stays readable, what is
-// encrypted now carries the new version.
+// TestAutomaticRotation checks that a scheduled rotation adds one new material. Old ciphertexts stay readable, and new
+// ciphertexts carry the new version.
 func TestAutomaticRotation(t *testing.T) {
 	p := servicetest.NewPair(t)
 	key := p.CreateKey(p.Alice)
-	p.Must(t, p.Alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(90)})
+	p.Must(t, p.Alice, kms.OpEnableKeyRotation,
+		&kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(90)})
 	due := *rotationStatus(t, p.World, key).NextRotationDate
 	texts := map[string][]byte{"version 1": p.Encrypt(t, p.Alice, key, "version 1", nil)}
 	first := p.DescribeAs(t, p.Alice, key).CurrentKeyMaterialID
@@ -141,11 +149,13 @@ func TestAutomaticRotation(t *testing.T) {
 	}
 }
 
-// After a long time without scheduler a key is rotated once, not once for every date that passed.
+// TestRotationCatchesUpOnce checks that a key is rotated only once after a long pause of the scheduler, not once for
+// every missed date.
 func TestRotationCatchesUpOnce(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
-	w.Must(t, w.Alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(90)})
+	w.Must(t, w.Alice, kms.OpEnableKeyRotation,
+		&kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(90)})
 	w.Advance(1000 * servicetest.Day)
 	for range 3 {
 		w.MustRunDue(t)
@@ -153,16 +163,19 @@ func TestRotationCatchesUpOnce(t *testing.T) {
 	if n := len(servicetest.KeyOn(t, w.Node, key).Materials); n != 2 {
 		t.Errorf("%d materials", n)
 	}
-	if next := rotationStatus(t, w.World, key).NextRotationDate; next.Before(kms.Time(w.State().LogTime()).Add(89 * servicetest.Day)) {
+	if next := rotationStatus(t, w.World,
+		key).NextRotationDate; next.Before(kms.Time(w.State().LogTime()).Add(89 * servicetest.Day)) {
 		t.Errorf("the next date is %v", next)
 	}
 }
 
-// A disabled key is not rotated; one that is enabled after its date is rotated then, once.
+// TestDisabledKeysRotateWhenEnabled checks that a disabled key is not rotated, and is rotated once if it is enabled
+// after its rotation date.
 func TestDisabledKeysRotateWhenEnabled(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
-	w.Must(t, w.Alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(90)})
+	w.Must(t, w.Alice, kms.OpEnableKeyRotation,
+		&kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(90)})
 	w.Must(t, w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
 	w.Advance(200 * servicetest.Day)
 	w.MustRunDue(t)
@@ -181,7 +194,8 @@ func TestDisabledKeysRotateWhenEnabled(t *testing.T) {
 	}
 }
 
-// Rotations on demand are 25 at most and leave the automatic date where it is.
+// TestRotationOnDemand checks that a key allows at most 25 on-demand rotations, and that they do not move the date of
+// the automatic rotation.
 func TestRotationOnDemand(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -191,7 +205,8 @@ func TestRotationOnDemand(t *testing.T) {
 	for i := range 25 {
 		texts = append(texts, w.Encrypt(t, w.Alice, key, servicetest.Message, nil))
 		answer := w.Must(t, w.Alice, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key}).(*kms.KeyAnswer)
-		if k := servicetest.KeyOn(t, w.Node, key); k.Current().ID != answer.Key.CurrentKeyMaterialID || k.Current().Version != uint32(i+2) {
+		if k := servicetest.KeyOn(t, w.Node, key); k.Current().ID != answer.Key.CurrentKeyMaterialID ||
+			k.Current().Version != uint32(i+2) {
 			t.Fatalf("rotation %d: %+v", i, k.Current())
 		}
 	}
@@ -207,14 +222,14 @@ func TestRotationOnDemand(t *testing.T) {
 		}
 		w.Decrypts(t, ciphertext, servicetest.Message)
 	}
-	w.Advance(400 * servicetest.Day) // the limit is one of rotations on demand only
+	w.Advance(400 * servicetest.Day) // The limit applies only to on-demand rotations.
 	w.MustRunDue(t)
 	if n := len(servicetest.KeyOn(t, w.Node, key).Materials); n != 27 {
 		t.Errorf("%d materials", n)
 	}
 }
 
-// A retried rotation is answered by the first one's.
+// TestRotationOnDemandIsRepeated checks that a retried rotation gets the response of the first attempt.
 func TestRotationOnDemandIsRepeated(t *testing.T) {
 	p := servicetest.NewPair(t)
 	key := p.CreateKey(p.Alice)
@@ -229,7 +244,8 @@ func TestRotationOnDemandIsRepeated(t *testing.T) {
 	}
 }
 
-// Rotations are listed oldest first, page by page; all material has the first one too.
+// TestListKeyRotations checks that rotations are listed oldest first, in pages. A listing of all material also includes
+// the initial material.
 func TestListKeyRotations(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -273,15 +289,18 @@ func TestListKeyRotations(t *testing.T) {
 		_, err := w.Do(w.Alice, kms.OpListKeyRotations, q)
 		servicetest.Want(t, fmt.Sprintf("%+v", q), err, kms.CodeValidation)
 	}
-	if _, err := w.Do(w.Alice, kms.OpListKeyRotations, &kms.ListKeyRotationsRequest{KeyID: key, Marker: "x"}); err == nil {
+	if _, err := w.Do(w.Alice, kms.OpListKeyRotations,
+		&kms.ListKeyRotationsRequest{KeyID: key, Marker: "x"}); err == nil {
 		t.Error("a marker that is none is taken")
 	}
 }
 
-// Keys that are not symmetric encryption keys are not rotated, and say so; whether they are can be asked.
+// TestKeysThatDoNotRotate checks that only symmetric encryption keys can be rotated. Other keys give an error, but
+// their rotation status can be read.
 func TestKeysThatDoNotRotate(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	for _, q := range []*kms.CreateKeyRequest{servicetest.MACKey, servicetest.SigningKey, servicetest.AgreementKey, servicetest.KEMKey} {
+	for _, q := range []*kms.CreateKeyRequest{servicetest.MACKey, servicetest.SigningKey, servicetest.AgreementKey,
+		servicetest.KEMKey} {
 		key := w.NewKey(t, w.Alice, q).KeyID
 		for _, op := range []*kms.Operation{kms.OpEnableKeyRotation, kms.OpDisableKeyRotation, kms.OpRotateKeyOnDemand, kms.OpListKeyRotations} {
 			_, err := w.Do(w.Alice, op, servicetest.ValidRequests[op].Request(&servicetest.Subject{Name: key}))
@@ -293,12 +312,14 @@ func TestKeysThatDoNotRotate(t *testing.T) {
 	}
 }
 
-// A key of imported material is rotated to material that was announced, on demand only.
+// TestRotationOfImportedKeys checks that a key with imported material rotates only on demand, to material that was
+// imported beforehand.
 func TestRotationOfImportedKeys(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID
 	first, second := make([]byte, 32), bytes.Repeat([]byte{7}, 32)
-	firstID := w.Must(t, w.Alice, kms.OpImportKeyMaterial, servicetest.ImportRequest(t, w.World, key, first)).(*kms.KeyMaterialAnswer).KeyMaterialID
+	firstID := w.Must(t, w.Alice, kms.OpImportKeyMaterial, servicetest.ImportRequest(t, w.World, key,
+		first)).(*kms.KeyMaterialAnswer).KeyMaterialID
 	old := w.Encrypt(t, w.Alice, key, servicetest.Message, nil)
 	for _, op := range []*kms.Operation{kms.OpEnableKeyRotation, kms.OpDisableKeyRotation} {
 		_, err := w.Do(w.Alice, op, servicetest.ValidRequests[op].Request(&servicetest.Subject{Name: key}))
@@ -333,8 +354,9 @@ func TestRotationOfImportedKeys(t *testing.T) {
 	}
 	w.Decrypts(t, old, servicetest.Message)
 
-	// Without its old material the key is not usable at all, and with it again it is.
-	w.Must(t, w.Alice, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key, KeyMaterialID: firstID})
+	// The key is unusable without its old material, and usable again once that is reimported.
+	w.Must(t, w.Alice, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key,
+		KeyMaterialID: firstID})
 	_, err = w.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
 	servicetest.Want(t, "encrypt without the old material", err, kms.CodeInvalidState)
 	w.Must(t, w.Alice, kms.OpImportKeyMaterial, servicetest.ImportRequest(t, w.World, key, first))
@@ -344,7 +366,8 @@ func TestRotationOfImportedKeys(t *testing.T) {
 	}
 }
 
-// A primary key rotates for all its replicas, and they cannot themselves.
+// TestRotationOfRegionalKeys checks that rotating a primary key rotates all its replica keys, and that a replica key
+// cannot be rotated directly.
 func TestRotationOfRegionalKeys(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	key := w.NewKey(t, w.Alice, servicetest.RegionalKey).KeyID
@@ -363,12 +386,14 @@ func TestRotationOfRegionalKeys(t *testing.T) {
 		_, err := in(op, servicetest.ValidRequests[op].Request(&servicetest.Subject{Name: there}))
 		servicetest.Want(t, op.Name+" of a replica", err, kms.CodeUnsupported)
 	}
-	w.Must(t, w.Alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(90)})
+	w.Must(t, w.Alice, kms.OpEnableKeyRotation,
+		&kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(90)})
 	w.Advance(92 * servicetest.Day)
 	w.MustRunDue(t)
 	a, err := in(kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: there})
 	servicetest.Want(t, "describe the replica", err, "")
-	if got, mine := a.(*kms.KeyAnswer).Key.CurrentKeyMaterialID, w.describeKey(t, key).CurrentKeyMaterialID; got != mine || len(servicetest.KeyOn(t, w.Node, key).Materials) != 2 {
+	if got, mine := a.(*kms.KeyAnswer).Key.CurrentKeyMaterialID, w.describeKey(t,
+		key).CurrentKeyMaterialID; got != mine || len(servicetest.KeyOn(t, w.Node, key).Materials) != 2 {
 		t.Errorf("the replica has %s, the primary %s", got, mine)
 	}
 	a, err = in(kms.OpGetKeyRotationStatus, &kms.KeyRequest{KeyID: there})

@@ -12,19 +12,21 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// The scheduler rotates, expires and destroys what is due. It runs wherever the leader is. When something
-// is due stands in the key's record, and whoever does it guards that record: two leaders, or one that lost an
-// answer, never do it twice. Nothing is done before a majority of the voters say that its time has come, and
-// nothing is destroyed before its wait is over: see held.go.
+// The scheduler rotates keys, expires material and destroys keys when they are due. It runs on the leader. The due time
+// is stored in the key's record, and every step guards that record, so no step is done twice even if there are two
+// leaders or a response is lost. Nothing is done until a majority of the voters agree that its time has come, and
+// nothing is destroyed before its waiting period is over; see held.go.
 
 const (
-	dueBatch      = 1 << 17 // keys that one run looks at: those that fail again and again stand before the others
-	destroyBatch  = 200     // grants or materials that one transaction deletes
+	// dueBatch is the number of keys that one run examines. It is large because keys that keep failing sort before the
+	// others.
+	dueBatch      = 1 << 17
+	destroyBatch  = 200 // grants or materials that one transaction deletes
 	manyMaterials = 100
 )
 
-// RunDue does what is due. The leader calls it again and again; a node that does not lead does nothing. It
-// returns the first error, after it has tried the other keys.
+// RunDue performs all scheduled work that is due. The leader calls it periodically, and on other nodes it does nothing.
+// If work on a key fails, RunDue tries the remaining keys and then returns the first error.
 func RunDue(ctx context.Context, s *gate.Gate) error {
 	view := s.Catalog.View()
 	if view == nil || view.Held() {
@@ -39,7 +41,7 @@ func RunDue(ctx context.Context, s *gate.Gate) error {
 			continue
 		}
 		if err := runKey(ctx, s, k.Scope, k.Raw); err != nil {
-			if concernsAll(err) {
+			if affectsAllKeys(err) {
 				return err
 			}
 			s.Logger.WarnContext(ctx, "scheduled work on a key failed and is tried again", "key", k.ARN, "error", err)
@@ -51,17 +53,17 @@ func RunDue(ctx context.Context, s *gate.Gate) error {
 	return first
 }
 
-// concernsAll reports whether an error will meet every other key too.
-func concernsAll(err error) bool {
+// affectsAllKeys reports whether the work on every other key would fail with the same error.
+func affectsAllKeys(err error) bool {
 	switch kms.CodeOf(err) {
-	case kms.CodeSealed, kms.CodeAuditBlocked: // not CodeUnavailable: that is a record of this key
+	case kms.CodeSealed, kms.CodeAuditBlocked: // CodeUnavailable is left out because it refers to a record of this key.
 		return true
 	}
-	_, all := errors.AsType[*gate.Unheard](err)
+	_, all := errors.AsType[*gate.NodeWideError](err)
 	return all
 }
 
-// runKey does what is due of one key, one thing after the other.
+// runKey performs all due steps for one key, in order.
 func runKey(ctx context.Context, s *gate.Gate, scope kms.Scope, raw [16]byte) error {
 	for {
 		if err := s.Audit.Healthy(); err != nil {
@@ -79,7 +81,7 @@ func runKey(ctx context.Context, s *gate.Gate, scope kms.Scope, raw [16]byte) er
 	}
 }
 
-// runStep does the first thing that is due of a key, if there is one, and records it.
+// runStep performs and audits the first due step for a key, if there is one.
 func runStep(r *gate.Request, ctx context.Context, raw [16]byte) (done bool, err error) {
 	var next step
 	done, err = r.Commit(ctx, func() (*gate.Change, error) {
@@ -92,7 +94,8 @@ func runStep(r *gate.Request, ctx context.Context, raw [16]byte) (done bool, err
 	r.WipeGenerated()
 	if next.event != "" {
 		r.ObserveScheduled(next.event, err)
-	} else if err != nil && next.plan != nil { // a part of a deletion, which cannot go on
+	} else if err != nil && next.plan != nil {
+		// An intermediate step of a deletion failed, so the deletion cannot continue.
 		r.ObserveScheduled(kms.EventDeleteKey, err)
 	}
 	unknown := kms.CodeOf(err) == kms.CodeOutcomeUnknown
@@ -102,9 +105,11 @@ func runStep(r *gate.Request, ctx context.Context, raw [16]byte) (done bool, err
 	if done {
 		r.Logger.InfoContext(r.Ctx, "scheduled work is done", "event", next.event, "key", next.key.ARN)
 	}
-	// What may have been done has a record too: nobody finds it due again, to write one later.
+	// A step with an unknown outcome is audited too. If it was applied, it will not come due again, so there is no
+	// later chance to audit it.
 	var details []audit.Pair
-	if next.event == kms.EventDeleteKey { // so that what is left of the key can be looked up when the tombstone is gone
+	// The term lets an operator look up what remains of the key after its tombstone is gone.
+	if next.event == kms.EventDeleteKey {
 		details = append(details, audit.Int(kms.DetailKeyringTerm, int64(r.View.Term())))
 	}
 	if blocked := r.AuditEvent(next.event, r.Scope, next.key.ARN, err, details...); err == nil {
@@ -113,15 +118,15 @@ func runStep(r *gate.Request, ctx context.Context, raw [16]byte) (done bool, err
 	return done, err
 }
 
-// step is one thing that is due of a key.
+// step is one unit of scheduled work on a key.
 type step struct {
 	key    *catalog.Key
 	Change string // event name of the transaction
-	event  string // of the audit record; "" for one that goes on
+	event  string // event name of the audit record; "" for an intermediate step
 	plan   func(*gate.Request, *gate.Change, *catalog.Key) error
 }
 
-// nextStep returns what is due first of a key, on the request's view.
+// nextStep returns the first step that is due for a key in the request's view.
 func nextStep(r *gate.Request, raw [16]byte) (step, error) {
 	k, err := r.View.Key(r.Scope, raw)
 	if errors.Is(err, catalog.ErrNotFound) {
@@ -131,7 +136,7 @@ func nextStep(r *gate.Request, raw [16]byte) (step, error) {
 		return step{}, err
 	}
 	due := func(at int64) bool { return at > 0 && r.LogNow() >= at && r.Node.Due(at) }
-	over := func(w wait) bool { return w.isOver(r) }
+	over := func(w waitPeriod) bool { return w.isOver(r) }
 	switch m := expired(k, over); {
 	case k.State == kms.StatePendingDeletion && over(deletionWait(&k.Key)):
 		return destroyStep(r, k), nil
@@ -146,8 +151,8 @@ func nextStep(r *gate.Request, raw [16]byte) (step, error) {
 	return step{}, nil
 }
 
-// expired returns imported material whose wait is over, or nil.
-func expired(k *catalog.Key, over func(wait) bool) *kms.Material {
+// expired returns an imported material of k whose expiry wait is over, or nil if there is none.
+func expired(k *catalog.Key, over func(waitPeriod) bool) *kms.Material {
 	all := k.AllMaterials()
 	for i := range all {
 		if !all[i].Missing && all[i].Expires > 0 && over(expiryWait(&all[i])) {
@@ -157,8 +162,8 @@ func expired(k *catalog.Key, over func(wait) bool) *kms.Material {
 	return nil
 }
 
-// rotateDue gives a key new material when its period is over. The next date counts from this one, not from when it
-// was done, unless that has passed too.
+// rotateDue gives a key new material at the end of its rotation period. The next rotation date is counted from the
+// scheduled date rather than from now, unless the result would already be in the past.
 func rotateDue(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	changed := k.Key
 	period := int64(k.Rotation.Period) * day
@@ -174,9 +179,9 @@ func rotateDue(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	return rotate(r, c, k, &changed, related, kms.RotationAutomatic)
 }
 
-// destroyStep returns the next part of a key's destruction. Its grants and most of many materials go first,
-// in transactions of their own, and then the key with what is left. Each part guards the key, so a
-// cancellation stops the rest, and it does not matter where another leader goes on.
+// destroyStep returns the next step in destroying a key. The key's grants, and most of its materials if it has many,
+// are deleted first in separate transactions. The last step deletes the key and everything that remains. Each step
+// guards the key, so a cancellation stops the remaining steps and a new leader can resume at any point.
 func destroyStep(r *gate.Request, k *catalog.Key) step {
 	grants := len(r.View.Grants(k.Scope, k.Raw, "", 1)) > 0
 	materials := !sharesMaterial(r, k) && len(liveMaterials(r, k)) > manyMaterials
@@ -191,7 +196,7 @@ func destroyStep(r *gate.Request, k *catalog.Key) step {
 	return step{k, "key.destroyed", kms.EventDeleteKey, destroyKey}
 }
 
-// beginDestruction says in the key's record that it is going in parts.
+// beginDestruction marks the key's record as being destroyed in several steps.
 func beginDestruction(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	changed := k.Key
 	changed.Destroying = true
@@ -211,7 +216,8 @@ func liveMaterials(r *gate.Request, k *catalog.Key) []kms.Material {
 
 func destroyGrants(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	for _, g := range r.View.Grants(k.Scope, k.Raw, "", destroyBatch) {
-		// What is left is small: grants can be so large that few would fit into a transaction.
+		// The tombstone keeps only a few fields, because full grants can be so large that few would fit in a
+		// transaction.
 		left := &kms.Grant{Schema: 1, Scope: g.Scope, KeyID: g.KeyID, ID: g.ID, GranteePrincipal: g.GranteePrincipal, RetiringPrincipal: g.RetiringPrincipal}
 		if err := c.Delete(r, fsm.Ref{Kind: fsm.KindGrant, ID: g.Record}, left); err != nil {
 			return err
@@ -230,7 +236,8 @@ func destroyMaterials(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	return nil
 }
 
-// destroyKey deletes a key, its aliases, policy, usage and, unless other regions need it, its material.
+// destroyKey deletes a key with its aliases, policy and usage record. It also deletes the key's material unless other
+// regions need it.
 func destroyKey(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	ids := r.View.IDs()
 	left := k.Key
@@ -243,7 +250,7 @@ func destroyKey(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 			return err
 		}
 	}
-	// Guarded, so that no alias and no record of use that comes meanwhile outlives the key.
+	// These guards keep a concurrently created alias or usage record from outliving the key.
 	c.Below = append(c.Below, r.View.Unchanged(ids.AliasesOf(k.Scope, k.ID)))
 	c.Guard(r.View.Guard(ids.Usage(k.Scope, k.ID)))
 	for _, a := range r.View.AliasesOf(k.Scope, k.Raw, "", gate.MaxAliasesOfKey) {
@@ -259,8 +266,8 @@ func destroyKey(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	return leaveRelated(r, c, k)
 }
 
-// leaveRelated takes a key that is destroyed out of its multi-Region key, and deletes material that no key has any
-// more. The window of a primary key that waited for its last replica begins.
+// leaveRelated removes a destroyed key from its multi-Region key, and deletes the material that no remaining key uses.
+// If the primary key was waiting for this last replica key to go, its deletion window starts now.
 func leaveRelated(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	related, err := related(r, k, c)
 	if err != nil {

@@ -11,14 +11,17 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// What is due is done once: however many nodes do it at the same moment, whatever they learn of it.
+// TestDueIsDoneOnce checks that due work is done exactly once, however many nodes attempt it at the same time, and
+// whether or not they learn the outcome.
 func TestDueIsDoneOnce(t *testing.T) {
-	for name, run := range map[string]func(t *testing.T, p *servicetest.Pair, c servicetest.Chores) (uncertain int, nodes []*servicetest.Node){
+	for name, run := range map[string]func(t *testing.T, p *servicetest.Pair, c servicetest.Chores) (
+		uncertain int, nodes []*servicetest.Node){
 		"by one node": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (int, []*servicetest.Node) {
 			p.MustRunDue(t, p.Node, p.Node)
 			return 0, nil
 		},
-		"one node after the other, which lags": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (int, []*servicetest.Node) {
+		"one node after the other, which lags": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (
+			int, []*servicetest.Node) {
 			p.Second.Lag(true)
 			p.MustRunDue(t)
 			if err := p.Second.RunDue(t.Context()); err != nil {
@@ -27,8 +30,9 @@ func TestDueIsDoneOnce(t *testing.T) {
 			p.Second.Lag(false)
 			return 0, nil
 		},
-		"two nodes at the same moment": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (int, []*servicetest.Node) {
-			// Each has decided when the first proposes.
+		"two nodes at the same moment": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (
+			int, []*servicetest.Node) {
+			// Both nodes have decided before the first one proposes.
 			var met sync.WaitGroup
 			met.Add(2)
 			for _, n := range []*servicetest.Node{p.Node, p.Second} {
@@ -47,7 +51,8 @@ func TestDueIsDoneOnce(t *testing.T) {
 			both.Wait()
 			return 0, nil
 		},
-		"a node that does not learn it, then another": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (int, []*servicetest.Node) {
+		"a node that does not learn it, then another": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (
+			int, []*servicetest.Node) {
 			p.Break(servicetest.Faults{AfterPropose: func(*fsm.Txn) error {
 				return kms.Errorf(kms.CodeOutcomeUnknown, "The test loses the answer.")
 			}})
@@ -56,7 +61,8 @@ func TestDueIsDoneOnce(t *testing.T) {
 			p.MustRunDue(t, p.Second, p.Node)
 			return 3, nil
 		},
-		"a node that is sealed, then another": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (int, []*servicetest.Node) {
+		"a node that is sealed, then another": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (
+			int, []*servicetest.Node) {
 			p.Second.Catalog.Seal()
 			if err := p.Second.RunDue(t.Context()); err != nil && kms.CodeOf(err) != kms.CodeSealed {
 				t.Errorf("a sealed node: %v", err)
@@ -66,7 +72,8 @@ func TestDueIsDoneOnce(t *testing.T) {
 			p.MustRunDue(t, p.Second)
 			return 0, nil
 		},
-		"a node that is sealed in the middle": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (int, []*servicetest.Node) {
+		"a node that is sealed in the middle": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (
+			int, []*servicetest.Node) {
 			var once sync.Once
 			sealed := make(chan struct{})
 			p.Break(servicetest.Faults{Propose: func(*fsm.Txn) error {
@@ -83,14 +90,16 @@ func TestDueIsDoneOnce(t *testing.T) {
 			p.MustRunDue(t)
 			return 0, nil
 		},
-		"a new node from the log": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (int, []*servicetest.Node) {
+		"a new node from the log": func(t *testing.T, p *servicetest.Pair, _ servicetest.Chores) (
+			int, []*servicetest.Node) {
 			third := p.Cluster.Node(servicetest.TwoRegions)
 			p.MustRunDue(t, third, p.Node)
 			fourth := p.Cluster.Node(servicetest.TwoRegions)
 			p.MustRunDue(t, fourth)
 			return 0, []*servicetest.Node{third, fourth}
 		},
-		"a clock that jumps, until a majority agrees": func(t *testing.T, p *servicetest.Pair, c servicetest.Chores) (int, []*servicetest.Node) {
+		"a clock that jumps, until a majority agrees": func(t *testing.T, p *servicetest.Pair, c servicetest.Chores) (
+			int, []*servicetest.Node) {
 			for _, n := range []*servicetest.Node{p.Node, p.Second} {
 				n.Break(servicetest.Faults{Due: func(int64) bool { return false }})
 			}
@@ -102,7 +111,8 @@ func TestDueIsDoneOnce(t *testing.T) {
 			p.MustRunDue(t, p.Second, p.Node)
 			return 0, nil
 		},
-		"while no quorum is there, then again": func(t *testing.T, p *servicetest.Pair, c servicetest.Chores) (int, []*servicetest.Node) {
+		"while no quorum is there, then again": func(t *testing.T, p *servicetest.Pair, c servicetest.Chores) (
+			int, []*servicetest.Node) {
 			p.Break(servicetest.Faults{Propose: func(*fsm.Txn) error { return kms.Errorf(kms.CodeNoQuorum, "The test has no leader.") }})
 			servicetest.Want(t, "without quorum", p.RunDue(t.Context()), kms.CodeNoQuorum)
 			p.Break(servicetest.Faults{})
@@ -125,7 +135,8 @@ func TestDueIsDoneOnce(t *testing.T) {
 	}
 }
 
-// While no audit record can be written nothing is done, and afterwards all of it, once.
+// TestNothingIsDoneWithoutAudit checks that no scheduled work is done while audit records cannot be written, and that
+// all of it is done once afterwards.
 func TestNothingIsDoneWithoutAudit(t *testing.T) {
 	p := servicetest.NewPair(t)
 	c := p.NewChores(t)
@@ -147,7 +158,8 @@ func TestNothingIsDoneWithoutAudit(t *testing.T) {
 	c.WantDone(t, p.World, 0, p.Node, p.Second)
 }
 
-// One key that fails does not keep the others waiting, wherever it stands.
+// TestAFailingKeyStopsNobody checks that a failing key does not block the other keys, whatever its position in the
+// queue.
 func TestAFailingKeyStopsNobody(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	keys := make([]string, 5)
@@ -156,7 +168,7 @@ func TestAFailingKeyStopsNobody(t *testing.T) {
 		w.ScheduleDeletion(t, keys[i], 7)
 	}
 	w.Advance(8 * servicetest.Day)
-	for bad := range keys[:2] { // the soonest of those that are left
+	for bad := range keys[:2] { // The failing key is the earliest of the remaining keys.
 		ids := w.Catalog.View().IDs()
 		ref := ids.Key(servicetest.AliceScope, keys[bad])
 		w.Break(servicetest.Faults{Propose: func(txn *fsm.Txn) error {
@@ -185,7 +197,8 @@ func TestAFailingKeyStopsNobody(t *testing.T) {
 	}
 }
 
-// A run ends with its context, and an ended run leaves the rest for the next.
+// TestRunDueEndsWithItsContext checks that a run stops when its context ends, and leaves the remaining work for the
+// next run.
 func TestRunDueEndsWithItsContext(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	c := w.NewChores(t)
@@ -202,7 +215,8 @@ func TestRunDueEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// A key that is changed while the scheduler decides is looked at again: what is not due any more is not done.
+// TestWhatIsNotDueAnyMore checks that the scheduler re-examines a key that changes while it decides, and skips work
+// that is no longer due.
 func TestWhatIsNotDueAnyMore(t *testing.T) {
 	for name, row := range map[string]struct {
 		op    *kms.Operation
@@ -211,11 +225,15 @@ func TestWhatIsNotDueAnyMore(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := servicetest.NewPair(t)
 			key := p.CreateKey(p.Alice)
-			p.Must(t, p.Alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(90)})
+			p.Must(t, p.Alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key,
+				RotationPeriodInDays: new(90)})
 			p.Advance(92 * servicetest.Day)
 			var once sync.Once
 			p.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
-				once.Do(func() { p.On(t, row.op, servicetest.ValidRequests[row.op].Request(&servicetest.Subject{Name: key})) })
+				once.Do(func() {
+					p.On(t, row.op,
+						servicetest.ValidRequests[row.op].Request(&servicetest.Subject{Name: key}))
+				})
 			}})
 			p.MustRunDue(t)
 			if k := servicetest.KeyOn(t, p.Node, key); len(k.Materials) != 1 || k.State != row.state {
@@ -228,7 +246,7 @@ func TestWhatIsNotDueAnyMore(t *testing.T) {
 	}
 }
 
-// The records of what a cluster does by itself name who did it, and whom it concerns.
+// TestScheduledWorkIsAudited checks that the audit records of scheduled work name the actor and the affected account.
 func TestScheduledWorkIsAudited(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	c := w.NewChores(t)
@@ -244,7 +262,8 @@ func TestScheduledWorkIsAudited(t *testing.T) {
 			if at, err := time.Parse(time.RFC3339Nano, r["eventTime"].(string)); err != nil || at.IsZero() {
 				t.Errorf("%s: the time is %v", event, r["eventTime"])
 			}
-			if r["recipientAccountId"] != servicetest.AliceID || r["awsRegion"] != servicetest.FirstRegion || r["readOnly"] == true || r["eventID"] == "" {
+			if r["recipientAccountId"] != servicetest.AliceID || r["awsRegion"] != servicetest.FirstRegion ||
+				r["readOnly"] == true || r["eventID"] == "" {
 				t.Errorf("%s of %s: %v", event, key, r)
 			}
 		}
@@ -254,13 +273,15 @@ func TestScheduledWorkIsAudited(t *testing.T) {
 	}
 }
 
-// A key that cannot be worked on since a record beside it does not open keeps nobody else waiting.
+// TestAnUnreadableKeyStopsNobody checks that a key with a related record that cannot be decrypted does not block the
+// other keys.
 func TestAnUnreadableKeyStopsNobody(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	bad, good := w.NewKey(t, w.Alice, servicetest.RegionalKey).KeyID, w.CreateKey(w.Alice)
 	servicetest.PrepareReplica(t, w.World, w.Alice, &servicetest.Subject{ID: bad})
-	for _, key := range []string{bad, good} { // the bad one is due first
-		w.Must(t, w.Alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(map[bool]int{true: 90, false: 100}[key == bad])})
+	for _, key := range []string{bad, good} { // The bad key is due first.
+		w.Must(t, w.Alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key,
+			RotationPeriodInDays: new(map[bool]int{true: 90, false: 100}[key == bad])})
 	}
 	v := w.Catalog.View()
 	there := kms.Scope{Account: servicetest.AliceID, Region: servicetest.SecondRegion}

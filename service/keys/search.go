@@ -12,11 +12,11 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// Bounds of the work for one page of a search, whatever it finds.
+// Limits on the work for one page of a search, however few keys match.
 const (
-	maxSearchWords   = 8
-	maxSearchDecided = 5000     // keys that match, so that policies are asked
-	maxSearchRead    = 32 << 20 // bytes of names, descriptions and tags
+	maxSearchWords     = 8
+	maxSearchDecisions = 5000     // matching keys whose policies are evaluated
+	maxSearchRead      = 32 << 20 // bytes of names, descriptions and tags
 )
 
 func checkSearchKeys(_ *gate.Request, q *kms.SearchKeysRequest) error {
@@ -31,8 +31,9 @@ func checkSearchKeys(_ *gate.Request, q *kms.SearchKeysRequest) error {
 	return nil
 }
 
-// searchKeys neither shows nor finds a key by anything that DescribeKey, ListAliases and ListResourceTags would not show the caller.
-// Words are matched before policies are asked, so the time that it takes, and a page that ends early, can hint at hidden keys that match.
+// searchKeys only returns, and only matches on, data that DescribeKey, ListAliases and ListResourceTags would show the
+// caller. However, words are matched before policies are evaluated, so the response time or a page that ends early can
+// hint at hidden keys that match.
 func searchKeys(r *gate.Request, q *kms.SearchKeysRequest) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
@@ -58,7 +59,7 @@ func searchKeys(r *gate.Request, q *kms.SearchKeysRequest) (any, error) {
 		if !named {
 			k.Aliases = k.Aliases[:0]
 		}
-		if s.read > maxSearchRead {
+		if s.bytesRead > maxSearchRead {
 			return cut()
 		}
 		if (q.KeySpec == "" || string(k.Spec) == q.KeySpec) && (q.KeyState == "" || string(k.State) == q.KeyState) && s.matches(k, k.Labels) {
@@ -66,7 +67,7 @@ func searchKeys(r *gate.Request, q *kms.SearchKeysRequest) (any, error) {
 			if err != nil {
 				return nil, err
 			}
-			if decided++; decided > maxSearchDecided || !goOn {
+			if decided++; decided > maxSearchDecisions || !goOn {
 				return cut()
 			}
 			switch found, err := s.show(r, k); {
@@ -84,22 +85,22 @@ func searchKeys(r *gate.Request, q *kms.SearchKeysRequest) (any, error) {
 	return answer, nil
 }
 
-// search is the words that are looked for.
+// search holds the words and buffers of one key search.
 type search struct {
-	words [][]byte // in lower case
-	text  []byte   // of the key that is looked at
-	read  int
-	ids   bool // a word could be part of a key id
+	words     [][]byte // in lower case
+	text      []byte   // searchable text of the current key
+	bytesRead int
+	matchIDs  bool // whether some word could be part of a key id
 }
 
 func newSearch(r *gate.Request, query string) *search {
 	s, arn := &search{}, kms.ARN(r.Partition, r.Scope, "")
 	for word := range strings.FieldsSeq(strings.ToLower(query)) {
-		if resource, ok := strings.CutPrefix(word, arn); ok { // people paste ARNs
+		if resource, ok := strings.CutPrefix(word, arn); ok { // Users often paste whole ARNs.
 			word = strings.TrimPrefix(resource, "key/")
 		}
 		s.words = append(s.words, []byte(word))
-		s.ids = s.ids || strings.Trim(word, "0123456789abcdef-mrk") == ""
+		s.matchIDs = s.matchIDs || strings.Trim(word, "0123456789abcdef-mrk") == ""
 	}
 	return s
 }
@@ -112,14 +113,14 @@ func (s *search) matches(k *catalog.KeySummary, labels string) bool {
 	for _, name := range k.Aliases {
 		text = append(append(text, ' '), name...)
 	}
-	if s.text = lower(text); s.ids {
+	if s.text = lower(text); s.matchIDs {
 		s.text = k.AppendID(append(s.text, ' '))
 	}
-	s.read += len(s.text) + 2*len(k.Raw) // a key without any text counts, too
+	s.bytesRead += len(s.text) + 2*len(k.Raw) // A key without any text also counts toward the limit.
 	return !slices.ContainsFunc(s.words, func(word []byte) bool { return !bytes.Contains(s.text, word) })
 }
 
-// lower is bytes.ToLower, in place for ASCII.
+// lower is like bytes.ToLower, but converts ASCII text in place.
 func lower(text []byte) []byte {
 	for i, c := range text {
 		if c >= utf8.RuneSelf {
@@ -132,7 +133,8 @@ func lower(text []byte) []byte {
 	return text
 }
 
-// show returns what the caller may see of a key that matches; nil if that is nothing, or does not match.
+// show returns the parts of a matching key that the caller may see. It returns nil if the caller may not see the key,
+// or if the visible parts do not match.
 func (s *search) show(r *gate.Request, g *catalog.KeySummary) (*kms.FoundKey, error) {
 	k := g.Key()
 	if ok, err := permitted(r.AllowKey(k, kms.OpDescribeKey.Action, "", nil)); !ok {
@@ -147,7 +149,7 @@ func (s *search) show(r *gate.Request, g *catalog.KeySummary) (*kms.FoundKey, er
 	if tagged {
 		found.Tags = sortedTags(k)
 	}
-	// DescribeKey tells the other dates, but not that of a rotation.
+	// DescribeKey reveals the other dates, but the rotation date needs its own permission.
 	if due, event := k.DueEvent(); due != 0 && (k.Deletion != 0 || k.Rotation == nil || r.AllowKey(k, kms.OpGetKeyRotationStatus.Action, "", nil) == nil) {
 		found.Due, found.DueEvent = kms.When(due), event
 	}

@@ -6,8 +6,9 @@ import (
 	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
-// Key stores outside the cluster are AWS KMS's; none is served. Who may ask is told so, whatever store the request
-// names: there is no list that could tell one from another. Nothing is proposed.
+// Custom key stores are an AWS KMS feature that this cluster does not support. Authorized callers are told so,
+// whichever store the request names, because there is no list of stores to check the name against. These operations
+// propose no change.
 
 func storeHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpCreateCustomKeyStore] = gate.Read(nil, refuseStore[kms.CreateCustomKeyStoreRequest])
@@ -18,12 +19,12 @@ func storeHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpDescribeCustomKeyStores] = gate.Read(checkDescribeStores, describeStores)
 }
 
-// ErrStores is the refusal of what would need a key store outside the cluster.
+// ErrStores returns the error for a request that would need a key store outside the cluster.
 func ErrStores(instead string) error {
 	return kms.Errorf(kms.CodeUnsupported, "Key stores outside the cluster are not served: %s.", instead)
 }
 
-// refuseStore answers callers who may use key stores.
+// refuseStore authorizes the caller and then reports that key stores are not supported.
 func refuseStore[Q any](r *gate.Request, _ *Q) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
@@ -38,12 +39,12 @@ func checkDescribeStores(_ *gate.Request, q *kms.DescribeCustomKeyStoresRequest)
 	return nil
 }
 
-// describeStores lists the key stores that there are: none.
+// describeStores lists the custom key stores. The list is always empty.
 func describeStores(r *gate.Request, q *kms.DescribeCustomKeyStoresRequest) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
-	if name := q.CustomKeyStoreID + q.CustomKeyStoreName; name != "" { // one of the two is empty
+	if name := q.CustomKeyStoreID + q.CustomKeyStoreName; name != "" { // At least one of the two fields is empty.
 		return nil, kms.Errorf(kms.CodeCustomKeyStoreNotFound, "The key store %s does not exist.", kms.Printable(name))
 	}
 	if _, err := paging.Of(r, q.Marker, q.Limit, 1); err != nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// No key store is served: what is wrong with a request is said first, then that.
+// TestKeyStoresAreNotServed checks that key store requests are refused as unsupported, but only after validation errors
+// are reported.
 func TestKeyStoresAreNotServed(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	const unserved = "unsupported_operation: Key stores outside the cluster are not served: "
@@ -37,32 +38,37 @@ func TestKeyStoresAreNotServed(t *testing.T) {
 		{"origin too", kms.OpCreateKey, &kms.CreateKeyRequest{Origin: kms.OriginExternalKeyStore, CustomKeyStoreID: "cks-1", XksKeyID: "k"}, kms.CodeUnsupported, unserved + "origin is"},
 		{"key, long store", kms.OpCreateKey, &kms.CreateKeyRequest{CustomKeyStoreID: strings.Repeat("i", 257)}, kms.CodeValidation, "customKeyStoreId"},
 		{"key, long proxy's", kms.OpCreateKey, &kms.CreateKeyRequest{XksKeyID: strings.Repeat("i", 257)}, kms.CodeValidation, "xksKeyId"},
-		{"random of a store", kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: new(1), CustomKeyStoreID: "cks-1"}, kms.CodeUnsupported, unserved + "leave CustomKeyStoreId"},
-		{"random, long store", kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: new(1), CustomKeyStoreID: strings.Repeat("i", 257)}, kms.CodeValidation, "customKeyStoreId"},
+		{"random of a store", kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: new(1),
+			CustomKeyStoreID: "cks-1"}, kms.CodeUnsupported, unserved + "leave CustomKeyStoreId"},
+		{"random, long store", kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: new(1),
+			CustomKeyStoreID: strings.Repeat("i", 257)}, kms.CodeValidation, "customKeyStoreId"},
 	}
 	for _, op := range []*kms.Operation{kms.OpDeleteCustomKeyStore, kms.OpConnectCustomKeyStore, kms.OpDisconnectCustomKeyStore} {
 		rows = append(rows,
 			servicetest.Verdict{"any", op, one(strings.Repeat("i", 256)), kms.CodeUnsupported, unserved},
-			servicetest.Verdict{"none", op, one(""), kms.CodeValidation, "Value at 'customKeyStoreId' failed to satisfy constraint: Member must not be null"},
-			servicetest.Verdict{"long", op, one(strings.Repeat("i", 257)), kms.CodeValidation, "Member must have length less than or equal to 256"})
+			servicetest.Verdict{"none", op, one(""), kms.CodeValidation,
+				"Value at 'customKeyStoreId' failed to satisfy constraint: Member must not be null"},
+			servicetest.Verdict{"long", op, one(strings.Repeat("i", 257)), kms.CodeValidation,
+				"Member must have length less than or equal to 256"})
 	}
 	w.Judge(t, rows)
 	if w.State().Index() != index {
 		t.Error("something was written")
 	}
-	answer := w.Must(t, w.Alice, kms.OpDescribeCustomKeyStores, &kms.DescribeCustomKeyStoresRequest{}).(*kms.DescribeCustomKeyStoresAnswer)
+	answer := w.Must(t, w.Alice, kms.OpDescribeCustomKeyStores,
+		&kms.DescribeCustomKeyStoresRequest{}).(*kms.DescribeCustomKeyStoresAnswer)
 	if answer.CustomKeyStores == nil || len(answer.CustomKeyStores) != 0 || answer.NextMarker != "" {
 		t.Errorf("the key stores are %+v", answer)
 	}
 }
 
-// What a request has to have it has, and no member that is recorded is long. Nothing else is looked at.
+// TestKeyStoreMembers checks that only required fields and the length of audited fields are validated.
 func TestKeyStoreMembers(t *testing.T) {
 	const null, most = "Member must not be null", "Member must have length less than or equal to 256"
 	long := strings.Repeat("a", 257)
 	w := newWorld(t, servicetest.Options{})
 	for i, row := range []struct {
-		member, value, words string // member is the Go field's name, of the credential behind a dot
+		member, value, words string // member is the name of the Go field; a field of the credential follows a dot
 	}{
 		{"CustomKeyStoreName", long, most},
 		{"CustomKeyStoreName", "", null},
@@ -81,7 +87,8 @@ func TestKeyStoreMembers(t *testing.T) {
 		{"XksProxyAuthenticationCredential.RawSecretAccessKey", "", null},
 		{"XksProxyAuthenticationCredential.RawSecretAccessKey", long, most},
 	} {
-		for op, request := range map[*kms.Operation]any{kms.OpCreateCustomKeyStore: servicetest.CreateStoreRequest(), kms.OpUpdateCustomKeyStore: servicetest.UpdateStoreRequest()} {
+		for op, request := range map[*kms.Operation]any{kms.OpCreateCustomKeyStore: servicetest.CreateStoreRequest(),
+			kms.OpUpdateCustomKeyStore: servicetest.UpdateStoreRequest()} {
 			v := reflect.ValueOf(request).Elem()
 			field := ""
 			for name := range strings.SplitSeq(row.member, ".") {
@@ -91,7 +98,7 @@ func TestKeyStoreMembers(t *testing.T) {
 				field += "." + strings.ToLower(name[:1]) + strings.ReplaceAll(name[1:], "ID", "Id")
 			}
 			if !v.IsValid() {
-				continue // the other request has it
+				continue // Only the other request has this field.
 			}
 			v.SetString(row.value)
 			_, err := w.Do(w.Alice, op, request)
@@ -105,7 +112,8 @@ func TestKeyStoreMembers(t *testing.T) {
 	servicetest.Want(t, "not UTF-8", err, kms.CodeInvalidRequest)
 }
 
-// Who may not ask is told nothing else, and who may needs a policy that says so.
+// TestKeyStoresNeedRights checks that the operations need a policy that allows them, and that a denied caller learns
+// nothing else.
 func TestKeyStoresNeedRights(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	ops := append([]*kms.Operation{kms.OpDescribeCustomKeyStores}, servicetest.Unserved...)
@@ -122,10 +130,12 @@ func TestKeyStoresNeedRights(t *testing.T) {
 	}
 }
 
-// The audit record says which key store was asked for, and shows no credential, whether the request is right or not.
+// TestKeyStoresInTheAuditRecord checks that the audit record names the key store and shows no credential, whether or
+// not the request is valid.
 func TestKeyStoresInTheAuditRecord(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	for op, request := range map[*kms.Operation]any{kms.OpCreateCustomKeyStore: servicetest.CreateStoreRequest(), kms.OpUpdateCustomKeyStore: servicetest.UpdateStoreRequest()} {
+	for op, request := range map[*kms.Operation]any{kms.OpCreateCustomKeyStore: servicetest.CreateStoreRequest(),
+		kms.OpUpdateCustomKeyStore: servicetest.UpdateStoreRequest()} {
 		_, err := w.Do(w.Alice, op, request)
 		servicetest.Want(t, op.Name, err, kms.CodeUnsupported)
 		records := w.Records()

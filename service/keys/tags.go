@@ -12,13 +12,14 @@ import (
 )
 
 func tagHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpTagResource] = gate.Write(nil, tagResource, gate.Replay(replayedKey, gate.Nothing))
-	all[kms.OpUntagResource] = gate.Write(nil, untagResource, gate.Replay(replayedKey, gate.Nothing))
+	all[kms.OpTagResource] = gate.Write(nil, tagResource, gate.Replay(replayedKey, gate.EmptyResponse))
+	all[kms.OpUntagResource] = gate.Write(nil, untagResource, gate.Replay(replayedKey, gate.EmptyResponse))
 	all[kms.OpListResourceTags] = gate.Read(checkKeyList("Page50"), listTags)
 	all[kms.OpGetResources] = gate.Read(checkGetResources, getResources)
 }
 
-// checkKeyList is for the listings of which one message asks, each with a longest page of its own.
+// checkKeyList returns the validator for a listing that uses the shared KeyListRequest message. shape gives that
+// listing's maximum page size.
 func checkKeyList(shape string) func(*gate.Request, *kms.KeyListRequest) error {
 	return func(r *gate.Request, q *kms.KeyListRequest) error {
 		if q.Limit != 0 {
@@ -36,9 +37,9 @@ func tagResource(r *gate.Request, q *kms.TagResourceRequest) (*gate.Change, erro
 	return setTags(r, "key.tagged", func(tags map[string]string) { maps.Copy(tags, q.Tags) })
 }
 
-// setTags writes the tags of a key as edit leaves them.
+// setTags calls edit on a copy of a key's tags and writes the result.
 func setTags(r *gate.Request, event string, edit func(map[string]string)) (*gate.Change, error) {
-	k, c, err := begin(r, event)
+	k, c, err := beginKeyChange(r, event)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +54,7 @@ func setTags(r *gate.Request, event string, edit func(map[string]string)) (*gate
 		return nil, err
 	}
 	c.Answer = &kms.Empty{}
-	return finish(r, c, &changed)
+	return finishKeyChange(r, c, &changed)
 }
 
 func untagResource(r *gate.Request, q *kms.UntagResourceRequest) (*gate.Change, error) {
@@ -78,7 +79,7 @@ func listTags(r *gate.Request, q *kms.KeyListRequest) (any, error) {
 	return &kms.ListResourceTagsAnswer{Tags: shown, NextMarker: next}, nil
 }
 
-// sortedTags returns the tags of a key by name.
+// sortedTags returns a key's tags, sorted by name.
 func sortedTags(k *catalog.Key) []kms.Tag {
 	return paging.Each(slices.Sorted(maps.Keys(k.Tags)), func(name string) kms.Tag { return kms.Tag{Key: name, Value: k.Tags[name]} })
 }

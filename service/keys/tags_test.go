@@ -17,7 +17,8 @@ func (w *world) tags(t *testing.T, key string, limit int) map[string]string {
 	t.Helper()
 	all, last := map[string]string{}, ""
 	for marker := ""; ; {
-		a := w.Must(t, w.Alice, kms.OpListResourceTags, &kms.KeyListRequest{KeyID: key, Limit: limit, Marker: marker}).(*kms.ListResourceTagsAnswer)
+		a := w.Must(t, w.Alice, kms.OpListResourceTags, &kms.KeyListRequest{KeyID: key, Limit: limit,
+			Marker: marker}).(*kms.ListResourceTagsAnswer)
 		if limit > 0 && len(a.Tags) > limit {
 			t.Errorf("a page of %d has %d tags", limit, len(a.Tags))
 		}
@@ -68,9 +69,10 @@ func TestTags(t *testing.T) {
 	all := maps.Clone(many)
 	all["b"], all["c"] = "3", ""
 	is(all)
-	_, err := w.Do(w.Alice, kms.OpTagResource, &kms.TagResourceRequest{KeyID: key, Tags: map[string]string{"t00": "new", "z": "one too many"}})
+	_, err := w.Do(w.Alice, kms.OpTagResource,
+		&kms.TagResourceRequest{KeyID: key, Tags: map[string]string{"t00": "new", "z": "one too many"}})
 	servicetest.Want(t, "the 51st tag", err, kms.CodeInvalidTag)
-	is(all) // nothing of it
+	is(all) // The refused request changed nothing.
 	tag(map[string]string{"t00": "new"})
 	all["t00"] = "new"
 	is(all)
@@ -101,7 +103,7 @@ func TestTags(t *testing.T) {
 	})
 }
 
-// Description and tags together have at most 40 KiB.
+// TestTagsAndDescriptionAreBounded checks that a key's description and tags together have at most 40 KiB.
 func TestTagsAndDescriptionAreBounded(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.NewKey(t, w.Alice, &kms.CreateKeyRequest{Description: strings.Repeat("€", 8192)}).KeyID // 24 KiB
@@ -125,7 +127,7 @@ func TestTagsAndDescriptionAreBounded(t *testing.T) {
 	w.Must(t, w.Alice, kms.OpTagResource, &kms.TagResourceRequest{KeyID: key, Tags: more})
 }
 
-// A key whose policy cannot be read is refused to everybody: that nobody can evaluate it gives no rights.
+// TestPolicyOfItsOwn checks that a key with an unreadable policy is refused to every caller.
 func TestPolicyOfItsOwn(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -134,12 +136,15 @@ func TestPolicyOfItsOwn(t *testing.T) {
 		_, err := w.Do(w.Alice, op, request)
 		servicetest.Want(t, op.Name, err, kms.CodeAccessDenied)
 	}
-	_, err := w.Do(w.Alice, kms.OpPutKeyPolicy, &kms.PutKeyPolicyRequest{KeyID: key, Policy: servicetest.DefaultPolicy(servicetest.AliceID)})
+	_, err := w.Do(w.Alice, kms.OpPutKeyPolicy,
+		&kms.PutKeyPolicyRequest{KeyID: key, Policy: servicetest.DefaultPolicy(servicetest.AliceID)})
 	servicetest.Want(t, "put", err, kms.CodeAccessDenied)
 
-	// One that allows the same has a record all the same, until the policy is put.
+	// A policy that equals the default still has its own record, until the policy is put again.
 	policy := func(ids catalog.IDs) fsm.Ref { return ids.Policy(servicetest.AliceScope, key) }
-	w.Touch(t, policy, func(body any) { body.(*kms.Policy).Document = string(servicetest.DefaultPolicy(servicetest.AliceID)) })
+	w.Touch(t, policy, func(body any) {
+		body.(*kms.Policy).Document = string(servicetest.DefaultPolicy(servicetest.AliceID))
+	})
 	servicetest.Want(t, "catch up", w.CatchUp(t.Context()), "")
 	has := func() bool {
 		v := w.Catalog.View()
@@ -148,14 +153,16 @@ func TestPolicyOfItsOwn(t *testing.T) {
 	if !has() {
 		t.Error("the policy has no record to begin with")
 	}
-	w.Must(t, w.Alice, kms.OpPutKeyPolicy, &kms.PutKeyPolicyRequest{KeyID: key, Policy: servicetest.DefaultPolicy(servicetest.AliceID)})
+	w.Must(t, w.Alice, kms.OpPutKeyPolicy,
+		&kms.PutKeyPolicyRequest{KeyID: key, Policy: servicetest.DefaultPolicy(servicetest.AliceID)})
 	if has() {
 		t.Error("the policy still has a record")
 	}
 	w.Encrypt(t, w.Alice, key, servicetest.Message, nil)
 }
 
-// Aliases come to keys that stay, leave all others, and are limited to 50 of a key.
+// TestAliasesOfKeys checks that aliases can be added only to keys that are not pending deletion, can be moved away from
+// any key, and are limited to 50 per key.
 func TestAliasesOfKeys(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	stays, goes := w.CreateKey(w.Alice), w.CreateKey(w.Alice)
@@ -176,7 +183,8 @@ func TestAliasesOfKeys(t *testing.T) {
 	if got := w.DescribeAs(t, w.Alice, "alias/leaves").KeyID; got != stays {
 		t.Errorf("the alias leads to %s", got)
 	}
-	servicetest.Want(t, "create on a signing key", create("alias/signs", w.NewKey(t, w.Alice, servicetest.SigningKey).KeyID), "")
+	servicetest.Want(t, "create on a signing key",
+		create("alias/signs", w.NewKey(t, w.Alice, servicetest.SigningKey).KeyID), "")
 	servicetest.Want(t, "move between kinds", update("alias/signs", stays), kms.CodeValidation)
 
 	for i := range 48 {

@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// Messages of Vault's door, which sees the versions of a key:
+// These messages are used by the Vault door, which exposes the versions of a key:
 //
 //	OpDescribeKey              *TransitDescribeRequest -> *TransitKey
 //	OpListAliases              *TransitListRequest     -> *TransitNames
@@ -28,27 +28,28 @@ type (
 	// TransitKey is a key's metadata with its versions and transit settings.
 	TransitKey struct {
 		kms.KeyMetadata
-		Materials                []kms.Material // shared with the catalog: not to be changed
+		Materials                []kms.Material // shared with the catalog; must not be modified
 		RotationDays             int
 		Derived, DeletionAllowed bool
 	}
 
-	// TransitListRequest asks for the names of transit keys that sort after one. Limit 0 asks for all.
+	// TransitListRequest asks for the names of transit keys that sort after After. A Limit of 0 means no limit.
 	TransitListRequest struct {
 		After string
 		Limit int
 	}
 
-	// TransitNames are in ascending order.
+	// TransitNames lists the names of transit keys in ascending order.
 	TransitNames struct{ Names []string }
 
-	// TransitDeleteRequest schedules the deletion of a key and deletes the alias that KeyID is, in one change.
+	// TransitDeleteRequest schedules a key's deletion and deletes the alias given in KeyID, in a single change.
 	TransitDeleteRequest struct {
 		KeyID string `is:"required,Key"`
 	}
 
-	// MinVersionsRequest sets the oldest versions that decrypt and encrypt; nil leaves one as it is. Raising a minimum disables
-	// versions and lowering it enables them, which needs the same right as for the whole key.
+	// MinVersionsRequest sets the oldest key versions that may decrypt and encrypt. A nil field leaves that minimum
+	// unchanged. Raising a minimum disables versions and lowering it enables them, so it needs the same permission as
+	// disabling or enabling the whole key.
 	MinVersionsRequest struct {
 		KeyID                string `is:"required,Key"`
 		MinDecryptionVersion *int
@@ -59,7 +60,8 @@ type (
 func transitHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpDescribeKey].Or(gate.Read(nil, describeTransit))
 	all[kms.OpListAliases].Or(gate.Read(nil, listTransit))
-	all[kms.OpScheduleKeyDeletion].Or(gate.Write(nil, deleteTransit, replayDeletion, gate.Conditions(ofTransitDeletion), gate.AuditResponse(deletionElements)))
+	all[kms.OpScheduleKeyDeletion].Or(gate.Write(nil, deleteTransit, replayDeletion,
+		gate.Conditions(transitDeletionConditions), gate.AuditResponse(deletionAudit)))
 	for _, op := range []*kms.Operation{kms.OpDisableKey, kms.OpEnableKey} {
 		all[op].Or(gate.Write(noteMinVersions, setMinVersions, replayKey, gate.Conditions(trailingDays)))
 	}
@@ -75,7 +77,7 @@ func describeTransit(r *gate.Request, _ *TransitDescribeRequest) (any, error) {
 		return nil, err
 	}
 	return &TransitKey{KeyMetadata: Metadata(r, &k.Key).Key, Materials: k.Materials,
-		RotationDays: rotation(r, &cmp.Or(primary, k).Key).RotationPeriodInDays,
+		RotationDays: rotationAnswer(r, &cmp.Or(primary, k).Key).RotationPeriodInDays,
 		Derived:      k.Derived(), DeletionAllowed: k.Tags[kms.TagDeletionAllowed] == "true"}, nil
 }
 
@@ -90,7 +92,7 @@ func noteMinVersions(r *gate.Request, q *MinVersionsRequest) error {
 }
 
 func setMinVersions(r *gate.Request, q *MinVersionsRequest) (*gate.Change, error) {
-	k, c, err := begin(r, "key.versions_limited")
+	k, c, err := beginKeyChange(r, "key.versions_limited")
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +108,8 @@ func setMinVersions(r *gate.Request, q *MinVersionsRequest) (*gate.Change, error
 	case changed.MinEncryption != 0 && changed.MinEncryption < changed.MinDecryption:
 		return nil, kms.Errorf(kms.CodeValidation, "min_encryption_version must be 0, or at least min_decryption_version.")
 	}
-	// One request can do both, and the key may have changed since the door chose the operation.
+	// Check the permissions again here: one request can both raise and lower a minimum, and the key may have changed
+	// since the door chose the operation.
 	if changed.MinDecryption > k.MinDecryption || changed.MinEncryption > k.MinEncryption {
 		err = r.AllowKey(k, kms.OpDisableKey.Action, r.Key.Alias, nil)
 	}
@@ -116,7 +119,7 @@ func setMinVersions(r *gate.Request, q *MinVersionsRequest) (*gate.Change, error
 	if err != nil {
 		return nil, err
 	}
-	return finish(r, c, &changed)
+	return finishKeyChange(r, c, &changed)
 }
 
 func listTransit(r *gate.Request, q *TransitListRequest) (any, error) {
@@ -141,15 +144,15 @@ func listTransit(r *gate.Request, q *TransitListRequest) (any, error) {
 	}
 }
 
-func ofTransitDeletion(f *gate.Facts, name string) (policy.Values, bool) {
+func transitDeletionConditions(f *gate.Facts, name string) (policy.Values, bool) {
 	if name == "kms:schedulekeydeletionpendingwindowindays" {
-		return gate.One(strconv.Itoa(defaultWindow))
+		return gate.One(strconv.Itoa(defaultWindowDays))
 	}
 	return trailingDays(f, name)
 }
 
 func deleteTransit(r *gate.Request, _ *TransitDeleteRequest) (*gate.Change, error) {
-	c, err := scheduleDeletion(r, &kms.ScheduleKeyDeletionRequest{}) // guards the key and its alias
+	c, err := scheduleDeletion(r, &kms.ScheduleKeyDeletionRequest{}) // scheduleDeletion guards the key and its alias.
 	if err != nil {
 		return nil, err
 	}

@@ -12,15 +12,15 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// Each node remembers in memory when and by whom its keys were used, and writes what it knows into the
-// keys' usage records once an hour. Whoever has to know it now asks the other members besides.
+// Each node tracks in memory when and by whom keys were used on it, and writes this to the keys' usage records once an
+// hour. A request that needs current usage also asks the other members.
 
-// knownUsage returns what the record of a key's use says and what this node remembers beside it. A record that
-// does not open says nothing; the next write mends it. Uses were noted by this node's clock: none is later than log
-// time, so that one clock that is ahead does not outlast all later uses.
+// knownUsage merges a key's stored usage record with the uses in this node's memory. A record that cannot be decrypted
+// is ignored, and the next write repairs it. Uses are timed by this node's clock, so they are capped at log time.
+// Otherwise a use timed by a fast clock would hide all later uses.
 func knownUsage(r *gate.Request, k *catalog.Key) (kms.Usage, error) {
-	u := usedHere(k)
-	noLater(&u, r.LogNow())
+	u := localUsage(k)
+	capUseTimes(&u, r.LogNow())
 	written, _, err := r.View.Usage(k)
 	if kms.CodeOf(err) == kms.CodeSealed {
 		return u, err
@@ -34,20 +34,21 @@ func knownUsage(r *gate.Request, k *catalog.Key) (kms.Usage, error) {
 	return catalog.MergeUsage(*written, u), nil
 }
 
-// usedHere is what this node remembers of a key's use.
-func usedHere(k *catalog.Key) kms.Usage {
+// localUsage returns the uses of a key that this node holds in memory.
+func localUsage(k *catalog.Key) kms.Usage {
 	u := k.Used()
 	u.Days = k.UseCounts()
 	return u
 }
 
-// recentCounts leaves out the days that are over for too long, and those that only a wrong clock has seen.
+// recentCounts drops the counts that are older than kms.CountedDays, and the counts for future days, which come from a
+// wrong clock.
 func recentCounts(r *gate.Request, all []kms.UseCount) []kms.UseCount {
 	today := kms.DayOf(r.LogNow())
 	return slices.DeleteFunc(slices.Clone(all), func(c kms.UseCount) bool { return c.Day <= today-kms.CountedDays || c.Day > today+1 })
 }
 
-// usesByDay adds up what was counted of each day, oldest first.
+// usesByDay sums the counts of each day and returns the days oldest first.
 func usesByDay(counts []kms.UseCount) (days []kms.DayUses) {
 	for _, c := range slices.Backward(counts) {
 		if day := c.Date(); len(days) == 0 || days[len(days)-1].Day != day {
@@ -58,8 +59,8 @@ func usesByDay(counts []kms.UseCount) (days []kms.DayUses) {
 	return days
 }
 
-// noLater moves uses that are later than a time to it.
-func noLater(u *kms.Usage, at int64) {
+// capUseTimes lowers the time of every use in u to at most at.
+func capUseTimes(u *kms.Usage, at int64) {
 	for _, uses := range [][]kms.KeyUse{u.Operations, u.Callers} {
 		for i := range uses {
 			uses[i].At = min(uses[i].At, at)
@@ -67,8 +68,8 @@ func noLater(u *kms.Usage, at int64) {
 	}
 }
 
-// clusterUsage returns what all members know of a key's use, asked once for a request, and how many did not
-// answer.
+// clusterUsage returns a key's usage as known to all members, and the number of members that did not respond. The
+// members are asked only once per request.
 func clusterUsage(r *gate.Request, k *catalog.Key) (u kms.Usage, silent int, err error) {
 	if u, err = knownUsage(r, k); err != nil {
 		return u, 0, err
@@ -78,19 +79,19 @@ func clusterUsage(r *gate.Request, k *catalog.Key) (u kms.Usage, silent int, err
 		return u, 0, err
 	}
 	for _, other := range asked.known {
-		noLater(&other, r.LogNow())
+		capUseTimes(&other, r.LogNow())
 		u = catalog.MergeUsage(u, other)
 	}
 	return u, asked.silent, nil
 }
 
-// writeUsage writes the record of a key's use, unless there is nothing to write.
+// writeUsage adds a write of the key's usage record to c, unless the key has no uses.
 func writeUsage(r *gate.Request, c *gate.Change, k *catalog.Key, u kms.Usage) error {
 	if len(u.Operations) == 0 {
 		return nil
 	}
 	if u.Days = recentCounts(r, u.Days); r.View.Allow(level.UseCounts) != nil {
-		u.Days = nil // the nodes remember them
+		u.Days = nil // The counts stay in the nodes' memory.
 	}
 	ref := r.View.IDs().Usage(k.Scope, k.ID)
 	c.Guard(r.View.Guard(ref))
@@ -98,7 +99,8 @@ func writeUsage(r *gate.Request, c *gate.Change, k *catalog.Key, u kms.Usage) er
 	return c.Put(r, ref, &u)
 }
 
-// useEntries renders uses of a key of the caller's account, latest first. A principal of another account is told as that account.
+// useEntries converts the uses of a key of the caller's account to response entries, latest first. A principal of
+// another account is shown only as that account's root.
 func useEntries(r *gate.Request, uses []kms.KeyUse) []kms.UseEntry {
 	all := make([]kms.UseEntry, len(uses))
 	for i, u := range uses {
@@ -111,7 +113,7 @@ func useEntries(r *gate.Request, uses []kms.KeyUse) []kms.UseEntry {
 	return all
 }
 
-// lastUse returns the latest use, nil when there was none.
+// lastUse returns the latest use, or nil if the key was never used.
 func lastUse(r *gate.Request, u kms.Usage) *kms.UseEntry {
 	if all := useEntries(r, u.Operations); len(all) > 0 {
 		return &all[0]
@@ -136,13 +138,13 @@ func lastUsage(r *gate.Request, _ *kms.KeyRequest) (any, error) {
 
 const questionUsage = 1
 
-// usageQuestion asks what a member remembers of a key's use.
+// usageQuestion asks a member for the uses of a key that it holds in memory.
 type usageQuestion struct {
 	Scope kms.Scope `cbor:"0,keyasint"`
 	KeyID string    `cbor:"1,keyasint"`
 }
 
-// answerUsage answers what this node remembers of a key's use.
+// answerUsage returns the uses of a key that this node holds in memory.
 func answerUsage(_ context.Context, _ *gate.Gate, v *catalog.View, q *usageQuestion) (any, error) {
 	raw, err := kms.KeyIDBytes(q.KeyID)
 	if err != nil {
@@ -150,20 +152,20 @@ func answerUsage(_ context.Context, _ *gate.Gate, v *catalog.View, q *usageQuest
 	}
 	switch k, err := v.Key(q.Scope, raw); {
 	case err == nil:
-		return usedHere(k), nil
-	case !errors.Is(err, catalog.ErrNotFound): // one that has not come here yet was not used here
+		return localUsage(k), nil
+	case !errors.Is(err, catalog.ErrNotFound): // A key that has not reached this node yet was not used here.
 		return nil, err
 	}
 	return kms.Usage{Schema: 1, Scope: q.Scope, KeyID: q.KeyID}, nil
 }
 
-// othersUsage is what the other members know of a key's use.
+// othersUsage is a key's usage as reported by the other members.
 type othersUsage struct {
 	known  []kms.Usage
-	silent int // how many did not answer
+	silent int // number of members that did not respond
 }
 
-// askUsage asks the other members.
+// askUsage asks the other members for their uses of a key.
 func askUsage(r *gate.Request, k *catalog.Key) (others othersUsage, err error) {
 	others.silent, err = gate.AskMembers(r, questionUsage, usageQuestion{Scope: k.Scope, KeyID: k.ID}, func(u kms.Usage) bool {
 		ours := u.Scope == k.Scope && u.KeyID == k.ID
@@ -175,12 +177,12 @@ func askUsage(r *gate.Request, k *catalog.Key) (others othersUsage, err error) {
 	return others, err
 }
 
-// usageBatch is how many records of use one transaction writes: each has up to about 8 KB.
+// usageBatch is the number of usage records that one transaction writes. Each record has up to about 8 KB.
 const usageBatch = 16
 
-// WriteUsage writes what this node remembers of the use of keys since it was last called. A node calls it once
-// an hour and before it is sealed or stops. What could not be written is remembered for the next time, and so
-// are uses that come while it writes.
+// WriteUsage stores the key uses that this node has recorded since the previous call. A node calls it once an hour, and
+// before it is sealed or stops. Uses that could not be written, or that arrive during the write, are kept for the next
+// call.
 func WriteUsage(ctx context.Context, s *gate.Gate) error {
 	view := s.Catalog.View()
 	if view == nil {
@@ -209,19 +211,19 @@ func writeUsageBatch(ctx context.Context, s *gate.Gate, n int) error {
 	return err
 }
 
-// planUsage merges what is remembered into the records of keys that are still there.
+// planUsage returns the change that merges the uses in memory into the usage records of the keys that still exist.
 func planUsage(r *gate.Request, keys []*catalog.Key) (*gate.Change, error) {
 	c := &gate.Change{Event: "key.usage_noted"}
 	for _, k := range keys {
 		k, err := r.View.Key(k.Scope, k.Raw)
 		if err != nil {
-			continue // it is gone, or nobody can read it
+			continue // The key is deleted or unreadable.
 		}
 		u, err := knownUsage(r, k)
 		if err != nil {
 			return nil, err
 		}
-		c.Guard(k.Guard()) // a key that is destroyed meanwhile leaves no record of its use behind
+		c.Guard(k.Guard()) // The guard ensures that a key destroyed concurrently leaves no usage record behind.
 		if err := writeUsage(r, c, k, u); err != nil {
 			return nil, err
 		}

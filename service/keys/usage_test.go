@@ -23,7 +23,7 @@ func operationsOf(uses []kms.UseEntry) (all []string) {
 	return all
 }
 
-// record opens the record of a key's use; nil when there is none.
+// usageRecord returns the decrypted usage record of a key, or nil if there is none.
 func usageRecord(t testing.TB, w *servicetest.World, n *servicetest.Node, key string) *kms.Usage {
 	t.Helper()
 	k := servicetest.KeyOn(t, n, key)
@@ -34,20 +34,24 @@ func usageRecord(t testing.TB, w *servicetest.World, n *servicetest.Node, key st
 	return u
 }
 
-// Every node tells what all of them and the records know, and who could not be asked.
+// TestLastUsageIsTheClusters checks that every node reports the uses known to all nodes and to the stored records, and
+// counts the nodes that did not respond.
 func TestLastUsageIsTheClusters(t *testing.T) {
 	p := servicetest.NewPair(t)
 	key := p.CreateKey(p.Alice)
-	if got := servicetest.LastUsage(t, p.Node, p.Alice, key); got.LastUse != nil || len(got.Operations) != 0 || len(got.RecentCallers) != 0 || got.SilentNodes != 0 {
+	if got := servicetest.LastUsage(t, p.Node, p.Alice, key); got.LastUse != nil || len(got.Operations) != 0 ||
+		len(got.RecentCallers) != 0 || got.SilentNodes != 0 {
 		t.Errorf("a key that was never used: %+v", got)
 	}
 	ciphertext := p.Encrypt(t, p.Alice, key, servicetest.Message, nil)
 	third := p.Cluster.Node(servicetest.TwoRegions)
-	if err := p.WriteUsage(t.Context()); err != nil { // the record knows of the encryption, the second node of the decryption, the third of a data key
+	// The record has the encryption, the second node the decryption, and the third node a data key.
+	if err := p.WriteUsage(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	p.On(t, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext})
-	_, err := third.Do(p.Alice, kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key, KeySpec: kms.DataKeyAES256})
+	_, err := third.Do(p.Alice, kms.OpGenerateDataKey,
+		&kms.GenerateDataKeyRequest{KeyID: key, KeySpec: kms.DataKeyAES256})
 	servicetest.Want(t, "data key", err, "")
 	all := []string{"Decrypt", "Encrypt", "GenerateDataKey"}
 	var first *kms.KeyLastUsageAnswer
@@ -59,7 +63,8 @@ func TestLastUsageIsTheClusters(t *testing.T) {
 		if !slices.Equal(operationsOf(got.Operations), all) || got.LastUse == nil || !reflect.DeepEqual(got, first) {
 			t.Errorf("%s: %+v", n.Name, got)
 		}
-		if len(got.RecentCallers) != 1 || got.RecentCallers[0].PrincipalARN != "arn:aws:iam::"+servicetest.AliceID+":root" {
+		if len(got.RecentCallers) != 1 ||
+			got.RecentCallers[0].PrincipalARN != "arn:aws:iam::"+servicetest.AliceID+":root" {
 			t.Errorf("%s: the callers are %+v", n.Name, got.RecentCallers)
 		}
 		if u := got.LastUse; u.EventID == "" || u.RequestID == "" || u.At.IsZero() {
@@ -77,18 +82,20 @@ func TestLastUsageIsTheClusters(t *testing.T) {
 	}
 }
 
-// The event id of a use is that of its audit record.
+// TestLastUsageNamesTheAuditRecord checks that a use has the event id of its audit record.
 func TestLastUsageNamesTheAuditRecord(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
 	w.Encrypt(t, w.Alice, key, servicetest.Message, nil)
 	records := w.Records()
-	if got := servicetest.LastUsage(t, w.Node, w.Alice, key).LastUse; got == nil || got.EventID != records[len(records)-1]["eventID"] {
+	if got := servicetest.LastUsage(t, w.Node, w.Alice, key).LastUse; got == nil ||
+		got.EventID != records[len(records)-1]["eventID"] {
 		t.Errorf("the last use is %+v, the record %v", got, records[len(records)-1])
 	}
 }
 
-// Dry runs, failures, and what does not use the material count as no use.
+// TestWhatIsNoUse checks that dry runs, failures and operations that do not use the key material are not counted as
+// uses.
 func TestWhatIsNoUse(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key, signing, off := w.CreateKey(w.Alice), w.NewKey(t, w.Alice, servicetest.SigningKey).KeyID, w.CreateKey(w.Alice)
@@ -106,13 +113,15 @@ func TestWhatIsNoUse(t *testing.T) {
 		{kms.OpVerify, &kms.VerifyRequest{KeyID: signing, Message: []byte("m"), Signature: []byte("s"), SigningAlgorithm: kms.ECDSASHA256}, "*"},
 		{kms.OpDecrypt, &kms.DecryptRequest{KeyID: key, CiphertextBlob: ciphertext}, "*"},
 		{kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: servicetest.WithKeyID(t, ciphertext, key)}, "*"},
-		{kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: key, CiphertextBlob: ciphertext}, "*"}, // from the disabled key
+		// The source key is disabled.
+		{kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: key, CiphertextBlob: ciphertext}, "*"},
 		{kms.OpEncrypt, &kms.EncryptRequest{KeyID: signing, Plaintext: []byte("p")}, "*"},
 		{kms.OpGetPublicKey, &kms.GetPublicKeyRequest{KeyID: signing}, ""},
 		{kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key}, ""},
 		{kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key}, ""},
 	} {
-		if _, err := w.Do(w.Alice, row.op, row.request); row.code == "*" && err == nil || row.code != "*" && kms.CodeOf(err) != row.code {
+		if _, err := w.Do(w.Alice, row.op, row.request); row.code == "*" && err == nil || row.code != "*" &&
+			kms.CodeOf(err) != row.code {
 			t.Fatalf("%s: %v", row.op.Name, err)
 		}
 		for _, id := range []string{key, signing} {
@@ -121,29 +130,32 @@ func TestWhatIsNoUse(t *testing.T) {
 			}
 		}
 	}
-	if got := servicetest.LastUsage(t, w.Node, w.Alice, off); !slices.Equal(operationsOf(got.Operations), []string{"Encrypt"}) {
+	if got := servicetest.LastUsage(t, w.Node, w.Alice, off); !slices.Equal(operationsOf(got.Operations),
+		[]string{"Encrypt"}) {
 		t.Errorf("the disabled key: %+v", got.Operations)
 	}
 }
 
-// Re-encryption is a use of both keys.
+// TestReEncryptionUsesBothKeys checks that re-encryption counts as a use of both keys.
 func TestReEncryptionUsesBothKeys(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	from, to := w.CreateKey(w.Alice), w.CreateKey(w.Alice)
 	ciphertext := w.Encrypt(t, w.Alice, from, servicetest.Message, nil)
 	w.Must(t, w.Alice, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: to, CiphertextBlob: ciphertext})
-	if got := operationsOf(servicetest.LastUsage(t, w.Node, w.Alice, from).Operations); !slices.Equal(got, []string{"Encrypt", "ReEncrypt"}) {
+	if got := operationsOf(servicetest.LastUsage(t, w.Node, w.Alice, from).Operations); !slices.Equal(got,
+		[]string{"Encrypt", "ReEncrypt"}) {
 		t.Errorf("the source: %v", got)
 	}
-	if got := operationsOf(servicetest.LastUsage(t, w.Node, w.Alice, to).Operations); !slices.Equal(got, []string{"ReEncrypt"}) {
+	if got := operationsOf(servicetest.LastUsage(t, w.Node, w.Alice, to).Operations); !slices.Equal(got,
+		[]string{"ReEncrypt"}) {
 		t.Errorf("the destination: %v", got)
 	}
 }
 
-// What is remembered is written in batches of 16 keys, each change once, and lives on in new nodes.
+// TestWriteUsage checks that uses are written in batches of 16 keys, each change once, and that new nodes see them.
 func TestWriteUsage(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	w.TakeLevel() // from which on counts are stored too
+	w.TakeLevel() // From this level on, use counts are stored too.
 	keys := make([]string, 40)
 	for i := range keys {
 		keys[i] = w.CreateKey(w.Alice)
@@ -167,7 +179,7 @@ func TestWriteUsage(t *testing.T) {
 		t.Errorf("transactions of %v records", sizes)
 	}
 	before := servicetest.LastUsage(t, w.Node, w.Alice, keys[3])
-	w.Catalog.Seal() // forgets
+	w.Catalog.Seal() // Sealing discards the uses in memory.
 	w.Unseal()
 	fresh := w.Cluster.Node(servicetest.Options{})
 	for _, n := range []*servicetest.Node{w.Node, fresh} {
@@ -175,14 +187,16 @@ func TestWriteUsage(t *testing.T) {
 			t.Errorf("%s: %+v, before: %+v", n.Name, got, before)
 		}
 		for _, key := range keys {
-			if u := usageRecord(t, w.World, n, key); u == nil || len(u.Operations) != 1 || u.Operations[0].Operation != "Encrypt" {
+			if u := usageRecord(t, w.World, n, key); u == nil || len(u.Operations) != 1 ||
+				u.Operations[0].Operation != "Encrypt" {
 				t.Errorf("%s, %s: %+v", n.Name, key, u)
 			}
 		}
 	}
 }
 
-// Writing ends although the keys are used again all the time, and writes each of them once.
+// TestWriteUsageEndsUnderLoad checks that writing finishes even if the keys are in constant use, and writes each key
+// once.
 func TestWriteUsageEndsUnderLoad(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	const n = 64
@@ -206,7 +220,7 @@ func TestWriteUsageEndsUnderLoad(t *testing.T) {
 			return
 		}
 		if use(); proposals == 10*n/16 {
-			cancel() // it would go on for ever
+			cancel() // The writing would otherwise never end.
 		}
 		proposals++
 	}})
@@ -215,24 +229,27 @@ func TestWriteUsageEndsUnderLoad(t *testing.T) {
 	}
 }
 
-// Writing is decided again when a key or the record changed meanwhile, nothing is lost when it fails, and a key that
-// is destroyed meanwhile gets no record.
+// TestWriteUsageConflicts checks that the write is planned again if a key or its record changed concurrently, that a
+// failed write loses nothing, and that a concurrently destroyed key gets no record.
 func TestWriteUsageConflicts(t *testing.T) {
 	for name, row := range map[string]struct {
 		meanwhile func(t *testing.T, p *servicetest.Pair, key string)
 		fail      bool
 		want      []string // operations in the record
 	}{
-		"nothing":             {func(*testing.T, *servicetest.Pair, string) {}, false, []string{"Encrypt"}},
-		"the key changes":     {func(t *testing.T, p *servicetest.Pair, key string) { p.TouchKey(t, key) }, false, []string{"Encrypt"}},
-		"another node writes": {func(t *testing.T, p *servicetest.Pair, _ string) { writeUsageOn(t, p.Second) }, false, []string{"Decrypt", "Encrypt"}},
-		"the proposal fails":  {func(*testing.T, *servicetest.Pair, string) {}, true, nil},
+		"nothing": {func(*testing.T, *servicetest.Pair, string) {}, false, []string{"Encrypt"}},
+		"the key changes": {func(t *testing.T, p *servicetest.Pair, key string) { p.TouchKey(t, key) }, false,
+			[]string{"Encrypt"}},
+		"another node writes": {func(t *testing.T, p *servicetest.Pair, _ string) { writeUsageOn(t, p.Second) }, false,
+			[]string{"Decrypt", "Encrypt"}},
+		"the proposal fails": {func(*testing.T, *servicetest.Pair, string) {}, true, nil},
 		"the key is destroyed": {func(t *testing.T, p *servicetest.Pair, key string) {
 			p.ScheduleDeletion(t, key, 7)
 			p.Advance(8 * servicetest.Day)
 			p.MustRunDue(t, p.Second)
 		}, false, nil},
-		"a deletion is planned": {func(t *testing.T, p *servicetest.Pair, key string) { p.ScheduleDeletion(t, key, 7) }, false, []string{"Decrypt", "Encrypt"}},
+		"a deletion is planned": {func(t *testing.T, p *servicetest.Pair, key string) { p.ScheduleDeletion(t, key, 7) },
+			false, []string{"Decrypt", "Encrypt"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := servicetest.NewPair(t)
@@ -259,7 +276,7 @@ func TestWriteUsageConflicts(t *testing.T) {
 				if usageRecord(t, p.World, p.Node, key) != nil {
 					t.Fatal("it was written")
 				}
-				writeUsageOn(t, p.Node) // nothing was lost
+				writeUsageOn(t, p.Node) // The retry shows that nothing was lost.
 				row.want = []string{"Encrypt"}
 			} else {
 				servicetest.Want(t, "write", err, "")
@@ -292,8 +309,8 @@ func writeUsageOn(t testing.TB, n *servicetest.Node) {
 	}
 }
 
-// A record of use that cannot be read costs what it told and nothing else: its key works, can be described and
-// deleted, other keys' use is written, and the next write mends it.
+// TestUnreadableUsage checks that an unreadable usage record loses only its own data. Its key can still be used,
+// described and deleted, the uses of other keys are written, and the next write repairs the record.
 func TestUnreadableUsage(t *testing.T) {
 	p := servicetest.NewPair(t)
 	keys := []string{p.CreateKey(p.Alice), p.CreateKey(p.Alice), p.CreateKey(p.Alice)}
@@ -304,7 +321,8 @@ func TestUnreadableUsage(t *testing.T) {
 	damage := func(key string) {
 		t.Helper()
 		v := p.Catalog.View()
-		write, err := v.Put(v.IDs().Usage(servicetest.AliceScope, key), &kms.Usage{Schema: 1, Scope: servicetest.AliceScope, KeyID: key})
+		write, err := v.Put(v.IDs().Usage(servicetest.AliceScope, key),
+			&kms.Usage{Schema: 1, Scope: servicetest.AliceScope, KeyID: key})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -313,7 +331,8 @@ func TestUnreadableUsage(t *testing.T) {
 			t.Fatal(o[0].Status)
 		}
 		servicetest.KeyOn(t, p.Node, key)
-		if _, err := p.Catalog.View().Open(v.IDs().Usage(servicetest.AliceScope, key)); kms.CodeOf(err) != kms.CodeUnavailable {
+		if _, err := p.Catalog.View().Open(v.IDs().Usage(servicetest.AliceScope,
+			key)); kms.CodeOf(err) != kms.CodeUnavailable {
 			t.Fatalf("the record is not damaged: %v", err)
 		}
 	}
@@ -337,15 +356,16 @@ func TestUnreadableUsage(t *testing.T) {
 	wantGone(t, p.World, keys[1], nil)
 }
 
-// The callers of a key are the latest 16, whichever nodes they called.
+// TestCallersAreTheLatest checks that a key reports its latest 16 callers, whichever nodes they called.
 func TestCallersAreTheLatest(t *testing.T) {
 	p := servicetest.NewPair(t)
 	key := p.CreateKey(p.Alice)
 	at := p.State().LogTime()
-	p.Advance(time.Minute + 30*time.Second) // past all of them
+	p.Advance(time.Minute + 30*time.Second) // Move log time past all the calls.
 	for i := range 40 {
 		n := []*servicetest.Node{p.Node, p.Second}[i%2]
-		servicetest.KeyOn(t, n, key).NoteUse("Encrypt", at+int64(i)*2000, fmt.Sprintf("arn:aws:iam::%s:user/%d", servicetest.AliceID, i), "r", [16]byte{byte(i)})
+		servicetest.KeyOn(t, n, key).NoteUse("Encrypt", at+int64(i)*2000,
+			fmt.Sprintf("arn:aws:iam::%s:user/%d", servicetest.AliceID, i), "r", [16]byte{byte(i)})
 		if i == 20 {
 			writeUsageOn(t, p.Node)
 		}
@@ -362,7 +382,7 @@ func TestCallersAreTheLatest(t *testing.T) {
 	}
 }
 
-// recordsOfUsers returns the records that there are once the use of the access keys is written.
+// recordsOfUsers writes the usage of the access keys, and returns the records that exist afterwards.
 func recordsOfUsers(t *testing.T, p *servicetest.Pair) map[string]bool {
 	t.Helper()
 	for _, who := range []servicetest.Credentials{p.Alice, p.Root} {
@@ -372,14 +392,15 @@ func recordsOfUsers(t *testing.T, p *servicetest.Pair) map[string]bool {
 	return liveRecords(p.State())
 }
 
-// A key that is destroyed while its use is written gets no record of it.
+// TestUsageOfAKeyThatGoes checks that a key that is destroyed while its usage is being written gets no usage record.
 func TestUsageOfAKeyThatGoes(t *testing.T) {
 	p := servicetest.NewPair(t)
 	before := recordsOfUsers(t, p)
 	key := p.CreateKey(p.Alice)
 	p.ScheduleDeletion(t, key, 7)
 	p.Advance(8 * servicetest.Day)
-	servicetest.KeyOn(t, p.Node, key).NoteUse("Encrypt", p.State().LogTime(), "arn:aws:iam::"+servicetest.AliceID+":root", "r", [16]byte{1})
+	servicetest.KeyOn(t, p.Node, key).NoteUse("Encrypt", p.State().LogTime(),
+		"arn:aws:iam::"+servicetest.AliceID+":root", "r", [16]byte{1})
 	var once sync.Once
 	p.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) { once.Do(func() { p.MustRunDue(t, p.Second) }) }})
 	writeUsageOn(t, p.Node)
@@ -388,7 +409,8 @@ func TestUsageOfAKeyThatGoes(t *testing.T) {
 	}
 }
 
-// Two nodes that write the use of one key at the same time lose nothing, whichever decided first.
+// TestUsageWrittenByTwoNodes checks that two nodes that write a key's usage at the same time lose nothing, whichever
+// node decided first.
 func TestUsageWrittenByTwoNodes(t *testing.T) {
 	p := servicetest.NewPair(t)
 	key := p.CreateKey(p.Alice)
@@ -399,7 +421,7 @@ func TestUsageWrittenByTwoNodes(t *testing.T) {
 	p.Second.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) { first.Do(func() { close(decided); <-commit }) }})
 	go func() { done <- p.Second.WriteUsage(t.Context()) }()
 	<-decided
-	p.CreateKey(p.Alice) // the log goes on: what is decided now has a higher revision
+	p.CreateKey(p.Alice) // Advance the log, so that the next decision has a higher revision.
 	p.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 		second.Do(func() {
 			close(commit)
@@ -414,7 +436,8 @@ func TestUsageWrittenByTwoNodes(t *testing.T) {
 	}
 }
 
-// A node whose clock is ahead does not say that a key was used in the future, to others or to itself.
+// TestUseIsNeverInTheFuture checks that a node with a fast clock never reports a use in the future, either locally or
+// to other nodes.
 func TestUseIsNeverInTheFuture(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	ahead := w.Cluster.Node(servicetest.Options{Now: func() time.Time { return kms.Time(servicetest.Epoch).AddDate(10, 0, 0) }})

@@ -32,7 +32,7 @@ func TestMaxOAEP(t *testing.T) {
 			if want == 0 {
 				continue
 			}
-			k := fixed(t, tt.spec)
+			k := fixedKey(t, tt.spec)
 			for _, size := range []int{0, 1, want} {
 				plaintext := bytes.Repeat([]byte{7}, size)
 				ct, err := k.EncryptOAEP(a, plaintext)
@@ -49,7 +49,7 @@ func TestMaxOAEP(t *testing.T) {
 	}
 }
 
-// oaepFailures is every way in which an RSA ciphertext can be wrong.
+// oaepFailures returns an example of each kind of invalid RSA ciphertext.
 func oaepFailures(t *testing.T, k *Key) map[string][]byte {
 	t.Helper()
 	public := &k.private.(*rsaKey).key.PublicKey
@@ -72,7 +72,8 @@ func oaepFailures(t *testing.T, k *Key) map[string][]byte {
 		"one": append(make([]byte, len(good)-1), 1), "random": random(len(good)),
 	}
 	zero := good
-	for zero[0] != 0 { // one in 256: the same number in a byte less
+	// One ciphertext in 256 starts with a zero byte, and so has the same value when it is one byte shorter.
+	for zero[0] != 0 {
 		if zero, err = k.EncryptOAEP(kms.RSAESOAEPSHA256, []byte("text")); err != nil {
 			t.Fatal(err)
 		}
@@ -86,29 +87,29 @@ func oaepFailures(t *testing.T, k *Key) map[string][]byte {
 	return all
 }
 
-// An RSA ciphertext that does not open gives the error of a symmetric one, word for word.
+// An RSA ciphertext that fails to decrypt gives exactly the same error as a symmetric ciphertext.
 func TestInvalidOAEPCiphertextsAreAlike(t *testing.T) {
 	for _, spec := range []kms.KeySpec{kms.RSA2048, kms.RSA3072} {
-		k := fixed(t, spec)
+		k := fixedKey(t, spec)
 		for what, ct := range oaepFailures(t, k) {
 			got, err := k.DecryptOAEP(kms.RSAESOAEPSHA256, ct)
 			if got != nil {
 				t.Errorf("%s: plaintext %x", what, got)
 			}
-			wantError(t, what, err, errInvalid().Error())
+			wantError(t, what, err, errInvalidCiphertext().Error())
 		}
 	}
 }
 
-// A padding that fails takes about as long as one that opens. The bound is
-// narrow enough for a check that ends before the private operation.
+// Decryption with bad padding takes about as long as successful decryption. The bound is tight enough to catch a check
+// that returns before the private key operation.
 func TestOAEPFailureTakesAsLong(t *testing.T) {
-	k := fixed(t, kms.RSA2048)
+	k := fixedKey(t, kms.RSA2048)
 	good, err := k.EncryptOAEP(kms.RSAESOAEPSHA256, []byte("text"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	fastest := func(ct []byte) time.Duration { // a busy machine adds to a run, it never takes away
+	fastest := func(ct []byte) time.Duration { // Use the fastest run, because load can only slow a run down.
 		best := time.Duration(math.MaxInt64)
 		for range 20 {
 			start := time.Now()
@@ -130,7 +131,7 @@ func TestSharedSecret(t *testing.T) {
 	specs := []kms.KeySpec{kms.ECCNISTP256, kms.ECCNISTP384, kms.ECCNISTP521}
 	sizes := map[kms.KeySpec]int{kms.ECCNISTP256: 32, kms.ECCNISTP384: 48, kms.ECCNISTP521: 66}
 	for _, spec := range specs {
-		a := fixed(t, spec)
+		a := fixedKey(t, spec)
 		pair, err := GeneratePair(spec)
 		if err != nil {
 			t.Fatal(err)
@@ -159,11 +160,11 @@ func TestSharedSecret(t *testing.T) {
 	}
 }
 
-// badPeers spoils a public key: its point leaves the curve, and so on.
+// badPeers returns invalid variants of a public key, such as a point that is not on the curve.
 func badPeers(t *testing.T, spki []byte) map[string][]byte {
 	t.Helper()
 	var parsed subjectPublicKeyInfo
-	if err := unmarshal(spki, &parsed); err != nil {
+	if err := unmarshalExact(spki, &parsed); err != nil {
 		t.Fatal(err)
 	}
 	with := func(point []byte) []byte {
@@ -178,15 +179,15 @@ func badPeers(t *testing.T, spki []byte) map[string][]byte {
 	point := parsed.PublicKey.Bytes
 	return map[string][]byte{
 		"nothing": nil, "a byte less": spki[:len(spki)-1], "a byte more": append(bytes.Clone(spki), 0),
-		"off the curve": with(changed(point)), "infinity": with([]byte{0}), "no point": with(nil),
+		"off the curve": with(flipLastBit(point)), "infinity": with([]byte{0}), "no point": with(nil),
 		"coordinates too large": with(append([]byte{4}, bytes.Repeat([]byte{0xff}, len(point)-1)...)),
 		"zero coordinates":      with(append([]byte{4}, make([]byte, len(point)-1)...)),
 	}
 }
 
-// What agrees here is what crypto/ecdh agrees on: the bare x coordinate, not hashed.
+// The shared secret is the same as that of crypto/ecdh: the raw x coordinate, not hashed.
 func TestSharedSecretIsRaw(t *testing.T) {
-	k := fixed(t, kms.ECCNISTP256)
+	k := fixedKey(t, kms.ECCNISTP256)
 	peer, err := ecdh.P256().GenerateKey(rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -199,7 +200,7 @@ func TestSharedSecretIsRaw(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want, err := peer.ECDH(k.private.(*nistKey).agree.PublicKey())
+	want, err := peer.ECDH(k.private.(*nistKey).ecdhKey.PublicKey())
 	if err != nil || !bytes.Equal(got, want) {
 		t.Errorf("%x, want %x, error %v", got, want, err)
 	}
@@ -208,7 +209,7 @@ func TestSharedSecretIsRaw(t *testing.T) {
 func TestEncapsulation(t *testing.T) {
 	sizes := map[kms.KeySpec]int{kms.MLKEM512: 768, kms.MLKEM768: 1088, kms.MLKEM1024: 1568}
 	for spec, size := range sizes {
-		k := fixed(t, spec)
+		k := fixedKey(t, spec)
 		secret, ct, err := k.Encapsulate()
 		if err != nil || len(secret) != 32 || len(ct) != size {
 			t.Fatalf("%s: %d and %d bytes, error %v", spec, len(secret), len(ct), err)
@@ -219,9 +220,9 @@ func TestEncapsulation(t *testing.T) {
 		if again, _, _ := k.Encapsulate(); bytes.Equal(again, secret) {
 			t.Errorf("%s: the same secret twice", spec)
 		}
-		// Implicit rejection: another secret, the same each time, and no error.
-		x, errX := k.Decapsulate(changed(ct))
-		y, errY := k.Decapsulate(changed(ct))
+		// With implicit rejection, a changed ciphertext gives a different but stable secret, and no error.
+		x, errX := k.Decapsulate(flipLastBit(ct))
+		y, errY := k.Decapsulate(flipLastBit(ct))
 		if errX != nil || errY != nil || bytes.Equal(x, secret) || !bytes.Equal(x, y) {
 			t.Errorf("%s: a changed ciphertext gives %x and %x, errors %v, %v", spec, x, y, errX, errY)
 		}
@@ -230,7 +231,7 @@ func TestEncapsulation(t *testing.T) {
 			if got != nil {
 				t.Errorf("%s: %d bytes open to %x", spec, len(wrong), got)
 			}
-			wantError(t, fmt.Sprintf("%s: %d bytes", spec, len(wrong)), err, errInvalid().Error())
+			wantError(t, fmt.Sprintf("%s: %d bytes", spec, len(wrong)), err, errInvalidCiphertext().Error())
 		}
 	}
 }
@@ -238,7 +239,7 @@ func TestEncapsulation(t *testing.T) {
 func TestVerifyMac(t *testing.T) {
 	for _, spec := range []kms.KeySpec{kms.HMAC224, kms.HMAC256, kms.HMAC384, kms.HMAC512} {
 		s, _ := spec.Spec()
-		a, k, message := s.Mac[0], fixed(t, spec), []byte("a message")
+		a, k, message := s.Mac[0], fixedKey(t, spec), []byte("a message")
 		mac, err := k.Mac(a, message)
 		if err != nil || len(mac) != macSize(spec) {
 			t.Fatalf("%s: %d bytes, error %v", spec, len(mac), err)
@@ -246,16 +247,18 @@ func TestVerifyMac(t *testing.T) {
 		if err := k.VerifyMac(a, message, mac); err != nil {
 			t.Errorf("%s: %v", spec, err)
 		}
-		for what, wrong := range map[string][]byte{"none": nil, "changed": changed(mac), "cut": mac[:16], "longer": append(bytes.Clone(mac), 0)} {
+		for what, wrong := range map[string][]byte{"none": nil, "changed": flipLastBit(mac), "cut": mac[:16],
+			"longer": append(bytes.Clone(mac), 0)} {
 			wantCode(t, string(spec)+": "+what, k.VerifyMac(a, message, wrong), kms.CodeInvalidMac)
 		}
-		wantCode(t, "another message", k.VerifyMac(a, changed(message), mac), kms.CodeInvalidMac)
+		wantCode(t, "another message", k.VerifyMac(a, flipLastBit(message), mac), kms.CodeInvalidMac)
 	}
 }
 
 func TestGeneratePair(t *testing.T) {
 	for _, spec := range kms.DataKeyPairSpecs {
-		if spec == kms.SM2 || spec == kms.RSA3072 || spec == kms.RSA4096 { // SM2 below, long RSA as 2048
+		// SM2 is tested below, and the long RSA keys behave like RSA 2048.
+		if spec == kms.SM2 || spec == kms.RSA3072 || spec == kms.RSA4096 {
 			continue
 		}
 		pair, err := GeneratePair(spec)
@@ -264,7 +267,7 @@ func TestGeneratePair(t *testing.T) {
 		}
 		var p8 pkcs8
 		var spki subjectPublicKeyInfo
-		if err := errors.Join(unmarshal(pair.Private, &p8), unmarshal(pair.Public, &spki)); err != nil {
+		if err := errors.Join(unmarshalExact(pair.Private, &p8), unmarshalExact(pair.Public, &spki)); err != nil {
 			t.Errorf("%s: %v", spec, err)
 		}
 		if !p8.Algorithm.Algorithm.Equal(spki.Algorithm.Algorithm) {
@@ -272,7 +275,7 @@ func TestGeneratePair(t *testing.T) {
 		}
 		encoding := []byte(pair.Private)
 		if s, _ := spec.Spec(); len(s.Encapsulation) > 0 {
-			encoding = p8.PrivateKey[2:] // [0], 64 bytes
+			encoding = p8.PrivateKey[2:] // skip the header of tag [0], which holds 64 bytes
 		}
 		if public, err := opened(t, spec, encoding).PublicKey(); err != nil || !bytes.Equal(public, pair.Public) {
 			t.Errorf("%s: the public key is not that of the private key, error %v", spec, err)

@@ -9,11 +9,10 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// MaxContext is the most bytes that the canonical form of an encryption context may have.
+// MaxContext is the maximum size in bytes of the canonical form of an encryption context.
 const MaxContext = 8192
 
-// AppendContext appends the one byte form of an encryption context, which ciphertexts
-// authenticate:
+// AppendContext appends the canonical encoding of an encryption context, which ciphertexts authenticate:
 //
 //	0         2
 //	+---------+---------+---------+-----------+-----------+-- - -
@@ -21,11 +20,10 @@ const MaxContext = 8192
 //	| u16     | u16     | UTF-8   | u16       | UTF-8     |
 //	+---------+---------+---------+-----------+-----------+-- - -
 //
-// Integers are big-endian and pairs ascend by the bytes of their keys. A nil and an empty context
-// are the same two zero bytes. What is longer than MaxContext or not UTF-8 is refused with
-// CodeValidation.
+// Integers are big-endian, and pairs are sorted by the bytes of their keys. A nil and an empty context both encode as
+// two zero bytes. A context that is longer than MaxContext or is not UTF-8 gives CodeValidation.
 func AppendContext(dst []byte, context map[string]string) ([]byte, error) {
-	var few [8]contextPair // sorts usual contexts without an allocation
+	var few [8]contextPair // avoids an allocation for typical contexts
 	pairs, size, err := contextPairs(few[:0], context)
 	if err != nil {
 		return nil, err
@@ -40,7 +38,7 @@ func AppendContext(dst []byte, context map[string]string) ([]byte, error) {
 
 type contextPair struct{ key, value string }
 
-// contextPairs appends the pairs of a context that is within the limits, and returns the length of its canonical form.
+// contextPairs validates a context, appends its pairs to pairs, and returns the length of its canonical form.
 func contextPairs(pairs []contextPair, context map[string]string) (_ []contextPair, size int, err error) {
 	size = 2
 	for key, value := range context {
@@ -60,7 +58,7 @@ func appendString(dst []byte, s string) []byte {
 	return append(dst, s...)
 }
 
-// CheckContext returns the error that AppendContext would.
+// CheckContext validates a context. It returns the same errors as AppendContext.
 func CheckContext(context map[string]string) error {
 	var few [8]contextPair
 	_, _, err := contextPairs(few[:0], context)

@@ -38,9 +38,9 @@ func TestCanonicalContext(t *testing.T) {
 	}
 }
 
-// A refused context is refused the same way by what uses it, and reveals nothing of the ciphertext.
+// Every operation rejects an invalid context with the same error, which reveals nothing about the ciphertext.
 func TestRefusedContextIsNotAnInvalidCiphertext(t *testing.T) {
-	s, _ := open(t)
+	s, _ := newKeyHandles(t)
 	bad := map[string]string{"a": "\xff"}
 	if _, err := s.Encrypt(nil, testKeyID, 1, bad, nil); kms.CodeOf(err) != kms.CodeValidation {
 		t.Errorf("Encrypt: %v", err)
@@ -54,7 +54,7 @@ func TestRefusedContextIsNotAnInvalidCiphertext(t *testing.T) {
 	}
 }
 
-// Two contexts have the same bytes only when they are the same.
+// Two contexts have the same canonical bytes only if they are equal.
 func TestCanonicalContextIsInjective(t *testing.T) {
 	few := rapid.MapOfN(rapid.StringMatching(`[ab\x00]{0,3}`), rapid.StringMatching(`[ab\x00]{0,3}`), 0, 3)
 	rapid.Check(t, func(t *rapid.T) {

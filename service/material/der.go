@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/secret"
 )
 
-// The structures that crypto/x509 does not write for every spec: PKCS#8 (RFC 5208, 5958) and
-// SubjectPublicKeyInfo (RFC 5280) of secp256k1, ML-DSA and ML-KEM, and ECPrivateKey (RFC 5915).
+// pkcs8 is a PKCS#8 private key (RFC 5208, 5958). This file defines it, SubjectPublicKeyInfo (RFC 5280) and
+// ECPrivateKey (RFC 5915), because crypto/x509 does not write them for secp256k1, ML-DSA and ML-KEM.
 
 type pkcs8 struct {
 	Version    int
@@ -34,15 +34,15 @@ type ecPrivateKey struct {
 
 func oidECPublicKey() asn1.ObjectIdentifier { return asn1.ObjectIdentifier{1, 2, 840, 10045, 2, 1} }
 
-// nistAlgorithm names a post-quantum algorithm: an arc of the NIST algorithms, without parameters
-// (RFC 9881, RFC 9935).
+// nistAlgorithm returns the identifier of a post-quantum algorithm: an OID under the NIST algorithms arc, without
+// parameters (RFC 9881, RFC 9935).
 func nistAlgorithm(arc, number int) pkix.AlgorithmIdentifier {
 	return pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{2, 16, 840, 1, 101, 3, 4, arc, number}}
 }
 
-// ecAlgorithm names a curve.
+// ecAlgorithm returns the algorithm identifier for keys on the given curve.
 func ecAlgorithm(curve asn1.ObjectIdentifier) pkix.AlgorithmIdentifier {
-	der, _ := asn1.Marshal(curve) // an object identifier of ours: it cannot fail
+	der, _ := asn1.Marshal(curve) // Marshaling one of our own OIDs cannot fail.
 	return pkix.AlgorithmIdentifier{Algorithm: oidECPublicKey(), Parameters: asn1.RawValue{FullBytes: der}}
 }
 
@@ -54,7 +54,8 @@ func encodePKCS8(a pkix.AlgorithmIdentifier, private []byte) (secret.Bytes, erro
 	return asn1.Marshal(pkcs8{Algorithm: a, PrivateKey: private})
 }
 
-// encodeEC writes PKCS#8 as openssl and crypto/x509 do: the curve outside, the public key inside.
+// encodeEC writes PKCS#8 as openssl and crypto/x509 do: the curve goes in the outer structure, and the public key in
+// the inner ECPrivateKey.
 func encodeEC(curve asn1.ObjectIdentifier, scalar, point []byte) (secret.Bytes, error) {
 	inner, err := asn1.Marshal(ecPrivateKey{Version: 1, PrivateKey: scalar,
 		PublicKey: asn1.BitString{Bytes: point, BitLength: 8 * len(point)}})
@@ -65,8 +66,8 @@ func encodeEC(curve asn1.ObjectIdentifier, scalar, point []byte) (secret.Bytes, 
 	return encodePKCS8(ecAlgorithm(curve), inner)
 }
 
-// whole refuses bytes after a structure, which crypto/x509 lets pass.
-func whole(der []byte) error {
+// checkNoTrailingData rejects bytes after the DER structure, which crypto/x509 would ignore.
+func checkNoTrailingData(der []byte) error {
 	var outer asn1.RawValue
 	rest, err := asn1.Unmarshal(der, &outer)
 	if err != nil {
@@ -78,11 +79,11 @@ func whole(der []byte) error {
 	return nil
 }
 
-// parseEC reads PKCS#8 of a private key on the named curve, whose scalars have size bytes. Explicit
-// curve parameters are refused; a scalar that was written shorter or with leading zeros is taken.
+// parseEC parses a PKCS#8 private key on the named curve, whose scalars have size bytes. It rejects explicit curve
+// parameters. It accepts a scalar that is shorter than size or has extra leading zeros.
 func parseEC(der []byte, curve asn1.ObjectIdentifier, size int) (ecRaw, error) {
 	var outer pkcs8
-	if err := unmarshal(der, &outer); err != nil {
+	if err := unmarshalExact(der, &outer); err != nil {
 		return ecRaw{}, err
 	}
 	defer secret.Wipe(outer.PrivateKey)
@@ -90,11 +91,11 @@ func parseEC(der []byte, curve asn1.ObjectIdentifier, size int) (ecRaw, error) {
 		return ecRaw{}, errors.New("not an elliptic curve private key")
 	}
 	var named asn1.ObjectIdentifier
-	if err := unmarshal(outer.Algorithm.Parameters.FullBytes, &named); err != nil || !named.Equal(curve) {
+	if err := unmarshalExact(outer.Algorithm.Parameters.FullBytes, &named); err != nil || !named.Equal(curve) {
 		return ecRaw{}, errors.New("a private key of another curve")
 	}
 	var inner ecPrivateKey
-	if err := unmarshal(outer.PrivateKey, &inner); err != nil {
+	if err := unmarshalExact(outer.PrivateKey, &inner); err != nil {
 		return ecRaw{}, err
 	}
 	defer secret.Wipe(inner.PrivateKey)
@@ -110,11 +111,12 @@ func parseEC(der []byte, curve asn1.ObjectIdentifier, size int) (ecRaw, error) {
 	}
 	scalar := make(secret.Bytes, size)
 	copy(scalar[size-len(digits):], digits)
-	return ecRaw{scalar, bytes.Clone(inner.PublicKey.RightAlign())}, nil // it lies in what is wiped
+	// The public key is cloned, because it points into a buffer that is wiped.
+	return ecRaw{scalar, bytes.Clone(inner.PublicKey.RightAlign())}, nil
 }
 
-// unmarshal reads one structure and nothing after it.
-func unmarshal(der []byte, into any) error {
+// unmarshalExact parses one DER structure and rejects any bytes after it.
+func unmarshalExact(der []byte, into any) error {
 	rest, err := asn1.Unmarshal(der, into)
 	if err != nil {
 		return err

@@ -15,14 +15,13 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// nistKey is the private key of ECC_NIST_P256, P384 or P521, in the forms that signing and key
-// agreement take.
+// nistKey is the private key of ECC_NIST_P256, P384 or P521, in both its ECDSA and its ECDH form.
 type nistKey struct {
-	key   *ecdsa.PrivateKey
-	agree *ecdh.PrivateKey
+	key     *ecdsa.PrivateKey
+	ecdhKey *ecdh.PrivateKey
 }
 
-// nistCurve returns the curve of a spec and its name in DER.
+// nistCurve returns the curve of a spec and the curve's OID.
 func nistCurve(spec kms.KeySpec) (elliptic.Curve, asn1.ObjectIdentifier) {
 	switch spec {
 	case kms.ECCNISTP256:
@@ -73,7 +72,7 @@ func parseNIST(spec kms.KeySpec, der []byte) (*nistKey, error) {
 	return k, raw.checkPublic(point)
 }
 
-// oid returns the curve's name in DER.
+// oid returns the OID of the key's curve.
 func (k *nistKey) oid() asn1.ObjectIdentifier {
 	for _, spec := range []kms.KeySpec{kms.ECCNISTP256, kms.ECCNISTP384} {
 		if curve, oid := nistCurve(spec); curve == k.key.Curve {
@@ -99,8 +98,8 @@ func (k *nistKey) encode() (secret.Bytes, error) {
 
 func (k *nistKey) spki() ([]byte, error) { return x509.MarshalPKIXPublicKey(&k.key.PublicKey) }
 
-// wipe overwrites the scalar of the signing form; the agreement form and the standard library's own
-// copy can only be dropped.
+// wipe overwrites the scalar of the ECDSA key. The ECDH key and the standard library's internal copy cannot be
+// overwritten, so wipe only drops them.
 func (k *nistKey) wipe() {
 	//lint:ignore SA1019 there is no other way to overwrite the scalar
 	clear(k.key.D.Bits())
@@ -126,10 +125,10 @@ func (k *nistKey) verify(a kms.SigningAlgorithm, t kms.MessageType, message, sig
 	return nil
 }
 
-// SharedSecret returns the raw ECDH shared secret, the x coordinate in full length, with the public
-// key of a peer: DER SubjectPublicKeyInfo with an uncompressed point. A key that does not parse, is
-// of another curve or not on it is CodeValidation; CodeInvalidKeyUsage for a spec without key
-// agreement, CodeSealed.
+// SharedSecret returns the raw ECDH shared secret, which is the full-length x coordinate. peerSPKI is the peer's public
+// key, as a DER SubjectPublicKeyInfo with an uncompressed point. Errors: CodeValidation for a peer key that is
+// malformed, belongs to another curve or is not on the curve; CodeInvalidKeyUsage for a spec without key agreement;
+// CodeSealed.
 func (k *Key) SharedSecret(peerSPKI []byte) ([]byte, error) {
 	if s, ok := k.spec.Spec(); !ok || !slices.Contains(s.Agreement, kms.ECDH) {
 		return nil, errAlgorithm(kms.ECDH, k.spec)
@@ -142,14 +141,14 @@ func (k *Key) SharedSecret(peerSPKI []byte) ([]byte, error) {
 		return nil, err
 	}
 	defer k.mu.RUnlock()
-	shared, err := k.private.(*nistKey).agree.ECDH(peer)
-	if err != nil { // of another curve
+	shared, err := k.private.(*nistKey).ecdhKey.ECDH(peer)
+	if err != nil { // The peer's key belongs to another curve.
 		return nil, errPeer(k.spec, err)
 	}
 	return shared, nil
 }
 
-// parsePeer reads a public key; the standard library checks that its point is on the curve.
+// parsePeer parses a peer's public key. The standard library checks that its point is on the curve.
 func parsePeer(spki []byte) (*ecdh.PublicKey, error) {
 	parsed, err := x509.ParsePKIXPublicKey(spki)
 	if err != nil {
@@ -166,13 +165,14 @@ func errPeer(spec kms.KeySpec, cause error) error {
 	return kms.Errorf(kms.CodeValidation, "The public key is not a DER-encoded public key of key spec %s.", spec).WithoutText().WithCause(cause)
 }
 
-// ecRaw is what an elliptic curve private key says.
+// ecRaw holds the raw values of an elliptic curve private key.
 type ecRaw struct {
-	scalar secret.Bytes // in full length
-	public []byte       // the point, empty when it is not there
+	scalar secret.Bytes // padded to full length
+	public []byte       // the public point; empty if the encoding omits it
 }
 
-// checkPublic refuses a private key that carries the public key of another.
+// checkPublic returns an error if the encoding includes a public key that differs from point, the public key computed
+// from the scalar.
 func (r ecRaw) checkPublic(point []byte) error {
 	if len(r.public) == 0 || bytes.Equal(r.public, point) {
 		return nil

@@ -23,9 +23,9 @@ func generateEd25519() (*edKey, error) {
 	return &edKey{key}, nil
 }
 
-// parseEd25519 reads PKCS#8 as RFC 8410 draws it.
+// parseEd25519 parses a PKCS#8 key as specified in RFC 8410.
 func parseEd25519(der []byte) (*edKey, error) {
-	if err := whole(der); err != nil {
+	if err := checkNoTrailingData(der); err != nil {
 		return nil, err
 	}
 	parsed, err := x509.ParsePKCS8PrivateKey(der)
@@ -45,9 +45,10 @@ func (k *edKey) spki() ([]byte, error) { return x509.MarshalPKIXPublicKey(k.key.
 
 func (k *edKey) wipe() { clear(k.key) }
 
-// options says what the two algorithms of RFC 8032 take: Ed25519 a message, since it hashes twice,
-// Ed25519ph the SHA-512 digest of one, which is its message: it is hashed once more, as AWS KMS documents it
-// (FIPS 186-5, 7.8.1). So whoever verifies elsewhere gives the digest to Ed25519ph as the message.
+// options checks the message type and returns the options for one of the two algorithms of RFC 8032. Ed25519 needs the
+// raw message, because it hashes the message twice. Ed25519ph takes the SHA-512 digest of the message and hashes that
+// digest once more, as AWS KMS documents (FIPS 186-5, 7.8.1). An external verifier must therefore pass the digest to
+// Ed25519ph as the message.
 func (k *edKey) options(a kms.SigningAlgorithm, t kms.MessageType, message []byte) (*ed25519.Options, error) {
 	switch {
 	case a == kms.Ed25519SHA512 && (t == kms.MessageRaw || t == ""):
@@ -63,7 +64,8 @@ func (k *edKey) options(a kms.SigningAlgorithm, t kms.MessageType, message []byt
 	}
 }
 
-// prehash returns what the library takes of a message: Ed25519ph the hash of it.
+// prehash returns the input for crypto/ed25519: the SHA-512 hash of message for Ed25519ph, and message itself
+// otherwise.
 func prehash(o *ed25519.Options, message []byte) []byte {
 	if o.Hash != crypto.SHA512 {
 		return message

@@ -6,13 +6,13 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// FIPS reports whether the process runs in FIPS 140-3 mode (GODEBUG=fips140=on or only). The mode is
-// fixed when the process starts, so what was opened stays allowed.
+// FIPS reports whether the process runs in FIPS 140-3 mode (GODEBUG=fips140=on or only). The mode is fixed when the
+// process starts, so a Key that was opened stays allowed.
 func FIPS() bool { return fips140.Enabled() }
 
-// AllowedFIPS reports whether keys of a spec may be made and used in FIPS mode. False is what the
-// FIPS 140-3 module of the Go standard library does not do: secp256k1, ML-KEM-512, and ML-DSA for as
-// long as it comes from another module.
+// AllowedFIPS reports whether keys of a spec may be created and used in FIPS mode. It returns false for the specs that
+// the Go standard library's FIPS 140-3 module does not implement: secp256k1, ML-KEM-512, and ML-DSA as long as it comes
+// from another module.
 func AllowedFIPS(spec kms.KeySpec) bool {
 	switch spec {
 	case kms.ECCSECGP256K1, kms.MLKEM512, kms.MLDSA44, kms.MLDSA65, kms.MLDSA87:
@@ -22,7 +22,7 @@ func AllowedFIPS(spec kms.KeySpec) bool {
 	return known
 }
 
-// refuseSHA1 is the answer to OAEP with SHA-1 in FIPS mode; nil outside of it.
+// refuseSHA1 returns the error for OAEP with SHA-1 in FIPS mode. Outside FIPS mode it returns nil.
 func refuseSHA1[A ~string](a A) error {
 	if !FIPS() {
 		return nil

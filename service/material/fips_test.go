@@ -12,7 +12,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// fipsChild makes TestFIPSChild run its checks: the mode is that of a whole process.
+// fipsChild is the environment variable that enables TestFIPSChild. The test needs a child process, because FIPS mode
+// applies to a whole process.
 const fipsChild = "LOCKSTEP_MATERIAL_TEST_FIPS"
 
 func TestFIPS(t *testing.T) {
@@ -39,11 +40,11 @@ func TestAllowedFIPS(t *testing.T) {
 	}
 }
 
-// In FIPS mode every allowed spec does everything it has but OAEP with SHA-1, and every other one is
-// refused with the mode's name.
+// In FIPS mode, every allowed spec supports all of its algorithms except OAEP with SHA-1. Other specs are rejected with
+// an error that names the mode.
 func TestFIPSChild(t *testing.T) {
 	if os.Getenv(fipsChild) == "" {
-		return // the parent is TestFIPS
+		return // TestFIPS runs this test in a child process.
 	}
 	if !FIPS() || fips140.Enforced() != (os.Getenv(fipsChild) == "only") {
 		t.Fatal("the mode is not on")

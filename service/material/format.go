@@ -10,8 +10,9 @@ import (
 // ecdsaSignature is Ecdsa-Sig-Value of RFC 3279, 2.2.3.
 type ecdsaSignature struct{ R, S *big.Int }
 
-// halfSignature is how many bytes r and s of a spec's ECDSA signatures have each; 0 for specs of other signatures.
-func halfSignature(spec kms.KeySpec) int {
+// ecdsaScalarSize returns the size in bytes of each of r and s in a spec's ECDSA signatures, or 0 if the spec does not
+// use ECDSA.
+func ecdsaScalarSize(spec kms.KeySpec) int {
 	switch spec {
 	case kms.ECCNISTP256, kms.ECCSECGP256K1:
 		return 32
@@ -23,14 +24,14 @@ func halfSignature(spec kms.KeySpec) int {
 	return 0
 }
 
-// RawSignature turns a signature that a key of the spec made into kms.SignatureRaw.
+// RawSignature converts a signature made by a key of the spec to the format kms.SignatureRaw.
 func RawSignature(spec kms.KeySpec, signature []byte) ([]byte, error) {
-	size := halfSignature(spec)
+	size := ecdsaScalarSize(spec)
 	if size == 0 {
 		return signature, nil
 	}
 	var rs ecdsaSignature
-	if err := unmarshal(signature, &rs); err != nil {
+	if err := unmarshalExact(signature, &rs); err != nil {
 		return nil, err
 	}
 	raw := make([]byte, 2*size)
@@ -39,16 +40,17 @@ func RawSignature(spec kms.KeySpec, signature []byte) ([]byte, error) {
 	return raw, nil
 }
 
-// DERSignature turns a signature of kms.SignatureRaw into the one that Verify takes. One of another length becomes nil, which
-// verifies nothing.
+// DERSignature converts a signature in the format kms.SignatureRaw to the format that Verify takes. A signature of the
+// wrong length becomes nil, which never verifies.
 func DERSignature(spec kms.KeySpec, raw []byte) []byte {
-	size := halfSignature(spec)
+	size := ecdsaScalarSize(spec)
 	if size == 0 {
 		return raw
 	}
 	if len(raw) != 2*size {
 		return nil
 	}
-	der, _ := asn1.Marshal(ecdsaSignature{new(big.Int).SetBytes(raw[:size]), new(big.Int).SetBytes(raw[size:])}) // two numbers: it cannot fail
+	// Marshaling two integers cannot fail.
+	der, _ := asn1.Marshal(ecdsaSignature{new(big.Int).SetBytes(raw[:size]), new(big.Int).SetBytes(raw[size:])})
 	return der
 }

@@ -7,11 +7,11 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// pick turns a fuzzed byte into one of a list.
+// pick uses a fuzzed byte to select an element of a list.
 func pick[T any](all []T, n byte) T { return all[int(n)%len(all)] }
 
-// FuzzParseImport: what is imported opens, is stored the same when it is imported again, and works;
-// everything else is incorrect_key_material.
+// FuzzParseImport checks that accepted material can be loaded and used, and is stored identically when imported again.
+// All other input must fail with incorrect_key_material.
 func FuzzParseImport(f *testing.F) {
 	specs := allSpecs()
 	for i, spec := range specs {
@@ -41,7 +41,7 @@ func FuzzParseImport(f *testing.F) {
 	})
 }
 
-// FuzzUnwrap: only the seeded wrappings open.
+// FuzzUnwrap checks that only the seed wrappings can be unwrapped.
 func FuzzUnwrap(f *testing.F) {
 	g := goldenImports(f)[0]
 	for i, a := range kms.WrappingAlgorithms {
@@ -55,7 +55,7 @@ func FuzzUnwrap(f *testing.F) {
 		a := pick(kms.WrappingAlgorithms, n)
 		got, err := Unwrap(a, g.Private, wrapped)
 		if err != nil {
-			if err.Error() != errWrapped().Error() || got != nil {
+			if err.Error() != errInvalidWrapped().Error() || got != nil {
 				t.Fatalf("%x, error %v", []byte(got), err)
 			}
 			return
@@ -69,10 +69,10 @@ func FuzzUnwrap(f *testing.F) {
 	})
 }
 
-// FuzzSharedSecret: a public key that is taken gives a secret of full length that is not zero.
+// FuzzSharedSecret checks that every accepted public key gives a non-zero secret of full length.
 func FuzzSharedSecret(f *testing.F) {
 	specs := []kms.KeySpec{kms.ECCNISTP256, kms.ECCNISTP384, kms.ECCNISTP521}
-	keys := []*Key{fixed(f, specs[0]), fixed(f, specs[1]), fixed(f, specs[2])}
+	keys := []*Key{fixedKey(f, specs[0]), fixedKey(f, specs[1]), fixedKey(f, specs[2])}
 	for _, g := range goldenKeys(f) {
 		for i := range specs {
 			f.Add(byte(i), g.Public)
@@ -93,9 +93,9 @@ func FuzzSharedSecret(f *testing.F) {
 	})
 }
 
-// FuzzDecryptOAEP: only the seeded ciphertexts open.
+// FuzzDecryptOAEP checks that only the seed ciphertexts decrypt.
 func FuzzDecryptOAEP(f *testing.F) {
-	k := fixed(f, kms.RSA2048)
+	k := fixedKey(f, kms.RSA2048)
 	type golden struct{ plaintext, ciphertext []byte }
 	var all []golden
 	for _, g := range goldenKeys(f) {
@@ -111,7 +111,7 @@ func FuzzDecryptOAEP(f *testing.F) {
 		}
 		got, err := k.DecryptOAEP(a, ct)
 		if err != nil {
-			if err.Error() != errInvalid().Error() || got != nil {
+			if err.Error() != errInvalidCiphertext().Error() || got != nil {
 				t.Fatalf("%x, error %v", got, err)
 			}
 			return
@@ -125,10 +125,10 @@ func FuzzDecryptOAEP(f *testing.F) {
 	})
 }
 
-// FuzzDecapsulate: the length decides, and nothing but the length.
+// FuzzDecapsulate checks that only the length of a ciphertext decides whether it is accepted.
 func FuzzDecapsulate(f *testing.F) {
 	specs := []kms.KeySpec{kms.MLKEM512, kms.MLKEM768, kms.MLKEM1024}
-	keys := []*Key{fixed(f, specs[0]), fixed(f, specs[1]), fixed(f, specs[2])}
+	keys := []*Key{fixedKey(f, specs[0]), fixedKey(f, specs[1]), fixedKey(f, specs[2])}
 	for _, g := range goldenKeys(f) {
 		for _, e := range g.Encapsulations {
 			for i := range specs {
@@ -143,13 +143,13 @@ func FuzzDecapsulate(f *testing.F) {
 			if err != nil || len(got) != 32 {
 				t.Fatalf("%s: %x, error %v", k.Spec(), got, err)
 			}
-		} else if err == nil || err.Error() != errInvalid().Error() || got != nil {
+		} else if err == nil || err.Error() != errInvalidCiphertext().Error() || got != nil {
 			t.Fatalf("%s: %d bytes give %x, error %v", k.Spec(), len(ct), got, err)
 		}
 	})
 }
 
-// FuzzVerify: only the seeded signatures verify.
+// FuzzVerify checks that only the seed signatures verify.
 func FuzzVerify(f *testing.F) {
 	all := goldenKeys(f)
 	var keys []*Key
@@ -166,7 +166,8 @@ func FuzzVerify(f *testing.F) {
 	f.Fuzz(func(t *testing.T, n, m byte, message, signature []byte) {
 		g := all[pick(index, n)]
 		s := pick(g.Signatures, m)
-		if err := pick(keys, n).Verify(s.Algorithm, s.MessageType, message, DERSignature(g.Spec, signature)); halfSignature(g.Spec) != 0 && err == nil {
+		if err := pick(keys, n).Verify(s.Algorithm, s.MessageType, message,
+			DERSignature(g.Spec, signature)); ecdsaScalarSize(g.Spec) != 0 && err == nil {
 			t.Fatal("a signature verifies as r and s")
 		}
 		err := pick(keys, n).Verify(s.Algorithm, s.MessageType, message, signature)
@@ -176,7 +177,8 @@ func FuzzVerify(f *testing.F) {
 			}
 			return
 		}
-		if !bytes.Equal(message, s.Message) { // of the same one another signature can be valid: the other value of s
+		// For the same message a second signature can be valid, with the other value of s.
+		if !bytes.Equal(message, s.Message) {
 			t.Fatalf("%s: a forged signature: %x of %x", s.Algorithm, signature, message)
 		}
 	})

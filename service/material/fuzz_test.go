@@ -7,7 +7,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// FuzzParseHeader: what parses is written back the same, everything else gives the one error.
+// FuzzParseHeader checks that a parsed header encodes to the same bytes, and that all invalid input gives the same
+// error.
 func FuzzParseHeader(f *testing.F) {
 	for _, v := range vectors(f) {
 		f.Add([]byte(v.Ciphertext))
@@ -19,7 +20,7 @@ func FuzzParseHeader(f *testing.F) {
 	f.Fuzz(func(t *testing.T, ct []byte) {
 		h, err := ParseHeader(ct)
 		if err != nil {
-			if err.Error() != errInvalid().Error() || h != (Header{}) {
+			if err.Error() != errInvalidCiphertext().Error() || h != (Header{}) {
 				t.Fatalf("header %v, error %v", h, err)
 			}
 			return
@@ -30,7 +31,7 @@ func FuzzParseHeader(f *testing.F) {
 	})
 }
 
-// FuzzDecrypt: only the seeded ciphertexts open, and only to their plaintexts.
+// FuzzDecrypt checks that only the seed ciphertexts decrypt, and only to their own plaintexts.
 func FuzzDecrypt(f *testing.F) {
 	all := vectors(f)
 	for _, v := range all {

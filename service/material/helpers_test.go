@@ -8,14 +8,14 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// goldenKey is fixed material of one spec and what other implementations made with it. Entries are
-// never changed, only added; DESIGN.md says where they come from.
+// goldenKey is fixed key material of one spec, with outputs that other implementations produced from it. Entries are
+// never changed, only added. DESIGN.md describes their origin.
 type goldenKey struct {
 	Spec       kms.KeySpec `json:"spec"`
 	Source     string      `json:"source"`
 	Material   []byte      `json:"material"` // the stored encoding
 	Public     []byte      `json:"public"`   // SubjectPublicKeyInfo
-	PKCS8      []byte      `json:"pkcs8"`    // where that is not the stored encoding
+	PKCS8      []byte      `json:"pkcs8"`    // set if PKCS #8 is not the stored encoding
 	Signatures []struct {
 		Algorithm   kms.SigningAlgorithm `json:"algorithm"`
 		MessageType kms.MessageType      `json:"message_type"`
@@ -76,7 +76,7 @@ func goldenImports(t testing.TB) []goldenImport {
 	return readJSON[[]goldenImport](t, "testdata/imports_v1.json")
 }
 
-// allSpecs is every spec that there is material of.
+// allSpecs returns every key spec that is supported.
 func allSpecs() []kms.KeySpec {
 	var all []kms.KeySpec
 	for _, spec := range kms.KeySpecs {
@@ -87,8 +87,7 @@ func allSpecs() []kms.KeySpec {
 	return all
 }
 
-// fixedMaterial returns the first golden material of each spec, with which tests save generating RSA
-// keys.
+// fixedMaterial returns the first golden material of each spec, so that tests need not generate RSA keys.
 func fixedMaterial(t testing.TB) map[kms.KeySpec][]byte {
 	t.Helper()
 	all := map[kms.KeySpec][]byte{kms.SymmetricDefault: vectors(t)[0].Material}
@@ -100,8 +99,8 @@ func fixedMaterial(t testing.TB) map[kms.KeySpec][]byte {
 	return all
 }
 
-// fixed returns a handle on the fixed material of a spec.
-func fixed(t testing.TB, spec kms.KeySpec) *Key {
+// fixedKey returns a Key with the fixed material of a spec.
+func fixedKey(t testing.TB, spec kms.KeySpec) *Key {
 	t.Helper()
 	return opened(t, spec, fixedMaterial(t)[spec])
 }

@@ -18,10 +18,10 @@ import (
 // kekSize is the length of the AES key in RSA_AES_KEY_WRAP.
 const kekSize = 32
 
-// Wrapping returns a new RSA key pair to encrypt key material for its import: the private key as
-// PKCS#8, which the caller wipes, and the public key as SubjectPublicKeyInfo. Errors: CodeValidation
-// for a spec that is not one of kms.WrappingKeySpecs.
-func Wrapping(spec kms.KeySpec) (private secret.Bytes, publicSPKI []byte, err error) {
+// GenerateWrappingKey returns a new RSA key pair for encrypting key material that is to be imported. The private key is
+// PKCS#8, and the caller must wipe it. The public key is a SubjectPublicKeyInfo. Errors: CodeValidation for a spec that
+// is not one of kms.WrappingKeySpecs.
+func GenerateWrappingKey(spec kms.KeySpec) (private secret.Bytes, publicSPKI []byte, err error) {
 	if !slices.Contains(kms.WrappingKeySpecs, spec) {
 		return nil, nil, kms.Errorf(kms.CodeValidation, "There are no wrapping keys of key spec %q.", spec)
 	}
@@ -29,8 +29,9 @@ func Wrapping(spec kms.KeySpec) (private secret.Bytes, publicSPKI []byte, err er
 	return pair.Private, pair.Public, err
 }
 
-// Wraps refuses a wrapping algorithm that Unwrap would refuse: CodeValidation for what is none, CodeUnsupported for SHA-1 in FIPS mode.
-func Wraps(a kms.WrappingAlgorithm) error {
+// CheckWrappingAlgorithm returns an error if Unwrap would refuse the algorithm: CodeValidation for an unknown
+// algorithm, CodeUnsupported for SHA-1 in FIPS mode.
+func CheckWrappingAlgorithm(a kms.WrappingAlgorithm) error {
 	if !slices.Contains(kms.WrappingAlgorithms, a) {
 		return kms.Errorf(kms.CodeValidation, "There is no wrapping algorithm %q.", a)
 	}
@@ -40,18 +41,19 @@ func Wraps(a kms.WrappingAlgorithm) error {
 	return nil
 }
 
-// Unwrap opens key material that was encrypted under the public key of Wrapping:
+// Unwrap decrypts key material that was encrypted under a public key from GenerateWrappingKey:
 //
 //	RSAES_OAEP_*:       OAEP(material), as long as the modulus
 //	RSA_AES_KEY_WRAP_*: OAEP(AES-256 key), as long as the modulus | AES-KWP (RFC 5649) of the material
 //
-// Every input that does not open gives one CodeInvalidCiphertext. That RSA private keys come by
-// RSA_AES_KEY_WRAP only is for the caller to enforce: they do not fit into OAEP anyhow. The caller
-// wipes the result. The other errors are CodeValidation for what is no wrapping algorithm,
-// CodeUnsupported for SHA-1 in FIPS mode and CodeUnavailable for a private key that Wrapping did not
-// make.
+// The caller must wipe the result. The caller also enforces that RSA private keys are imported only with
+// RSA_AES_KEY_WRAP, although they do not fit into OAEP anyway.
+//
+// Every input that fails to decrypt gives the same CodeInvalidCiphertext. The other errors are CodeValidation for an
+// unknown algorithm, CodeUnsupported for SHA-1 in FIPS mode, and CodeUnavailable for a private key that did not come
+// from GenerateWrappingKey.
 func Unwrap(a kms.WrappingAlgorithm, private, wrapped []byte) (secret.Bytes, error) {
-	if err := Wraps(a); err != nil {
+	if err := CheckWrappingAlgorithm(a); err != nil {
 		return nil, err
 	}
 	h := oaepHash(a)
@@ -67,12 +69,12 @@ func Unwrap(a kms.WrappingAlgorithm, private, wrapped []byte) (secret.Bytes, err
 		plain, err = key.openOAEP(h, wrapped)
 	}
 	if err != nil {
-		return nil, errWrapped()
+		return nil, errInvalidWrapped()
 	}
 	return plain, nil
 }
 
-// parseWrapping reads the private key of a wrapping key pair of any size.
+// parseWrapping parses the private key of a wrapping key pair of any supported size.
 func parseWrapping(private []byte) (*rsaKey, error) {
 	k, err := parseAnyRSA(private)
 	if err != nil {
@@ -87,8 +89,8 @@ func parseWrapping(private []byte) (*rsaKey, error) {
 	return nil, errors.New("an RSA key of another size than wrapping keys have")
 }
 
-// unwrapAES opens RSA_AES_KEY_WRAP. When the first part does not open, a random key takes its place,
-// so that the time does not say which of the two parts was wrong.
+// unwrapAES decrypts RSA_AES_KEY_WRAP. If the OAEP part fails to decrypt, it continues with a random AES key, so that
+// timing does not reveal which of the two parts was wrong.
 func unwrapAES(key *rsaKey, h crypto.Hash, wrapped []byte) ([]byte, error) {
 	size := key.key.Size()
 	if len(wrapped) < size {
@@ -115,17 +117,19 @@ func unwrapAES(key *rsaKey, h crypto.Hash, wrapped []byte) ([]byte, error) {
 	return plain, nil
 }
 
-// errWrapped is the one error of encrypted key material that does not open.
-func errWrapped() error {
+// errInvalidWrapped is the error for all encrypted key material that fails to decrypt.
+func errInvalidWrapped() error {
 	return kms.Errorf(kms.CodeInvalidCiphertext, "The encrypted key material is not valid: it was changed, or it was encrypted with another wrapping key or algorithm.")
 }
 
-// ParseImport reads what a customer imports and returns its stored encoding, which is the same for
-// the same key however it was written: raw bytes for SYMMETRIC_DEFAULT (32) and HMAC (from
-// the length of the digest to 128), PKCS#8 for RSA and elliptic curves. The caller wipes it. Anything else
-// is CodeIncorrectKeyMaterial; CodeUnsupported for a spec whose material cannot be imported.
+// ParseImport parses imported key material and returns its stored encoding, which the caller must wipe. A key has the
+// same stored encoding however it was encoded for the import.
+//
+// The input is raw bytes for SYMMETRIC_DEFAULT (32 bytes) and HMAC (from the digest length to 128 bytes), and PKCS#8
+// for RSA and elliptic curves. Any other input gives CodeIncorrectKeyMaterial. A spec whose material cannot be imported
+// gives CodeUnsupported.
 func ParseImport(spec kms.KeySpec, plain []byte) (secret.Bytes, error) {
-	if err := Served(spec); err != nil {
+	if err := CheckSupported(spec); err != nil {
 		return nil, err
 	}
 	if s, _ := spec.Spec(); !s.Importable {
@@ -150,7 +154,8 @@ func ParseImport(spec kms.KeySpec, plain []byte) (secret.Bytes, error) {
 	defer p.wipe()
 	if r, ok := p.(*rsaKey); ok {
 		for _, prime := range r.key.Primes {
-			// The Baillie-PSW test: parsing proves that the numbers belong together, not that they are prime.
+			// Parsing checks that the numbers are consistent, but not that the factors are prime. This runs the
+			// Baillie-PSW test.
 			if !prime.ProbablyPrime(0) {
 				return nil, errImport(spec, errors.New("a factor is not prime"))
 			}
@@ -163,9 +168,9 @@ func errImport(spec kms.KeySpec, cause error) error {
 	return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key material is not that of a key of key spec %s.", spec).WithCause(cause)
 }
 
-// Fingerprint returns 64 hexadecimal digits that are the same for the same material, whoever imports
-// it and however it was encoded, and say nothing about it without secretKey: HMAC-SHA256 over spec
-// and material, or, of asymmetric specs, over spec and public key. plain is the stored encoding.
+// Fingerprint returns 64 hexadecimal digits that identify the material, whoever imports it and however it was encoded.
+// Without secretKey they reveal nothing about the material. The fingerprint is an HMAC-SHA256 over the spec and the
+// material, or over the spec and the public key for asymmetric specs. plain is the stored encoding.
 func Fingerprint(secretKey []byte, spec kms.KeySpec, plain []byte) (string, error) {
 	k, err := Open(spec, plain)
 	if err != nil {

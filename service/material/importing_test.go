@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// wrapRFC5649 is AES-KWP as section 3 and 4.1 of RFC 5649 describe it, to check the library with.
+// wrapRFC5649 is a reference implementation of AES-KWP (RFC 5649, sections 3 and 4.1) for checking the library.
 func wrapRFC5649(t testing.TB, kek, plain []byte) []byte {
 	t.Helper()
 	block, err := aes.NewCipher(kek)
@@ -52,8 +52,8 @@ func unhex(t testing.TB, s string) []byte {
 	return b
 }
 
-// The vectors of RFC 5649 have a 192-bit key, which AWS does not use: they check wrapRFC5649, and
-// that checks the library under 256-bit keys, for every length that is imported and more.
+// The test vectors of RFC 5649 use a 192-bit key, which AWS does not use. They verify wrapRFC5649, which in turn
+// verifies the library with 256-bit keys, for all importable lengths and more.
 func TestKeyWrapWithPadding(t *testing.T) {
 	kek := unhex(t, "5840df6e29b02af1ab493b705bf16ea1ae8338f4dcc176a8")
 	for plain, wrapped := range map[string]string{
@@ -93,7 +93,7 @@ func oaep(t testing.TB, key *rsa.PublicKey, a kms.WrappingAlgorithm, plain []byt
 	return ct
 }
 
-// Whatever is wrong with encrypted key material, the answer is one and the same.
+// Every kind of invalid wrapped key material gives the same error.
 func TestUnwrapFailuresAreAlike(t *testing.T) {
 	g := goldenImports(t)[0]
 	key := wrappingKey(t, g.Private)
@@ -103,7 +103,7 @@ func TestUnwrapFailuresAreAlike(t *testing.T) {
 		if got != nil {
 			t.Errorf("%s: %x", what, []byte(got))
 		}
-		wantError(t, what, err, errWrapped().Error())
+		wantError(t, what, err, errInvalidWrapped().Error())
 	}
 	for _, c := range g.Cases {
 		for _, other := range kms.WrappingAlgorithms {
@@ -137,7 +137,7 @@ func TestUnwrapFailuresAreAlike(t *testing.T) {
 }
 
 func TestWrapping(t *testing.T) {
-	private, public, err := Wrapping(kms.RSA2048)
+	private, public, err := GenerateWrappingKey(kms.RSA2048)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +155,7 @@ func TestWrapping(t *testing.T) {
 			t.Errorf("%s: %x, error %v", a, []byte(got), err)
 		}
 	}
-	_, _, err = Wrapping(kms.ECCNISTP256)
+	_, _, err = GenerateWrappingKey(kms.ECCNISTP256)
 	wantCode(t, "P-256", err, kms.CodeValidation)
 }
 
@@ -180,7 +180,7 @@ func TestParseImportTakesLengths(t *testing.T) {
 	}
 }
 
-// Material of another kind, size or curve, and what does not hold together, is not imported.
+// Material of the wrong kind, size or curve is rejected, and so is inconsistent material.
 func TestParseImportRefuses(t *testing.T) {
 	all := fixedMaterial(t)
 	for _, spec := range allSpecs() {
@@ -276,7 +276,7 @@ func TestParseImportOfEllipticCurves(t *testing.T) {
 	}
 }
 
-// An RSA key that the standard library parses can still have factors that are not prime, or three.
+// An RSA key that the standard library accepts can still have composite factors or three primes.
 func TestParseImportOfRSA(t *testing.T) {
 	//lint:ignore SA1019 it makes what must be refused
 	three, err := rsa.GenerateMultiPrimeKey(rand.Reader, 3, 2048)
@@ -290,7 +290,8 @@ func TestParseImportOfRSA(t *testing.T) {
 	_, err = ParseImport(kms.RSA2048, der)
 	wantCode(t, "three primes", err, kms.CodeIncorrectKeyMaterial)
 
-	// p = r*s with r, s prime and e*d = 1 modulo p-1 and q-1: consistent by the numbers the format has.
+	// Build a key with p = r*s for primes r and s, and e*d = 1 modulo p-1 and q-1. All numbers in the format are then
+	// consistent.
 	good := three.Primes
 	p, q := new(big.Int).Mul(good[0], good[1]), good[2]
 	one := big.NewInt(1)
@@ -319,7 +320,7 @@ func rsaPKCS8(t *testing.T, n rsaNumbers) []byte {
 		t.Fatal(err)
 	}
 	var p pkcs8
-	if err := unmarshal(fixedMaterial(t)[kms.RSA2048], &p); err != nil {
+	if err := unmarshalExact(fixedMaterial(t)[kms.RSA2048], &p); err != nil {
 		t.Fatal(err)
 	}
 	p.PrivateKey = inner
@@ -330,10 +331,10 @@ func rsaPKCS8(t *testing.T, n rsaNumbers) []byte {
 	return der
 }
 
-// A key is taken as it is or not at all: no number of it may be off, nor is one repaired.
+// A key is either accepted unchanged or rejected. Every number in it must be correct, and none is repaired.
 func TestParseImportChecksEveryNumberOfRSA(t *testing.T) {
 	var p pkcs8
-	if err := unmarshal(fixedMaterial(t)[kms.RSA2048], &p); err != nil {
+	if err := unmarshalExact(fixedMaterial(t)[kms.RSA2048], &p); err != nil {
 		t.Fatal(err)
 	}
 	two := big.NewInt(2)
@@ -352,7 +353,7 @@ func TestParseImportChecksEveryNumberOfRSA(t *testing.T) {
 		"one exponent":     func(n *rsaNumbers) { n.E, n.D, n.Dp, n.Dq = 1, big.NewInt(1), big.NewInt(1), big.NewInt(1) },
 	} {
 		var n rsaNumbers
-		if err := unmarshal(p.PrivateKey, &n); err != nil {
+		if err := unmarshalExact(p.PrivateKey, &n); err != nil {
 			t.Fatal(err)
 		}
 		spoil(&n)
@@ -378,13 +379,14 @@ func TestFingerprint(t *testing.T) {
 		}
 		all[f] = spec
 	}
-	for _, spec := range []kms.KeySpec{kms.HMAC256, kms.MLDSA44} { // the same bytes are other material
+	// The same bytes have a different fingerprint under another spec.
+	for _, spec := range []kms.KeySpec{kms.HMAC256, kms.MLDSA44} {
 		if f, err := Fingerprint([]byte("a secret key"), spec, fixedMaterial(t)[kms.SymmetricDefault]); err != nil || all[f] != "" {
 			t.Errorf("%s: %s, error %v", spec, f, err)
 		}
 	}
-	// The factors of an RSA key in another order are the same key.
-	key := fixed(t, kms.RSA2048).private.(*rsaKey).key
+	// Swapping the factors of an RSA key gives the same fingerprint.
+	key := fixedKey(t, kms.RSA2048).private.(*rsaKey).key
 	swapped := &rsa.PrivateKey{PublicKey: key.PublicKey, D: key.D, Primes: []*big.Int{key.Primes[1], key.Primes[0]}}
 	swapped.Precompute()
 	der, err := x509.MarshalPKCS8PrivateKey(swapped)

@@ -12,30 +12,30 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Key is a handle on the opened material of one key version. It is safe for concurrent use, and
-// pinned while it is used: Wipe waits for the calls that hold it, and none begins after it.
+// Key is a handle on the decrypted material of one key version. It is safe for concurrent use. Wipe waits for calls in
+// progress, and later calls fail.
 type Key struct {
 	spec kms.KeySpec // immutable after Open
 
 	mu      sync.RWMutex
 	open    bool         // guarded by mu; false once wiped
 	plain   secret.Bytes // guarded by mu; SYMMETRIC_DEFAULT and HMAC only
-	private private      // guarded by mu; the asymmetric specs only
+	private privateKey   // guarded by mu; the asymmetric specs only
 }
 
-// private is the parsed private key of an asymmetric spec. What else a spec can do is in the
-// interfaces signer, agreer, decrypter and encapsulator; which one it has follows from the table of
-// kms.KeySpec.Spec, which every operation asks first.
-type private interface {
+// privateKey is the parsed private key of an asymmetric spec. Further abilities are in the interface signer and in the
+// concrete key types. Every operation first checks in kms.KeySpec.Spec that the spec supports it, and so knows the
+// key's type.
+type privateKey interface {
 	encode() (secret.Bytes, error) // the stored encoding
 	spki() ([]byte, error)         // the public key, DER SubjectPublicKeyInfo
-	wipe()                         // overwrites what Go lets us reach
+	wipe()                         // overwrites as much of the key as Go allows
 }
 
-// Generate returns new random material of a spec in its stored encoding, which DESIGN.md draws. The
-// caller wipes it. Errors: CodeUnsupported for SM2 and, in FIPS mode, for what AllowedFIPS refuses.
+// Generate returns new random material for a spec in its stored encoding, which DESIGN.md describes. The caller must
+// wipe it. Errors: CodeUnsupported for SM2 and, in FIPS mode, for specs that AllowedFIPS rejects.
 func Generate(spec kms.KeySpec) (secret.Bytes, error) {
-	if err := Served(spec); err != nil {
+	if err := CheckSupported(spec); err != nil {
 		return nil, err
 	}
 	switch spec {
@@ -57,7 +57,7 @@ func Generate(spec kms.KeySpec) (secret.Bytes, error) {
 }
 
 // generatePrivate returns a new private key of a spec whose stored encoding is PKCS#8.
-func generatePrivate(spec kms.KeySpec) (private, error) {
+func generatePrivate(spec kms.KeySpec) (privateKey, error) {
 	switch spec {
 	case kms.RSA2048, kms.RSA3072, kms.RSA4096:
 		return generateRSA(rsaBits(spec))
@@ -72,14 +72,14 @@ func generatePrivate(spec kms.KeySpec) (private, error) {
 	}
 }
 
-// Open returns a handle on a copy of plain, the stored encoding of a spec's material. Private keys
-// are parsed here, once. A stored record that cannot be used is CodeUnavailable with its cause; in
-// FIPS mode a spec that AllowedFIPS refuses is CodeUnsupported. The caller wipes its plain.
+// Open returns a handle on a copy of plain, the stored encoding of a spec's material. Private keys are parsed once,
+// here. Unusable material gives CodeUnavailable with a cause. In FIPS mode, a spec that AllowedFIPS rejects gives
+// CodeUnsupported. The caller remains responsible for wiping plain.
 func Open(spec kms.KeySpec, plain []byte) (*Key, error) {
 	if _, known := spec.Spec(); !known {
 		return nil, errUnusable(fmt.Errorf("key spec %s", spec))
 	}
-	if err := Served(spec); err != nil {
+	if err := CheckSupported(spec); err != nil {
 		return nil, err
 	}
 	k := &Key{spec: spec, open: true}
@@ -103,9 +103,9 @@ func Open(spec kms.KeySpec, plain []byte) (*Key, error) {
 	return k, nil
 }
 
-// parsePrivate reads the stored encoding of an asymmetric spec's private key, which for RSA and
-// elliptic curves is also what a customer imports.
-func parsePrivate(spec kms.KeySpec, encoding []byte) (private, error) {
+// parsePrivate parses the stored encoding of an asymmetric spec's private key. For RSA and elliptic curves, this is
+// also the import format.
+func parsePrivate(spec kms.KeySpec, encoding []byte) (privateKey, error) {
 	switch spec {
 	case kms.RSA2048, kms.RSA3072, kms.RSA4096:
 		return parseRSA(rsaBits(spec), encoding)
@@ -127,7 +127,8 @@ func parsePrivate(spec kms.KeySpec, encoding []byte) (private, error) {
 // Spec returns the spec that the handle was opened with.
 func (k *Key) Spec() kms.KeySpec { return k.spec }
 
-// PublicKey returns the public key as DER SubjectPublicKeyInfo; CodeUnsupported for a spec without.
+// PublicKey returns the public key as a DER SubjectPublicKeyInfo. It returns CodeUnsupported if the spec has no public
+// key.
 func (k *Key) PublicKey() ([]byte, error) {
 	if err := k.pin(); err != nil {
 		return nil, err
@@ -152,7 +153,7 @@ func (k *Key) Wipe() {
 	}
 }
 
-// pin takes the read lock, which the caller releases; after Wipe it answers CodeSealed without it.
+// pin takes the read lock, which the caller must release. After Wipe, it returns CodeSealed and does not hold the lock.
 func (k *Key) pin() error {
 	k.mu.RLock()
 	if !k.open {
@@ -162,18 +163,17 @@ func (k *Key) pin() error {
 	return nil
 }
 
-// Format writes a fixed text for every verb: fmt would print the material through the unexported
-// fields.
+// Format writes "[redacted]" for every verb. Otherwise fmt would print the material in the unexported fields.
 func (k *Key) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, redacted) }
 
-// LogValue returns a fixed text.
+// LogValue returns "[redacted]", so that the material is never logged.
 func (k *Key) LogValue() slog.Value { return slog.StringValue(redacted) }
 
 const redacted = "[redacted]"
 
-// Served refuses a spec that there is no material of: SM2, unknown ones, and in FIPS mode what the
-// module does not cover.
-func Served(spec kms.KeySpec) error {
+// CheckSupported returns an error for a spec that this package does not support: SM2, unknown specs, and in FIPS mode
+// the specs that the FIPS module does not cover.
+func CheckSupported(spec kms.KeySpec) error {
 	switch _, known := spec.Spec(); {
 	case !known && slices.Contains(kms.KeySpecs, spec):
 		return kms.Errorf(kms.CodeUnsupported, "Key spec %s is not supported.", spec)
@@ -187,23 +187,23 @@ func Served(spec kms.KeySpec) error {
 
 func random(size int) secret.Bytes {
 	b := make(secret.Bytes, size)
-	rand.Read(b) // never fails: the runtime ends the process first
+	rand.Read(b) // rand.Read never returns an error. It crashes the process instead.
 	return b
 }
 
 func clone(b []byte) secret.Bytes { return append(make(secret.Bytes, 0, len(b)), b...) }
 
-// errWiped is the answer to using material after Wipe.
+// errWiped is the error for using material after Wipe.
 func errWiped() error {
 	return kms.Errorf(kms.CodeSealed, "This node is sealed.")
 }
 
-// errUnusable is the answer to opening a stored record that is not what it should be.
+// errUnusable is the error for stored material that is malformed.
 func errUnusable(cause error) error {
 	return kms.Errorf(kms.CodeUnavailable, "The key material cannot be used.").WithCause(cause)
 }
 
-// errAlgorithm is the answer to an algorithm that a key spec does not have.
+// errAlgorithm is the error for an algorithm that a key spec does not support.
 func errAlgorithm[A ~string](a A, spec kms.KeySpec) error {
 	return kms.Errorf(kms.CodeInvalidKeyUsage, "Algorithm %s is incompatible with key spec %s.", string(a), spec)
 }

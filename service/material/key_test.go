@@ -13,14 +13,14 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// operation is one use of a handle, with an algorithm that its spec may or may not have.
+// operation is one use of a Key, with an algorithm that its spec may or may not support.
 type operation struct {
 	name string
-	has  bool // by the table of specs
+	has  bool // whether the table of specs lists the algorithm
 	run  func() error
 }
 
-// operations is every use of a handle with every algorithm.
+// operations returns every use of a Key with every algorithm.
 func operations(k *Key) []operation {
 	s, _ := k.spec.Spec()
 	var all []operation
@@ -29,19 +29,19 @@ func operations(k *Key) []operation {
 	add("Encrypt", symmetric, func() error { _, err := k.Encrypt(nil, testKeyID, 1, nil, []byte("text")); return err })
 	add("Decrypt", symmetric, func() error {
 		_, err := k.Decrypt(nil, bytes.Repeat([]byte{1}, Overhead), nil)
-		return past(err, kms.CodeInvalidCiphertext)
+		return ignoreCode(err, kms.CodeInvalidCiphertext)
 	})
 	add("EncryptXKS", symmetric, func() error { _, err := k.EncryptXKS(testKeyID, 1, nil, []byte("text")); return err })
 	add("DecryptXKS", symmetric, func() error {
 		_, err := k.DecryptXKS(testKeyID, nil, bytes.Repeat([]byte{xksVersion1}, XKSOverhead))
-		return past(err, kms.CodeInvalidCiphertext)
+		return ignoreCode(err, kms.CodeInvalidCiphertext)
 	})
 	for _, a := range kms.EncryptionAlgorithms {
 		has := contains(s.Encryption, a) && !symmetric
 		add("EncryptOAEP "+string(a), has, func() error { _, err := k.EncryptOAEP(a, []byte("text")); return err })
 		add("DecryptOAEP "+string(a), has, func() error {
 			_, err := k.DecryptOAEP(a, []byte("short"))
-			return past(err, kms.CodeInvalidCiphertext)
+			return ignoreCode(err, kms.CodeInvalidCiphertext)
 		})
 	}
 	for _, a := range kms.SigningAlgorithms {
@@ -52,15 +52,17 @@ func operations(k *Key) []operation {
 		}
 		add("Sign "+string(a), contains(s.Signing, a), func() error { _, err := k.Sign(a, t, message); return err })
 		add("Verify "+string(a), contains(s.Signing, a), func() error {
-			return past(k.Verify(a, t, message, []byte("no")), kms.CodeInvalidSignature)
+			return ignoreCode(k.Verify(a, t, message, []byte("no")), kms.CodeInvalidSignature)
 		})
 	}
 	for _, a := range kms.MacAlgorithms {
 		add("Mac "+string(a), contains(s.Mac, a), func() error { _, err := k.Mac(a, nil); return err })
-		add("VerifyMac "+string(a), contains(s.Mac, a), func() error { return past(k.VerifyMac(a, nil, nil), kms.CodeInvalidMac) })
+		add("VerifyMac "+string(a), contains(s.Mac, a), func() error {
+			return ignoreCode(k.VerifyMac(a, nil, nil), kms.CodeInvalidMac)
+		})
 	}
 	add("SharedSecret", len(s.Agreement) > 0, func() error {
-		spki, err := k.PublicKey() // with itself: also a public key of its curve
+		spki, err := k.PublicKey() // The key's own public key is a valid peer on the same curve.
 		if err != nil && kms.CodeOf(err) != kms.CodeUnsupported {
 			return err
 		}
@@ -70,13 +72,14 @@ func operations(k *Key) []operation {
 	add("Encapsulate", len(s.Encapsulation) > 0, func() error { _, _, err := k.Encapsulate(); return err })
 	add("Decapsulate", len(s.Encapsulation) > 0, func() error {
 		_, err := k.Decapsulate([]byte("short"))
-		return past(err, kms.CodeInvalidCiphertext)
+		return ignoreCode(err, kms.CodeInvalidCiphertext)
 	})
 	return all
 }
 
-// past turns the verdict that an operation gives when it got to the material into nil.
-func past(err error, verdict kms.Code) error {
+// ignoreCode returns nil if err has the given code, which shows that the operation reached the material. Otherwise it
+// returns err.
+func ignoreCode(err error, verdict kms.Code) error {
 	if kms.CodeOf(err) == verdict {
 		return nil
 	}
@@ -92,7 +95,7 @@ func contains[T comparable](all []T, one T) bool {
 	return false
 }
 
-// A handle does what the table of specs says and nothing else.
+// A Key supports exactly the algorithms that the table of specs lists.
 func TestEveryAlgorithmOnEverySpec(t *testing.T) {
 	for spec, plain := range fixedMaterial(t) {
 		for _, o := range operations(opened(t, spec, plain)) {
@@ -107,7 +110,7 @@ func TestEveryAlgorithmOnEverySpec(t *testing.T) {
 			}
 		}
 	}
-	_, err := fixed(t, kms.HMAC224).Mac(kms.HMACSHA256, nil)
+	_, err := fixedKey(t, kms.HMAC224).Mac(kms.HMACSHA256, nil)
 	wantError(t, "wording", err, "invalid_key_usage: Algorithm HMAC_SHA_256 is incompatible with key spec HMAC_224.")
 }
 
@@ -129,7 +132,7 @@ func TestWipedHandlesAnswerSealed(t *testing.T) {
 	}
 }
 
-// What Go lets us reach of a private key is overwritten.
+// Wipe overwrites every part of a private key that Go makes accessible.
 func TestWipeOverwritesPrivateKeys(t *testing.T) {
 	zero := func(what string, words ...any) {
 		t.Helper()
@@ -139,39 +142,39 @@ func TestWipeOverwritesPrivateKeys(t *testing.T) {
 			}
 		}
 	}
-	r := fixed(t, kms.RSA2048)
+	r := fixedKey(t, kms.RSA2048)
 	key := *r.private.(*rsaKey).key
 	d, p, dp := key.D.Bits(), key.Primes[0].Bits(), key.Precomputed.Dp.Bits()
 	r.Wipe()
 	zero("RSA", d, p, dp)
 
-	n := fixed(t, kms.ECCNISTP384)
+	n := fixedKey(t, kms.ECCNISTP384)
 	//lint:ignore SA1019 the scalar must be seen to go
 	scalar := n.private.(*nistKey).key.D.Bits()
 	n.Wipe()
 	zero("P-384", scalar)
 
-	s := fixed(t, kms.ECCSECGP256K1)
+	s := fixedKey(t, kms.ECCSECGP256K1)
 	koblitz := s.private.(*koblitzKey).key
 	s.Wipe()
 	zero("secp256k1", koblitz.Serialize())
 
-	e := fixed(t, kms.ECCNISTEdwards25519)
+	e := fixedKey(t, kms.ECCNISTEdwards25519)
 	ed := e.private.(*edKey).key
 	e.Wipe()
 	zero("Ed25519", []byte(ed))
 
-	m := fixed(t, kms.MLDSA44)
+	m := fixedKey(t, kms.MLDSA44)
 	dsa := m.private.(*mldsaKey).key
 	m.Wipe()
 	zero("ML-DSA", dsa.Bytes())
 
-	q := fixed(t, kms.MLKEM768)
+	q := fixedKey(t, kms.MLKEM768)
 	seed := q.private.(*mlkemKey).seed
 	q.Wipe()
 	zero("ML-KEM", []byte(seed))
 
-	h := fixed(t, kms.HMAC256)
+	h := fixedKey(t, kms.HMAC256)
 	plain := h.plain
 	h.Wipe()
 	zero("HMAC", []byte(plain))
@@ -192,7 +195,7 @@ func TestGenerate(t *testing.T) {
 			}
 		}
 		if spec == kms.RSA3072 || spec == kms.RSA4096 {
-			continue // one is enough of what takes long
+			continue // These keys are slow to generate, and one RSA size is enough.
 		}
 		if again, err := Generate(spec); err != nil || bytes.Equal(again, plain) {
 			t.Errorf("%s: the same material twice, error %v", spec, err)
@@ -210,7 +213,7 @@ func TestGenerate(t *testing.T) {
 	wantCode(t, "DES", err, kms.CodeValidation)
 }
 
-// A stored record that cannot be used makes this key version unavailable, with a cause for the log.
+// An unusable stored record makes that key version unavailable, with a cause for the log.
 func TestOpenRefusesWhatIsNoMaterial(t *testing.T) {
 	all := fixedMaterial(t)
 	refused := func(what string, spec kms.KeySpec, plain []byte) {
@@ -224,7 +227,7 @@ func TestOpenRefusesWhatIsNoMaterial(t *testing.T) {
 		refused("nothing", spec, nil)
 		refused("a byte less", spec, plain[:len(plain)-1])
 		s, _ := spec.Spec()
-		mac := len(s.Mac) > 0 // imported material of these may be longer
+		mac := len(s.Mac) > 0 // Imported HMAC material may be longer.
 		if mac {
 			refused("a byte more than 128", spec, make([]byte, 129))
 		} else {
@@ -256,8 +259,8 @@ func TestHandlesOfEverySpecAreRedacted(t *testing.T) {
 	}
 }
 
-// Wiping a handle of any spec under load lets running calls finish and refuses the others; the race
-// detector sees what is overwritten while it is read.
+// Wiping a Key of any spec under load lets running calls finish and rejects new calls. The race detector would catch
+// memory that is overwritten while it is read.
 func TestWipeUnderLoadOfEverySpec(t *testing.T) {
 	for spec, plain := range fixedMaterial(t) {
 		k := opened(t, spec, plain)

@@ -7,8 +7,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Every stored encoding of every spec opens, is written back byte for byte, and has the public key
-// that another implementation derived; everything that others made with it keeps working.
+// Every stored encoding of every spec can be loaded, encodes back to the same bytes, and has the public key that
+// another implementation derived. All outputs of other implementations remain valid.
 func TestGoldenKeys(t *testing.T) {
 	seen := map[string]bool{}
 	for _, g := range goldenKeys(t) {
@@ -21,7 +21,7 @@ func TestGoldenKeys(t *testing.T) {
 					t.Errorf("%s: %v", s.Algorithm, err)
 				}
 				wantCode(t, string(s.Algorithm)+" of another message",
-					k.Verify(s.Algorithm, s.MessageType, changed(s.Message), s.Signature), kms.CodeInvalidSignature)
+					k.Verify(s.Algorithm, s.MessageType, flipLastBit(s.Message), s.Signature), kms.CodeInvalidSignature)
 			}
 			for _, c := range g.Ciphertexts {
 				seen[string(c.Algorithm)] = true
@@ -57,7 +57,7 @@ func TestGoldenKeys(t *testing.T) {
 				t.Errorf("there is no golden vector of algorithm %s", name)
 			}
 		}
-		if !seen[string(spec)] && spec != kms.SymmetricDefault { // whose vectors are ciphertext_v1.json
+		if !seen[string(spec)] && spec != kms.SymmetricDefault { // The symmetric vectors are in ciphertext_v1.json.
 			t.Errorf("testdata/keys_v1.json has no material of spec %s that another implementation made; DESIGN.md draws its encoding", spec)
 		}
 	}
@@ -71,8 +71,8 @@ func names[T ~string](all []T) []string {
 	return s
 }
 
-// changed returns a copy with one bit of the last byte flipped.
-func changed(b []byte) []byte {
+// flipLastBit returns a copy of b with one bit of the last byte flipped.
+func flipLastBit(b []byte) []byte {
 	c := bytes.Clone(b)
 	c[len(c)-1] ^= 1
 	return c

@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// koblitzKey is the private key of ECC_SECG_P256K1. The curve is not in the standard library, and so
-// not in its FIPS module.
+// koblitzKey is the private key of ECC_SECG_P256K1 (secp256k1). The curve is not in the standard library, and so not in
+// its FIPS module.
 type koblitzKey struct {
 	key    *secp256k1.PrivateKey
 	public *secp256k1.PublicKey
@@ -28,7 +28,7 @@ func generateKoblitz() (*koblitzKey, error) {
 	return &koblitzKey{key, key.PubKey()}, nil
 }
 
-// parseKoblitz checks the range of the scalar, which the library would reduce.
+// parseKoblitz parses a PKCS#8 key and rejects a scalar that is out of range, which the library would silently reduce.
 func parseKoblitz(der []byte) (*koblitzKey, error) {
 	raw, err := parseEC(der, koblitzOID(), 32)
 	if err != nil {
@@ -66,7 +66,7 @@ func (k *koblitzKey) sign(a kms.SigningAlgorithm, t kms.MessageType, message []b
 	return ecdsa.Sign(k.key, sum).Serialize(), nil
 }
 
-// verify takes both values of s, as other implementations make them.
+// verify accepts both the high and the low value of s, because other implementations produce both.
 func (k *koblitzKey) verify(a kms.SigningAlgorithm, t kms.MessageType, message, signature []byte) error {
 	_, sum, err := digest(a, t, message)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// macSize returns how long generated material of an HMAC spec is: as long as the digest.
+// macSize returns the length of generated material for an HMAC spec, which is the length of the digest.
 func macSize(spec kms.KeySpec) int {
 	switch spec {
 	case kms.HMAC224:
@@ -28,10 +28,10 @@ func macSize(spec kms.KeySpec) int {
 	}
 }
 
-// maxMacKey is how long imported material of an HMAC spec may be, in bytes.
+// maxMacKey is the maximum length in bytes of imported HMAC material.
 const maxMacKey = 128
 
-// checkMacKey refuses lengths that AWS KMS does not import: less than the digest has, or more than 1,024 bits.
+// checkMacKey rejects the key lengths that AWS KMS does not import: shorter than the digest, or longer than 1,024 bits.
 func checkMacKey(spec kms.KeySpec, key []byte) error {
 	if n := len(key); n < macSize(spec) || n > maxMacKey {
 		return fmt.Errorf("%s material has %d bytes instead of %d to %d", spec, n, macSize(spec), maxMacKey)
@@ -39,7 +39,8 @@ func checkMacKey(spec kms.KeySpec, key []byte) error {
 	return nil
 }
 
-// LongMacKey reports whether stored material is that of an HMAC spec and longer than the digest: nodes of release 1 do not open it.
+// LongMacKey reports whether plain is HMAC material that is longer than the digest. Nodes of release 1 cannot open such
+// material.
 func LongMacKey(spec kms.KeySpec, plain []byte) bool {
 	switch spec {
 	case kms.HMAC224, kms.HMAC256, kms.HMAC384, kms.HMAC512:
@@ -48,8 +49,8 @@ func LongMacKey(spec kms.KeySpec, plain []byte) bool {
 	return false
 }
 
-// Mac returns the HMAC of a message, in full length. Errors: CodeInvalidKeyUsage for an algorithm
-// that the spec does not have, CodeSealed.
+// Mac returns the untruncated HMAC of a message. Errors: CodeInvalidKeyUsage for an algorithm that the spec does not
+// support, CodeSealed.
 func (k *Key) Mac(a kms.MacAlgorithm, message []byte) ([]byte, error) {
 	if s, ok := k.spec.Spec(); !ok || !slices.Contains(s.Mac, a) {
 		return nil, errAlgorithm(a, k.spec)
@@ -63,8 +64,8 @@ func (k *Key) Mac(a kms.MacAlgorithm, message []byte) ([]byte, error) {
 	return h.Sum(nil), nil
 }
 
-// VerifyMac compares in constant time. A MAC that is not that of the message, or not in full length,
-// is CodeInvalidMac; the other errors are those of Mac.
+// VerifyMac checks the MAC of a message in constant time. A wrong or truncated MAC gives CodeInvalidMac. The other
+// errors are those of Mac.
 func (k *Key) VerifyMac(a kms.MacAlgorithm, message, mac []byte) error {
 	want, err := k.Mac(a, message)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 // Sizes of ML-DSA (FIPS 204), in bytes.
 const (
 	mldsaSeedSize = mldsa.PrivateKeySize
-	muSize        = 64 // of a message representative
+	muSize        = 64 // size of mu, the message representative
 )
 
 // mldsaKey is the private key of an ML_DSA spec, expanded from its seed.
@@ -37,7 +37,7 @@ func parseMLDSA(spec kms.KeySpec, seed []byte) (*mldsaKey, error) {
 
 func (k *mldsaKey) encode() (secret.Bytes, error) { return k.key.Bytes(), nil }
 
-// spki names the algorithm as RFC 9881 does.
+// spki encodes the public key with the algorithm identifier from RFC 9881.
 func (k *mldsaKey) spki() ([]byte, error) {
 	number := 17
 	switch k.public.Parameters() {
@@ -49,7 +49,8 @@ func (k *mldsaKey) spki() ([]byte, error) {
 	return encodeSPKI(nistAlgorithm(3, number), k.public.Bytes())
 }
 
-// wipe overwrites the expanded key, which this version of the module holds in the structure itself.
+// wipe overwrites the expanded key. This version of the mldsa module stores the key inside the struct, so zeroing the
+// struct is enough.
 func (k *mldsaKey) wipe() { *k.key = mldsa.PrivateKey{} }
 
 // sign is randomized ("hedged"), with an empty context.
@@ -67,8 +68,8 @@ func (k *mldsaKey) sign(a kms.SigningAlgorithm, t kms.MessageType, message []byt
 	}
 }
 
-// verify refuses an external mu: no library verifies with one. The message itself verifies what was
-// signed from its mu.
+// verify refuses an external mu, because no library can verify against a mu. A signature that was made from a mu can be
+// verified against the message itself.
 func (k *mldsaKey) verify(a kms.SigningAlgorithm, t kms.MessageType, message, signature []byte) error {
 	switch t {
 	case kms.MessageRaw, "":

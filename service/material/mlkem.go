@@ -17,9 +17,9 @@ const mlkemSeedSize = mlkem.SeedSize
 
 // mlkemKey is the private key of an ML_KEM spec, expanded from its seed.
 type mlkemKey struct {
-	number int // of the algorithm's name, 1 to 3
-	seed   secret.Bytes
-	key    crypto.Decapsulator
+	oidSuffix int // last component of the algorithm's OID, 1 to 3
+	seed      secret.Bytes
+	key       crypto.Decapsulator
 }
 
 func parseMLKEM(spec kms.KeySpec, seed []byte) (*mlkemKey, error) {
@@ -31,12 +31,12 @@ func parseMLKEM(spec kms.KeySpec, seed []byte) (*mlkemKey, error) {
 	switch spec {
 	case kms.MLKEM512:
 		public, private := mlkem512.NewKeyFromSeed(k.seed)
-		k.number, k.key = 1, decapsulator512{public, private}
+		k.oidSuffix, k.key = 1, decapsulator512{public, private}
 	case kms.MLKEM768:
-		k.number = 2
+		k.oidSuffix = 2
 		k.key, err = mlkem.NewDecapsulationKey768(seed)
 	default:
-		k.number = 3
+		k.oidSuffix = 3
 		k.key, err = mlkem.NewDecapsulationKey1024(seed)
 	}
 	return k, err
@@ -44,27 +44,27 @@ func parseMLKEM(spec kms.KeySpec, seed []byte) (*mlkemKey, error) {
 
 func (k *mlkemKey) encode() (secret.Bytes, error) { return clone(k.seed), nil }
 
-// spki names the algorithm as RFC 9935 does.
+// spki encodes the public key with the algorithm identifier from RFC 9935.
 func (k *mlkemKey) spki() ([]byte, error) {
-	return encodeSPKI(nistAlgorithm(4, k.number), k.key.Encapsulator().Bytes())
+	return encodeSPKI(nistAlgorithm(4, k.oidSuffix), k.key.Encapsulator().Bytes())
 }
 
-// pkcs8 writes the seed form of RFC 9935, which it recommends: ML-KEM-PrivateKey ::= CHOICE { seed
-// [0] IMPLICIT OCTET STRING (SIZE (64)), ... }.
+// pkcs8 encodes the key in the seed form that RFC 9935 recommends: ML-KEM-PrivateKey ::= CHOICE { seed [0] IMPLICIT
+// OCTET STRING (SIZE (64)), ... }.
 func (k *mlkemKey) pkcs8() (secret.Bytes, error) {
 	choice := append(secret.Bytes{0x80, mlkemSeedSize}, k.seed...)
 	defer choice.Wipe()
-	return encodePKCS8(nistAlgorithm(4, k.number), choice)
+	return encodePKCS8(nistAlgorithm(4, k.oidSuffix), choice)
 }
 
-// wipe overwrites the seed; the expanded key can only be dropped.
+// wipe overwrites the seed. The expanded key cannot be overwritten, so wipe only drops it.
 func (k *mlkemKey) wipe() {
 	k.seed.Wipe()
 	*k = mlkemKey{}
 }
 
-// Encapsulate returns a new shared secret and the ciphertext that carries it to the private key.
-// Errors: CodeInvalidKeyUsage for another spec, CodeSealed.
+// Encapsulate returns a new shared secret, and a ciphertext from which the private key recovers the secret. Errors:
+// CodeInvalidKeyUsage for a spec other than ML-KEM, CodeSealed.
 func (k *Key) Encapsulate() (sharedSecret, ciphertext []byte, err error) {
 	if err := k.pinMLKEM(); err != nil {
 		return nil, nil, err
@@ -74,9 +74,9 @@ func (k *Key) Encapsulate() (sharedSecret, ciphertext []byte, err error) {
 	return sharedSecret, ciphertext, nil
 }
 
-// Decapsulate returns the shared secret of a ciphertext. One of another length gives the one
-// CodeInvalidCiphertext of Decrypt; one that was changed gives a secret that nobody else has, as
-// FIPS 203 has it. The other errors are those of Encapsulate.
+// Decapsulate returns the shared secret of a ciphertext. A ciphertext of the wrong length gives the same
+// CodeInvalidCiphertext as Decrypt. A modified ciphertext gives an unrelated secret instead of an error, as FIPS 203
+// specifies. The other errors are those of Encapsulate.
 func (k *Key) Decapsulate(ciphertext []byte) ([]byte, error) {
 	if err := k.pinMLKEM(); err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func (k *Key) Decapsulate(ciphertext []byte) ([]byte, error) {
 	defer k.mu.RUnlock()
 	shared, err := k.private.(*mlkemKey).key.Decapsulate(ciphertext)
 	if err != nil {
-		return nil, errInvalid()
+		return nil, errInvalidCiphertext()
 	}
 	return shared, nil
 }
@@ -96,8 +96,7 @@ func (k *Key) pinMLKEM() error {
 	return k.pin()
 }
 
-// decapsulator512 is ML-KEM-512, which the standard library does not have, in the shape of the
-// standard library's.
+// decapsulator512 implements crypto.Decapsulator for ML-KEM-512, which the standard library lacks.
 type decapsulator512 struct {
 	public  *mlkem512.PublicKey
 	private *mlkem512.PrivateKey

@@ -15,10 +15,10 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// VaultOverhead is the least by which a ciphertext of Vault's is longer than its plaintext.
+// VaultOverhead is the minimum number of bytes by which a Vault ciphertext is longer than its plaintext.
 const VaultOverhead = 12 + 16
 
-// vaultKeySize returns the length of a cipher's keys, or why the cipher is not served.
+// vaultKeySize returns the key length of a Vault cipher, or an error if the cipher is not supported.
 func vaultKeySize(name string) (int, error) {
 	switch {
 	case name == kms.VaultAES128:
@@ -33,7 +33,7 @@ func vaultKeySize(name string) (int, error) {
 	return chacha20poly1305.KeySize, nil
 }
 
-// ParseVault is ParseImport for a symmetric key of Vault's. An AES-128 key is filled up with zeros.
+// ParseVault is like ParseImport, but for a symmetric key from Vault. An AES-128 key is padded with zeros.
 func ParseVault(cipher string, plain []byte) (secret.Bytes, error) {
 	size, err := vaultKeySize(cipher)
 	if err != nil {
@@ -47,8 +47,8 @@ func ParseVault(cipher string, plain []byte) (secret.Bytes, error) {
 	return stored, nil
 }
 
-// DecryptVault opens what Vault's transit engine encrypted with this material, see DESIGN.md. Nothing here encrypts in that form. A key
-// that is not derived ignores the context. The errors are those of Decrypt.
+// DecryptVault decrypts a ciphertext that Vault's transit engine made with this material (see DESIGN.md). This package
+// never encrypts in that format. context is ignored unless the key uses derivation. The errors are those of Decrypt.
 func (k *Key) DecryptVault(form kms.VaultForm, ciphertext, context, associated []byte) ([]byte, error) {
 	if k.spec != kms.SymmetricDefault {
 		return nil, errAlgorithm(kms.AlgorithmSymmetricDefault, k.spec)
@@ -71,16 +71,16 @@ func (k *Key) DecryptVault(form kms.VaultForm, ciphertext, context, associated [
 		return nil, err
 	}
 	if len(ciphertext) < a.NonceSize() {
-		return nil, errInvalid()
+		return nil, errInvalidCiphertext()
 	}
 	plaintext, err := a.Open(nil, ciphertext[:a.NonceSize()], ciphertext[a.NonceSize():], associated)
 	if err != nil {
-		return nil, errInvalid()
+		return nil, errInvalidCiphertext()
 	}
 	return plaintext, nil
 }
 
-// deriveVault returns the key of one context, for the caller to wipe.
+// deriveVault derives the key for a context. The caller must wipe the result.
 func deriveVault(kdf string, key, context []byte) ([]byte, error) {
 	switch kdf {
 	case "":
@@ -89,7 +89,8 @@ func deriveVault(kdf string, key, context []byte) ([]byte, error) {
 		return hkdf.Key(sha256.New, key, nil, string(context), len(key))
 	case kms.VaultCounterKDF:
 		h := hmac.New(sha256.New, key)
-		h.Write(slices.Concat([]byte{0, 0, 0, 0}, context, []byte{0, 0, 1, 0})) // round 0, of 256 bits
+		// counter 0, the context, then the output length of 256 bits
+		h.Write(slices.Concat([]byte{0, 0, 0, 0}, context, []byte{0, 0, 1, 0}))
 		return h.Sum(nil), nil
 	}
 	return nil, errUnusable(fmt.Errorf("key derivation %s", kdf))
@@ -106,5 +107,6 @@ func vaultAEAD(name string, key []byte) (cipher.AEAD, error) {
 	if err != nil {
 		return nil, err
 	}
-	return cipher.NewGCMWithRandomNonce(block) // reads the nonce from the ciphertext, and FIPS mode allows it
+	// This AEAD reads the nonce from the ciphertext, and is allowed in FIPS mode.
+	return cipher.NewGCMWithRandomNonce(block)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// openssl is the command line of another implementation, in a directory of its own.
+// openssl runs the openssl command, an independent implementation, in a temporary directory.
 type openssl struct {
 	t   *testing.T
 	dir string
@@ -40,7 +40,7 @@ func (o openssl) file(name string, content []byte) string {
 	return path
 }
 
-// try runs openssl, run must succeed.
+// try runs openssl and returns its error. Use run for a command that must succeed.
 func (o openssl) try(args ...string) ([]byte, error) {
 	o.t.Helper()
 	var stdout, stderr bytes.Buffer
@@ -67,7 +67,8 @@ func (o openssl) knows(algorithm string) bool {
 	return strings.Contains(string(all), algorithm)
 }
 
-// interopPair returns a data key pair of a spec; long RSA ones are fixed, since they take seconds.
+// interopPair returns a data key pair of a spec. It uses fixed keys for the long RSA specs, which take seconds to
+// generate.
 func interopPair(t *testing.T, spec kms.KeySpec) Pair {
 	t.Helper()
 	if spec == kms.RSA3072 || spec == kms.RSA4096 {
@@ -85,7 +86,7 @@ func interopPair(t *testing.T, spec kms.KeySpec) Pair {
 	return pair
 }
 
-// opensslOptions says a signature algorithm in the words of pkeyutl.
+// opensslOptions returns the pkeyutl options for a signature algorithm.
 func opensslOptions(a kms.SigningAlgorithm) []string {
 	if a == kms.Ed25519SHA512 || a == kms.MLDSASHAKE256 {
 		return []string{"-rawin"}
@@ -97,14 +98,14 @@ func opensslOptions(a kms.SigningAlgorithm) []string {
 	return options
 }
 
-// With every asymmetric spec of its version: openssl reads our keys, verifies our signatures and
-// makes ones that verify here.
+// For every asymmetric spec that the installed openssl supports, openssl can read Lockstep's keys, and each side
+// verifies the other's signatures.
 func TestOpenSSLSignatures(t *testing.T) {
 	t.Parallel()
 	for _, spec := range allSpecs() {
 		s, _ := spec.Spec()
 		if len(s.Signing) == 0 || spec == kms.MLDSA44 || spec == kms.MLDSA65 || spec == kms.MLDSA87 {
-			continue // ML-DSA is below
+			continue // ML-DSA is tested in TestOpenSSLPostQuantum.
 		}
 		t.Run(string(spec), func(t *testing.T) {
 			o := newOpenSSL(t)
@@ -120,7 +121,7 @@ func TestOpenSSLSignatures(t *testing.T) {
 			o.run("pkey", "-inform", "DER", "-in", private, "-check", "-noout")
 			for _, a := range s.Signing {
 				if a == kms.Ed25519PHSHA512 {
-					continue // before openssl 3.2 there is no Ed25519ph: its golden vector is that of RFC 8032
+					continue // openssl before 3.2 has no Ed25519ph, so its golden vector comes from RFC 8032.
 				}
 				checkOpenSSLSignature(t, o, k, a, private, public)
 			}
@@ -191,11 +192,11 @@ func TestOpenSSLAgreement(t *testing.T) {
 	}
 }
 
-// What a customer makes with openssl by the documentation of AWS KMS is imported.
+// Material that is wrapped with openssl, following the AWS KMS documentation, can be imported.
 func TestOpenSSLImports(t *testing.T) {
 	t.Parallel()
 	o := newOpenSSL(t)
-	wrapping, wrappingPublic, err := Wrapping(kms.RSA2048)
+	wrapping, wrappingPublic, err := GenerateWrappingKey(kms.RSA2048)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -252,7 +253,7 @@ func TestOpenSSLPostQuantum(t *testing.T) {
 		t.Skipf("%s has neither ML-DSA nor ML-KEM, which came with openssl 3.5; golden vectors of another implementation are in testdata", bytes.TrimSpace(o.run("version")))
 	}
 	for _, spec := range []kms.KeySpec{kms.MLDSA44, kms.MLDSA65, kms.MLDSA87} {
-		k := fixed(t, spec)
+		k := fixedKey(t, spec)
 		spki, err := k.PublicKey()
 		if err != nil {
 			t.Fatal(err)

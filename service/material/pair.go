@@ -13,8 +13,8 @@ type Pair struct {
 	Public  []byte       // SubjectPublicKeyInfo DER
 }
 
-// GeneratePair returns a new data key pair of one of kms.DataKeyPairSpecs. Errors: CodeValidation for
-// another spec, CodeUnsupported as Generate has it.
+// GeneratePair returns a new data key pair of one of kms.DataKeyPairSpecs. Errors: CodeValidation for any other spec,
+// and CodeUnsupported in the same cases as Generate.
 func GeneratePair(spec kms.KeySpec) (Pair, error) {
 	if !slices.Contains(kms.DataKeyPairSpecs, spec) {
 		return Pair{}, kms.Errorf(kms.CodeValidation, "There are no data key pairs of key spec %q.", spec)
@@ -34,7 +34,7 @@ func GeneratePair(spec kms.KeySpec) (Pair, error) {
 		encoding.Wipe()
 		return Pair{}, err
 	}
-	if seeded, ok := p.(*mlkemKey); ok { // stored as a seed, handed out as PKCS#8
+	if seeded, ok := p.(*mlkemKey); ok { // Generate returns an ML-KEM key as a seed, but the caller needs PKCS#8.
 		encoding.Wipe()
 		encoding, err = seeded.pkcs8()
 	}

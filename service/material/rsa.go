@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// rsaKey is the private key of an RSA spec, with the values of the Chinese remainder theorem.
+// rsaKey is the private key of an RSA spec, with its precomputed CRT values.
 type rsaKey struct{ key *rsa.PrivateKey }
 
 func rsaBits(spec kms.KeySpec) int {
@@ -38,7 +38,7 @@ func generateRSA(bits int) (*rsaKey, error) {
 	return &rsaKey{key}, nil
 }
 
-// parseRSA reads PKCS#8 of a key of so many bits.
+// parseRSA parses a PKCS#8 RSA key and checks that its modulus has the given number of bits.
 func parseRSA(bits int, der []byte) (*rsaKey, error) {
 	k, err := parseAnyRSA(der)
 	if err != nil {
@@ -51,9 +51,9 @@ func parseRSA(bits int, der []byte) (*rsaKey, error) {
 	return k, nil
 }
 
-// parseAnyRSA reads PKCS#8. The standard library checks that the numbers belong together.
+// parseAnyRSA parses a PKCS#8 RSA key of any size. The standard library checks that the key's numbers are consistent.
 func parseAnyRSA(der []byte) (*rsaKey, error) {
-	if err := whole(der); err != nil {
+	if err := checkNoTrailingData(der); err != nil {
 		return nil, err
 	}
 	parsed, err := x509.ParsePKCS8PrivateKey(der)
@@ -86,7 +86,7 @@ func (k *rsaKey) wipe() {
 	*k.key = rsa.PrivateKey{}
 }
 
-// sign makes PSS with a salt as long as the digest, or PKCS #1 v1.5.
+// sign produces either a PSS signature with a salt as long as the digest, or a PKCS #1 v1.5 signature.
 func (k *rsaKey) sign(a kms.SigningAlgorithm, t kms.MessageType, message []byte) ([]byte, error) {
 	h, sum, err := digest(a, t, message)
 	if err != nil {
@@ -122,16 +122,16 @@ func pssOptions() *rsa.PSSOptions {
 	return &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthEqualsHash}
 }
 
-// MaxOAEP returns how many bytes an RSA spec encrypts with an algorithm; 0 for another spec or
-// algorithm.
+// MaxOAEP returns the maximum plaintext length for an RSA spec and an OAEP algorithm. It returns 0 for any other spec
+// or algorithm.
 func MaxOAEP(spec kms.KeySpec, a kms.EncryptionAlgorithm) int {
-	if !encryptsOAEP(spec, a) {
+	if !supportsOAEP(spec, a) {
 		return 0
 	}
 	return rsaBits(spec)/8 - 2*oaepHash(a).Size() - 2
 }
 
-func encryptsOAEP(spec kms.KeySpec, a kms.EncryptionAlgorithm) bool {
+func supportsOAEP(spec kms.KeySpec, a kms.EncryptionAlgorithm) bool {
 	s, ok := spec.Spec()
 	return ok && a != kms.AlgorithmSymmetricDefault && slices.Contains(s.Encryption, a)
 }
@@ -145,9 +145,10 @@ func oaepHash[A ~string](a A) crypto.Hash {
 	}
 }
 
-// checkOAEP refuses what EncryptOAEP and DecryptOAEP do not do before the key is touched.
+// checkOAEP returns an error if the key's spec or FIPS mode does not allow the algorithm. It does not touch the key
+// material.
 func (k *Key) checkOAEP(a kms.EncryptionAlgorithm) error {
-	if !encryptsOAEP(k.spec, a) {
+	if !supportsOAEP(k.spec, a) {
 		return errAlgorithm(a, k.spec)
 	}
 	if oaepHash(a) == crypto.SHA1 {
@@ -156,10 +157,10 @@ func (k *Key) checkOAEP(a kms.EncryptionAlgorithm) error {
 	return nil
 }
 
-// EncryptOAEP returns RSAES-OAEP under the public key: MGF1 with the algorithm's hash, no label, and
-// nothing of ours around it, so that anyone with the public key makes the same. Errors:
-// CodeInvalidKeyUsage for an algorithm that the spec does not have, CodeValidation for more than
-// MaxOAEP bytes, CodeUnsupported for SHA-1 in FIPS mode, CodeSealed.
+// EncryptOAEP encrypts with RSAES-OAEP under the public key, using MGF1 with the algorithm's hash and no label. It adds
+// no framing, so anyone with the public key can produce a compatible ciphertext. Errors: CodeInvalidKeyUsage for an
+// algorithm that the spec does not support, CodeValidation for more than MaxOAEP bytes, CodeUnsupported for SHA-1 in
+// FIPS mode, CodeSealed.
 func (k *Key) EncryptOAEP(a kms.EncryptionAlgorithm, plaintext []byte) ([]byte, error) {
 	if err := k.checkOAEP(a); err != nil {
 		return nil, err
@@ -174,10 +175,10 @@ func (k *Key) EncryptOAEP(a kms.EncryptionAlgorithm, plaintext []byte) ([]byte, 
 	return rsa.EncryptOAEP(oaepHash(a).New(), rand.Reader, &k.private.(*rsaKey).key.PublicKey, plaintext, nil)
 }
 
-// DecryptOAEP opens RSAES-OAEP. Every ciphertext that does not open gives the one
-// CodeInvalidCiphertext of Decrypt. The private operation and the unpadding take constant time, so
-// that there is no padding to probe; only what the sender knows, a ciphertext of another length than
-// the modulus or not below it, is refused earlier.
+// DecryptOAEP decrypts RSAES-OAEP. Every invalid ciphertext gives the same CodeInvalidCiphertext as Decrypt. The
+// private-key operation and the unpadding run in constant time, so there is no padding oracle. A ciphertext is rejected
+// early only for reasons that the sender already knows: its length differs from the length of the modulus, or its value
+// is not below the modulus.
 func (k *Key) DecryptOAEP(a kms.EncryptionAlgorithm, ciphertext []byte) ([]byte, error) {
 	if err := k.checkOAEP(a); err != nil {
 		return nil, err
@@ -188,13 +189,13 @@ func (k *Key) DecryptOAEP(a kms.EncryptionAlgorithm, ciphertext []byte) ([]byte,
 	defer k.mu.RUnlock()
 	plaintext, err := k.private.(*rsaKey).openOAEP(oaepHash(a), ciphertext)
 	if err != nil {
-		return nil, errInvalid()
+		return nil, errInvalidCiphertext()
 	}
 	return plaintext, nil
 }
 
-// openOAEP asks for exactly as many bytes as the modulus has, as RFC 8017 does and the standard
-// library does not.
+// openOAEP decrypts a ciphertext that is exactly as long as the modulus. RFC 8017 requires that length, but the
+// standard library does not enforce it.
 func (k *rsaKey) openOAEP(h crypto.Hash, ciphertext []byte) ([]byte, error) {
 	if len(ciphertext) != k.key.Size() {
 		return nil, rsa.ErrDecryption

@@ -7,16 +7,16 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// signer is a private key of a SIGN_VERIFY spec. The algorithm is one of its spec.
+// signer is a private key of a SIGN_VERIFY spec. Callers pass only algorithms that the spec supports.
 type signer interface {
 	sign(a kms.SigningAlgorithm, t kms.MessageType, message []byte) ([]byte, error)
-	// verify reports a signature that does not verify as errSignature.
+	// verify returns errSignature for an invalid signature.
 	verify(a kms.SigningAlgorithm, t kms.MessageType, message, signature []byte) error
 }
 
-// Sign returns the signature of a message, or of a message's digest or external mu as t says; "" is
-// RAW. Errors: CodeInvalidKeyUsage for an algorithm that the spec does not have, CodeValidation for
-// a message type or digest length that the algorithm does not take, CodeSealed.
+// Sign signs message, which is a raw message, a digest or an external mu, as t says. An empty t means RAW. Errors:
+// CodeInvalidKeyUsage for an algorithm that the spec does not support, CodeValidation for a message type or digest
+// length that the algorithm does not accept, CodeSealed.
 func (k *Key) Sign(a kms.SigningAlgorithm, t kms.MessageType, message []byte) ([]byte, error) {
 	if s, ok := k.spec.Spec(); !ok || !slices.Contains(s.Signing, a) {
 		return nil, errAlgorithm(a, k.spec)
@@ -28,8 +28,8 @@ func (k *Key) Sign(a kms.SigningAlgorithm, t kms.MessageType, message []byte) ([
 	return k.private.(signer).sign(a, t, message)
 }
 
-// Verify returns nil for a signature of the message by this key, CodeInvalidSignature for any other;
-// the rest of the errors are those of Sign, and CodeUnsupported for EXTERNAL_MU.
+// Verify returns nil if signature is this key's signature of the message, and CodeInvalidSignature if it is not. The
+// other errors are those of Sign, and CodeUnsupported for EXTERNAL_MU.
 func (k *Key) Verify(a kms.SigningAlgorithm, t kms.MessageType, message, signature []byte) error {
 	if s, ok := k.spec.Spec(); !ok || !slices.Contains(s.Signing, a) {
 		return errAlgorithm(a, k.spec)
@@ -41,8 +41,8 @@ func (k *Key) Verify(a kms.SigningAlgorithm, t kms.MessageType, message, signatu
 	return k.private.(signer).verify(a, t, message, signature)
 }
 
-// digest returns what an RSA or ECDSA algorithm signs: the hash of a RAW message, or a DIGEST as it
-// is, which is never hashed again.
+// digest returns the digest that an RSA or ECDSA algorithm signs. A RAW message is hashed, and a DIGEST is returned
+// unchanged.
 func digest(a kms.SigningAlgorithm, t kms.MessageType, message []byte) (crypto.Hash, []byte, error) {
 	h := signingHash(a)
 	switch t {
@@ -71,7 +71,7 @@ func signingHash(a kms.SigningAlgorithm) crypto.Hash {
 	}
 }
 
-// errSignature is the one error of every signature that does not verify.
+// errSignature is the error for every invalid signature.
 func errSignature() error {
 	return kms.Errorf(kms.CodeInvalidSignature, "The signature is not valid for this message and key.")
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// A signature of a RAW message is one of its DIGEST too: nothing is hashed twice. Every change of
-// message or signature, and every other key, is the same CodeInvalidSignature.
+// A signature of a RAW message also verifies against its DIGEST, so nothing is hashed twice. A changed message, a
+// changed signature or a different key always gives the same CodeInvalidSignature error.
 func TestSignatures(t *testing.T) {
 	message := []byte("a message")
 	for spec, plain := range fixedMaterial(t) {
@@ -64,7 +64,7 @@ func sum(a kms.SigningAlgorithm, message []byte) []byte {
 func wrongSignatures(t *testing.T, k *Key, a kms.SigningAlgorithm, mt kms.MessageType, message, signature []byte) {
 	t.Helper()
 	want := errSignature().Error()
-	wantError(t, "another message", k.Verify(a, mt, changed(message), signature), want)
+	wantError(t, "another message", k.Verify(a, mt, flipLastBit(message), signature), want)
 	wantError(t, "no signature", k.Verify(a, mt, message, nil), want)
 	wantError(t, "a byte more", k.Verify(a, mt, message, append(bytes.Clone(signature), 0)), want)
 	wantError(t, "a byte less", k.Verify(a, mt, message, signature[:len(signature)-1]), want)
@@ -81,7 +81,7 @@ func TestMessageTypes(t *testing.T) {
 		a       kms.SigningAlgorithm
 		t       kms.MessageType
 		size    int
-		message string // of the refusal; "" when it is taken
+		message string // expected error message; "" if the input is accepted
 	}{
 		{kms.ECCNISTP256, kms.ECDSASHA256, kms.MessageDigest, 32, ""},
 		{kms.ECCNISTP256, kms.ECDSASHA256, kms.MessageDigest, 31, "Digest is invalid length for algorithm ECDSA_SHA_256."},
@@ -103,7 +103,7 @@ func TestMessageTypes(t *testing.T) {
 		{kms.MLDSA87, kms.MLDSASHAKE256, kms.MessageRaw, 0, ""},
 	}
 	for _, tt := range tests {
-		k, message := fixed(t, tt.spec), make([]byte, tt.size)
+		k, message := fixedKey(t, tt.spec), make([]byte, tt.size)
 		signature, err := k.Sign(tt.a, tt.t, message)
 		if tt.message == "" {
 			if err != nil || k.Verify(tt.a, tt.t, message, signature) != nil {
@@ -116,11 +116,11 @@ func TestMessageTypes(t *testing.T) {
 	}
 }
 
-// What is signed from an external mu verifies with the message: mu is SHAKE256(SHAKE256(public key)
-// | 0 | length of the context, 0 | message), FIPS 204, 6.2.
+// A signature made from an external mu verifies against the message. mu is SHAKE256(SHAKE256(public key) | 0 | length
+// of the context, 0 | message); see FIPS 204, 6.2.
 func TestExternalMu(t *testing.T) {
 	for _, spec := range []kms.KeySpec{kms.MLDSA44, kms.MLDSA65, kms.MLDSA87} {
-		k, message := fixed(t, spec), []byte("a message")
+		k, message := fixedKey(t, spec), []byte("a message")
 		tr := sha3.SumSHAKE256(k.private.(*mldsaKey).public.Bytes(), 64)
 		mu := sha3.SumSHAKE256(append(append(tr, 0, 0), message...), 64)
 		signature, err := k.Sign(kms.MLDSASHAKE256, kms.MessageExternalMu, mu)
@@ -135,9 +135,9 @@ func TestExternalMu(t *testing.T) {
 	}
 }
 
-// Others make signatures with the higher of the two values of s; both are valid.
+// Other implementations produce signatures with the higher of the two values of s. Both values are valid.
 func TestKoblitzTakesBothValuesOfS(t *testing.T) {
-	k, message := fixed(t, kms.ECCSECGP256K1), []byte("a message")
+	k, message := fixedKey(t, kms.ECCSECGP256K1), []byte("a message")
 	signature, err := k.Sign(kms.ECDSASHA256, kms.MessageRaw, message)
 	if err != nil {
 		t.Fatal(err)
@@ -158,7 +158,7 @@ func TestKoblitzTakesBothValuesOfS(t *testing.T) {
 
 // The salt of PSS is as long as the digest, and no other length verifies.
 func TestPSSSaltLength(t *testing.T) {
-	k := fixed(t, kms.RSA2048)
+	k := fixedKey(t, kms.RSA2048)
 	key := k.private.(*rsaKey).key
 	digest := sum(kms.RSASSAPSSSHA256, []byte("a message"))
 	signature, err := k.Sign(kms.RSASSAPSSSHA256, kms.MessageDigest, digest)
@@ -178,9 +178,10 @@ func TestPSSSaltLength(t *testing.T) {
 	}
 }
 
-// Ed25519 is the pure one and Ed25519ph has no context: the public key verifies both elsewhere.
+// Ed25519 is the pure variant and Ed25519ph uses no context, so other implementations can verify both with the public
+// key.
 func TestEd25519IsThatOfTheRFC(t *testing.T) {
-	k := fixed(t, kms.ECCNISTEdwards25519)
+	k := fixedKey(t, kms.ECCNISTEdwards25519)
 	spki, err := k.PublicKey()
 	if err != nil {
 		t.Fatal(err)

@@ -11,30 +11,30 @@ import (
 // Sizes of symmetric material and its ciphertexts, in bytes.
 const (
 	SymmetricSize = 32                         // material of a SYMMETRIC_DEFAULT key
-	HeaderSize    = 1 + 1 + 16 + 4             // in clear before the sealed body
+	HeaderSize    = 1 + 1 + 16 + 4             // the unencrypted header before the encrypted body
 	Overhead      = HeaderSize + aead.Overhead // ciphertext length minus plaintext length
 )
 
 const (
 	version1      = 1
-	algorithmAEAD = 1 // AES-256-GCM under a derived, committed key: package aead
+	algorithmAEAD = 1 // AES-256-GCM under a derived, committed key (see package aead)
 
-	// label separates these derived keys from every other use of package aead.
-	label = "lockstep/ciphertext/v1"
+	// ciphertextLabel separates the keys derived for ciphertexts from all other uses of package aead.
+	ciphertextLabel = "lockstep/ciphertext/v1"
 )
 
-// Header is what a ciphertext says in clear: which material made it.
+// Header is the unencrypted start of a ciphertext. It identifies the material that produced the ciphertext.
 type Header struct {
 	KeyID      [16]byte // the UUID's bytes, see kms.KeyIDBytes
 	KeyVersion uint32   // kms.Material.Version
 }
 
-// ParseHeader reads the header of a ciphertext without opening it; nothing in it is proven until
-// Decrypt succeeds. Unknown versions and algorithms and short input give the error that Decrypt
-// gives for every invalid ciphertext.
+// ParseHeader reads the header of a ciphertext without decrypting it. The header is not authenticated until Decrypt
+// succeeds. An unknown version or algorithm, or a short input, gives the same error as any invalid ciphertext in
+// Decrypt.
 func ParseHeader(ciphertext []byte) (Header, error) {
 	if len(ciphertext) < Overhead || ciphertext[0] != version1 || ciphertext[1] != algorithmAEAD {
-		return Header{}, errInvalid()
+		return Header{}, errInvalidCiphertext()
 	}
 	return Header{
 		KeyID:      [16]byte(ciphertext[2:18]),
@@ -55,21 +55,21 @@ func (h Header) appendTo(dst []byte) []byte {
 	return binary.BigEndian.AppendUint32(dst, h.KeyVersion)
 }
 
-// errInvalid is the one error of every ciphertext that does not open, whatever is wrong with it.
-func errInvalid() error {
+// errInvalidCiphertext is the error for every ciphertext that fails to decrypt, whatever the cause.
+func errInvalidCiphertext() error {
 	return kms.Errorf(kms.CodeInvalidCiphertext, "The ciphertext is not valid: it was changed, or it was made with another encryption context.")
 }
 
-// Encrypt appends to dst the ciphertext of plaintext, Overhead bytes longer than it, under the key
-// version that keyID and version name. The errors are CodeValidation for a context that
-// AppendContext refuses, CodeInvalidKeyUsage for another spec and CodeSealed after Wipe; dst's content is never changed. plaintext and
-// dst must not overlap.
+// Encrypt encrypts plaintext under the key version that keyID and version name, and appends the ciphertext to dst. The
+// ciphertext is Overhead bytes longer than plaintext. The existing content of dst is never changed, and dst must not
+// overlap plaintext. Errors: CodeValidation for a context that AppendContext rejects, CodeInvalidKeyUsage for a spec
+// other than SYMMETRIC_DEFAULT, CodeSealed after Wipe.
 func (k *Key) Encrypt(dst []byte, keyID [16]byte, version uint32, context map[string]string, plaintext []byte) ([]byte, error) {
 	if k.spec != kms.SymmetricDefault {
 		return nil, errAlgorithm(kms.AlgorithmSymmetricDefault, k.spec)
 	}
 	header := Header{KeyID: keyID, KeyVersion: version}
-	aad, err := bind(header, context)
+	aad, err := associatedData(header, context)
 	if err != nil {
 		return nil, err
 	}
@@ -80,12 +80,11 @@ func (k *Key) Encrypt(dst []byte, keyID [16]byte, version uint32, context map[st
 	if need := Overhead + len(plaintext); cap(dst)-len(dst) < need {
 		dst = append(make([]byte, 0, len(dst)+need), dst...)
 	}
-	return aead.Seal(header.appendTo(dst), k.plain, label, aad[2:HeaderSize], aad, plaintext)
+	return aead.Seal(header.appendTo(dst), k.plain, ciphertextLabel, aad[2:HeaderSize], aad, plaintext)
 }
 
-// Decrypt appends to dst the plaintext of ciphertext. Every ciphertext that this handle's material
-// did not make with this context gives one identical CodeInvalidCiphertext; the other errors are
-// those of Encrypt.
+// Decrypt decrypts ciphertext and appends the plaintext to dst. Every ciphertext that was not made with this material
+// and this context gives the same CodeInvalidCiphertext. The other errors are those of Encrypt.
 func (k *Key) Decrypt(dst, ciphertext []byte, context map[string]string) ([]byte, error) {
 	if k.spec != kms.SymmetricDefault {
 		return nil, errAlgorithm(kms.AlgorithmSymmetricDefault, k.spec)
@@ -94,7 +93,7 @@ func (k *Key) Decrypt(dst, ciphertext []byte, context map[string]string) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	aad, err := bind(header, context)
+	aad, err := associatedData(header, context)
 	if err != nil {
 		return nil, err
 	}
@@ -102,17 +101,17 @@ func (k *Key) Decrypt(dst, ciphertext []byte, context map[string]string) ([]byte
 		return nil, err
 	}
 	defer k.mu.RUnlock()
-	plaintext, err := aead.Open(dst, k.plain, label, aad[2:HeaderSize], aad, ciphertext[HeaderSize:])
+	plaintext, err := aead.Open(dst, k.plain, ciphertextLabel, aad[2:HeaderSize], aad, ciphertext[HeaderSize:])
 	if errors.Is(err, aead.ErrOpen) {
-		return nil, errInvalid()
+		return nil, errInvalidCiphertext()
 	}
 	return plaintext, err
 }
 
-// bind returns what a ciphertext authenticates beside its plaintext: header | canonical context.
-// The key id and key version in it are also the derivation info, so material that two key versions
-// shared by mistake would still give them different keys.
-func bind(h Header, context map[string]string) ([]byte, error) {
-	const usual = 128 // bytes of header and context
+// associatedData returns the data that a ciphertext authenticates besides its plaintext: header | canonical context.
+// The header's key id and key version also serve as the key derivation info. Two key versions that shared material by
+// mistake would therefore still derive different keys.
+func associatedData(h Header, context map[string]string) ([]byte, error) {
+	const usual = 128 // typical size of header and context, in bytes
 	return AppendContext(h.appendTo(make([]byte, 0, usual)), context)
 }

@@ -18,8 +18,8 @@ import (
 
 var testKeyID = [16]byte{0x12, 0x34, 0xab, 0xcd, 0x12, 0xab, 0x34, 0xcd, 0x56, 0xef, 0x12, 0x34, 0x56, 0x78, 0x90, 0xab}
 
-// open returns two handles on the same new material.
-func open(t testing.TB) (*Key, *Key) {
+// newKeyHandles returns two Keys with the same new material.
+func newKeyHandles(t testing.TB) (*Key, *Key) {
 	t.Helper()
 	plain, err := Generate(kms.SymmetricDefault)
 	if err != nil {
@@ -33,7 +33,7 @@ func open(t testing.TB) (*Key, *Key) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	plain.Wipe() // the handles must have copies
+	plain.Wipe() // The Keys must have their own copies.
 	return a, b
 }
 
@@ -42,7 +42,7 @@ func context() *rapid.Generator[map[string]string] {
 }
 
 func TestRoundTrip(t *testing.T) {
-	a, b := open(t)
+	a, b := newKeyHandles(t)
 	rapid.Check(t, func(t *rapid.T) {
 		plaintext := rapid.SliceOfN(rapid.Byte(), 0, 300).Draw(t, "plaintext")
 		context := context().Draw(t, "context")
@@ -71,16 +71,16 @@ func TestRoundTrip(t *testing.T) {
 	})
 }
 
-// Every way in which a ciphertext can be wrong gives the same error, word for word.
+// Every kind of invalid ciphertext gives exactly the same error.
 func TestInvalidCiphertextsAreAlike(t *testing.T) {
-	s, _ := open(t)
-	other, _ := open(t)
+	s, _ := newKeyHandles(t)
+	other, _ := newKeyHandles(t)
 	context := map[string]string{"tenant": "blue", "a": "b"}
 	ct, err := s.Encrypt(nil, testKeyID, 1, context, []byte("sixteen bytes..."))
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := errInvalid().Error()
+	want := errInvalidCiphertext().Error()
 	refused := func(what string, s *Key, ct []byte, context map[string]string) {
 		t.Helper()
 		dst := make([]byte, 0, 64)
@@ -127,7 +127,7 @@ func TestOpenRefusesOtherLengths(t *testing.T) {
 }
 
 func TestWipe(t *testing.T) {
-	s, _ := open(t)
+	s, _ := newKeyHandles(t)
 	ct, err := s.Encrypt(nil, testKeyID, 1, nil, []byte("text"))
 	if err != nil {
 		t.Fatal(err)
@@ -148,12 +148,12 @@ func TestWipe(t *testing.T) {
 
 // Wipe waits for a call that is using the material.
 func TestWipeWaitsForUsers(t *testing.T) {
-	s, _ := open(t)
+	s, _ := newKeyHandles(t)
 	memory := s.plain
-	s.mu.RLock() // as Encrypt and Decrypt hold it
+	s.mu.RLock() // Hold the lock as Encrypt and Decrypt do.
 	done := make(chan struct{})
 	go func() { s.Wipe(); close(done) }()
-	for waiting := false; !waiting; { // until Wipe stands in line
+	for waiting := false; !waiting; { // Spin until Wipe is waiting for the lock.
 		select {
 		case <-done:
 			t.Fatal("Wipe did not wait")
@@ -174,10 +174,10 @@ func TestWipeWaitsForUsers(t *testing.T) {
 	}
 }
 
-// Under load every ciphertext that was answered decrypts, and what was not answered says sealed.
+// Under load, every ciphertext that was returned decrypts, and every failed call reports that the key is sealed.
 func TestWipeUnderLoad(t *testing.T) {
 	for range 50 {
-		s, keep := open(t)
+		s, keep := newKeyHandles(t)
 		var started, finished sync.WaitGroup
 		for range 4 {
 			started.Add(1)
@@ -229,7 +229,7 @@ func TestHandlesDoNotPrintMaterial(t *testing.T) {
 }
 
 func BenchmarkEncrypt(b *testing.B) {
-	s, _ := open(b)
+	s, _ := newKeyHandles(b)
 	for _, context := range []map[string]string{nil, {"tenant": "blue", "purpose": "orders"}} {
 		b.Run(fmt.Sprintf("32B/pairs=%d", len(context)), func(b *testing.B) {
 			plaintext := make([]byte, 32)
@@ -244,7 +244,7 @@ func BenchmarkEncrypt(b *testing.B) {
 }
 
 func BenchmarkDecrypt(b *testing.B) {
-	s, _ := open(b)
+	s, _ := newKeyHandles(b)
 	for _, context := range []map[string]string{nil, {"tenant": "blue", "purpose": "orders"}} {
 		b.Run(fmt.Sprintf("32B/pairs=%d", len(context)), func(b *testing.B) {
 			ct, err := s.Encrypt(nil, testKeyID, 1, context, make([]byte, 32))

@@ -20,8 +20,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// wycheproofGroup is what the files of Project Wycheproof that are used here have in common: keys of
-// a group, in one form or another, and tests of it.
+// wycheproofGroup holds the fields that the Project Wycheproof files used here have in common: a group's keys, in
+// various encodings, and its tests.
 type wycheproofGroup struct {
 	PublicKeyDER    hexBytes        `json:"publicKeyDer"`
 	PublicKeyASN    hexBytes        `json:"publicKeyAsn"`
@@ -53,7 +53,7 @@ type wycheproofGroup struct {
 	} `json:"tests"`
 }
 
-// wycheproofGroups reads a file of the module; least guards against a file that lost its tests.
+// wycheproofGroups reads a file of the Wycheproof module. It fails if the file has fewer than least tests.
 func wycheproofGroups(t *testing.T, name string, least int) []wycheproofGroup {
 	t.Helper()
 	raw, err := fs.ReadFile(wycheproof.TestVectors, name+"_test.json")
@@ -76,28 +76,29 @@ func wycheproofGroups(t *testing.T, name string, least int) []wycheproofGroup {
 	return file.Groups
 }
 
-// sampled leaves out most vectors of the long files in short mode, which the race detector runs in.
-func sampled(i int) bool { return testing.Short() && i%10 != 0 }
+// skipInShortMode reports whether to skip vector i of a long file. Short mode, which is used with the race detector,
+// runs only every tenth vector.
+func skipInShortMode(i int) bool { return testing.Short() && i%10 != 0 }
 
-// public returns a handle that only verifies.
-func public(t *testing.T, spec kms.KeySpec, p private) *Key {
+// verifyOnlyKey returns a Key that can only verify.
+func verifyOnlyKey(t *testing.T, spec kms.KeySpec, p privateKey) *Key {
 	t.Helper()
 	return &Key{spec: spec, open: true, private: p}
 }
 
-// verifier returns a handle on the public key of a group.
+// verifier returns a Key for the public key of a group.
 func verifier(t *testing.T, spec kms.KeySpec, spki []byte) *Key {
 	t.Helper()
 	if spec == kms.ECCSECGP256K1 {
 		var parsed subjectPublicKeyInfo
-		if err := unmarshal(spki, &parsed); err != nil {
+		if err := unmarshalExact(spki, &parsed); err != nil {
 			t.Fatal(err)
 		}
 		key, err := secp256k1.ParsePubKey(parsed.PublicKey.RightAlign())
 		if err != nil {
 			t.Fatal(err)
 		}
-		k := public(t, spec, &koblitzKey{nil, key})
+		k := verifyOnlyKey(t, spec, &koblitzKey{nil, key})
 		if again, err := k.PublicKey(); err != nil || !bytes.Equal(again, spki) {
 			t.Errorf("the public key is written as %x instead of %x, error %v", again, spki, err)
 		}
@@ -109,11 +110,11 @@ func verifier(t *testing.T, spec kms.KeySpec, spki []byte) *Key {
 	}
 	switch key := parsed.(type) {
 	case *rsa.PublicKey:
-		return public(t, spec, &rsaKey{&rsa.PrivateKey{PublicKey: *key}})
+		return verifyOnlyKey(t, spec, &rsaKey{&rsa.PrivateKey{PublicKey: *key}})
 	case *ecdsa.PublicKey:
-		return public(t, spec, &nistKey{key: &ecdsa.PrivateKey{PublicKey: *key}})
+		return verifyOnlyKey(t, spec, &nistKey{key: &ecdsa.PrivateKey{PublicKey: *key}})
 	case ed25519.PublicKey:
-		return public(t, spec, &edKey{append(make([]byte, 32), key...)})
+		return verifyOnlyKey(t, spec, &edKey{append(make([]byte, 32), key...)})
 	default:
 		t.Fatalf("a public key of type %T", parsed)
 		return nil
@@ -154,11 +155,12 @@ func TestWycheproofSignatures(t *testing.T) {
 			for _, g := range wycheproofGroups(t, tt.file, tt.least) {
 				k := verifier(t, tt.spec, g.PublicKeyDER)
 				for i, v := range g.Tests {
-					if sampled(i) {
+					if skipInShortMode(i) {
 						continue
 					}
 					err := k.Verify(tt.a, kms.MessageRaw, v.Msg, v.Sig)
-					// "acceptable" is a PKCS #1 signature without the NULL, which RFC 8017 lets pass or not.
+					// An "acceptable" vector is a PKCS #1 signature without the NULL parameter. RFC 8017 allows either
+					// accepting or rejecting it.
 					if v.Result == "valid" && err != nil || v.Result != "valid" && kms.CodeOf(err) != kms.CodeInvalidSignature {
 						t.Errorf("%d (%s): %s, but %v", v.ID, v.Comment, v.Result, err)
 					}
@@ -178,7 +180,7 @@ func TestWycheproofMLDSA(t *testing.T) {
 				t.Fatal(err)
 			}
 			key, err := mldsa.NewPublicKey(parameters, raw)
-			if err != nil { // a group of keys that cannot be keys: its tests are invalid
+			if err != nil { // The group's key is malformed, so all of its tests must be invalid.
 				for _, v := range g.Tests {
 					if v.Result == "valid" {
 						t.Errorf("%s %d: %v", name, v.ID, err)
@@ -186,13 +188,13 @@ func TestWycheproofMLDSA(t *testing.T) {
 				}
 				continue
 			}
-			k := public(t, spec, &mldsaKey{public: key})
+			k := verifyOnlyKey(t, spec, &mldsaKey{public: key})
 			if spki, err := k.PublicKey(); err != nil || len(g.PublicKeyDER) > 0 && !bytes.Equal(spki, g.PublicKeyDER) {
 				t.Errorf("%s: the public key is written as %x, error %v", name, spki, err)
 			}
 			for _, v := range g.Tests {
 				if len(v.Context) > 0 {
-					continue // AWS KMS signs with an empty context
+					continue // AWS KMS always signs with an empty context.
 				}
 				if err := k.Verify(kms.MLDSASHAKE256, kms.MessageRaw, v.Msg, v.Sig); (err == nil) != (v.Result == "valid") {
 					t.Errorf("%s %d (%s): %s, but %v", name, v.ID, v.Comment, v.Result, err)
@@ -208,7 +210,7 @@ func TestWycheproofMLDSA(t *testing.T) {
 			k := opened(t, spec, g.PrivateSeed)
 			for _, v := range g.Tests {
 				if len(v.Context) > 0 || len(v.Msg) == 0 {
-					continue // with a context, or made from a mu alone
+					continue // Skip vectors that have a context or only a mu.
 				}
 				if err := k.Verify(kms.MLDSASHAKE256, kms.MessageRaw, v.Msg, v.Sig); (err == nil) != (v.Result == "valid") {
 					t.Errorf("%s, signed, %d (%s): %s, but %v", name, v.ID, v.Comment, v.Result, err)
@@ -233,7 +235,7 @@ func TestWycheproofOAEP(t *testing.T) {
 			k := opened(t, tt.spec, g.PrivateKeyPKCS8)
 			for _, v := range g.Tests {
 				if len(v.Label) > 0 {
-					v.Result = "invalid" // there is no label in AWS KMS
+					v.Result = "invalid" // AWS KMS does not support labels.
 				}
 				got, err := k.DecryptOAEP(tt.a, v.Ct)
 				if v.Result == "valid" && (err != nil || !bytes.Equal(got, v.Msg)) || v.Result != "valid" && kms.CodeOf(err) != kms.CodeInvalidCiphertext {
@@ -270,7 +272,7 @@ func TestWycheproofHMAC(t *testing.T) {
 					t.Fatal(err)
 				}
 				if g.TagSize != 8*macSize(tt.spec) {
-					v.Result = "invalid" // truncated: AWS KMS has full length only
+					v.Result = "invalid" // AWS KMS does not support truncated tags.
 				}
 				if err := k.VerifyMac(tt.a, v.Msg, v.Tag); (err == nil) != (v.Result == "valid") {
 					t.Errorf("%s %d (%s): %s, but %v", tt.file, v.ID, v.Comment, v.Result, err)
@@ -296,14 +298,15 @@ func TestWycheproofECDH(t *testing.T) {
 		agreed := 0
 		for _, g := range wycheproofGroups(t, tt.file, 400) {
 			for i, v := range g.Tests {
-				if sampled(i) {
+				if skipInShortMode(i) {
 					continue
 				}
 				k := opened(t, tt.spec, ecPKCS8(t, tt.spec, v.Private))
 				got, err := k.SharedSecret(v.Public)
 				switch {
 				case v.Result == "valid" && err != nil && contains(v.Flags, "CompressedPoint"):
-					wantCode(t, "a compressed point", err, kms.CodeValidation) // which AWS KMS does not promise to take
+					// AWS KMS does not promise to accept compressed points.
+					wantCode(t, "a compressed point", err, kms.CodeValidation)
 				case v.Result == "valid" && (err != nil || !bytes.Equal(got, v.Shared)):
 					t.Errorf("%s %d (%s): %x, error %v, cause %v", tt.file, v.ID, v.Comment, got, err, kms.AsError(err).Unwrap())
 				case v.Result == "invalid" && kms.CodeOf(err) != kms.CodeValidation:
@@ -321,7 +324,7 @@ func TestWycheproofECDH(t *testing.T) {
 	}
 }
 
-// ecPKCS8 wraps a scalar of Wycheproof, which may have a leading zero too many.
+// ecPKCS8 encodes a Wycheproof scalar as PKCS #8. The scalar may have an extra leading zero.
 func ecPKCS8(t *testing.T, spec kms.KeySpec, scalar []byte) []byte {
 	t.Helper()
 	_, oid := nistCurve(spec)
@@ -370,7 +373,7 @@ func TestWycheproofMLKEM(t *testing.T) {
 	}
 }
 
-// Key wrapping goes through Unwrap: the AES key is encrypted to a wrapping key first.
+// The key wrap vectors are tested through Unwrap, so the AES key is first encrypted to a wrapping key.
 func TestWycheproofKeyWrap(t *testing.T) {
 	t.Parallel()
 	private := goldenImports(t)[0].Private
@@ -388,7 +391,8 @@ func TestWycheproofKeyWrap(t *testing.T) {
 				if err != nil || !bytes.Equal(got, v.Msg) {
 					t.Errorf("%d (%s): %x, error %v", v.ID, v.Comment, []byte(got), err)
 				}
-			case kms.CodeOf(err) != kms.CodeInvalidCiphertext: // what fits in one block is no key material either
+			case kms.CodeOf(err) != kms.CodeInvalidCiphertext:
+				// Input that fits in one block is not valid key material either.
 				t.Errorf("%d (%s): %s, but %x, error %v", v.ID, v.Comment, v.Result, []byte(got), err)
 			}
 		}

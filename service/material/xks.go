@@ -8,34 +8,36 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Sizes of what an external key store (XKS) keeps, in bytes. The ciphertext is as long as its plaintext.
+// These are the sizes in bytes of the parts of an external key store (XKS) blob. The ciphertext part is as long as its
+// plaintext.
 const (
-	XKSMetadataSize = 1 + 4 + aead.CompactCommitmentSize // ciphertextMetadata, of which the protocol allows 20
-	XKSIVSize       = aead.CompactIVSize                 // initializationVector, 12 or 16
+	XKSMetadataSize = 1 + 4 + aead.CompactCommitmentSize // ciphertextMetadata; the protocol allows up to 20 bytes
+	XKSIVSize       = aead.CompactIVSize                 // initializationVector; the protocol allows 12 or 16 bytes
 	XKSTagSize      = aead.CompactTagSize                // authenticationTag
 	XKSOverhead     = XKSMetadataSize + XKSIVSize + XKSTagSize
 
-	// MaxXKSData is the most bytes of additionalAuthenticatedData.
+	// MaxXKSData is the maximum size in bytes of additionalAuthenticatedData.
 	MaxXKSData = 8192
 )
 
 const (
-	xksVersion1 = 0x81 // far from the versions of ciphertexts that we hand out ourselves
+	xksVersion1 = 0x81 // chosen far from the version numbers of Lockstep's own ciphertexts
 	xksLabel    = "lockstep/xks/v1"
 )
 
-// ParseXKS returns the key version that an XKS blob names; nothing in it is proven until DecryptXKS succeeds. What is
-// no blob gives the error that Decrypt gives for every invalid ciphertext.
+// ParseXKS returns the key version that an XKS blob names. The version is not authenticated until DecryptXKS succeeds.
+// A malformed blob gives the same error as any invalid ciphertext in Decrypt.
 func ParseXKS(blob []byte) (version uint32, err error) {
 	if len(blob) < XKSOverhead || blob[0] != xksVersion1 {
-		return 0, errInvalid()
+		return 0, errInvalidCiphertext()
 	}
 	return binary.BigEndian.Uint32(blob[1:5]), nil
 }
 
-// EncryptXKS returns what the XKS proxy protocol calls ciphertextMetadata | initializationVector | ciphertext |
-// authenticationTag of plaintext with data, its additionalAuthenticatedData; DESIGN.md draws it. The errors are
-// CodeValidation for data longer than MaxXKSData, CodeInvalidKeyUsage for another spec and CodeSealed after Wipe.
+// EncryptXKS encrypts plaintext, with data as its additionalAuthenticatedData. In the terms of the XKS proxy protocol,
+// the result is ciphertextMetadata | initializationVector | ciphertext | authenticationTag. DESIGN.md draws the layout.
+// Errors: CodeValidation for data longer than MaxXKSData, CodeInvalidKeyUsage for a spec other than SYMMETRIC_DEFAULT,
+// CodeSealed after Wipe.
 func (k *Key) EncryptXKS(keyID [16]byte, version uint32, data, plaintext []byte) ([]byte, error) {
 	if err := k.checkXKS(data); err != nil {
 		return nil, err
@@ -50,8 +52,8 @@ func (k *Key) EncryptXKS(keyID [16]byte, version uint32, data, plaintext []byte)
 	return aead.SealCompact(blob, k.plain, xksLabel, info, aad, plaintext)
 }
 
-// DecryptXKS returns the plaintext of what EncryptXKS made. Every blob that this handle's material did not make for
-// this key with this data gives the CodeInvalidCiphertext of Decrypt; the other errors are those of EncryptXKS.
+// DecryptXKS decrypts a blob from EncryptXKS. Every blob that was not made with this material, key id and data gives
+// the same CodeInvalidCiphertext as Decrypt. The other errors are those of EncryptXKS.
 func (k *Key) DecryptXKS(keyID [16]byte, data, blob []byte) ([]byte, error) {
 	if err := k.checkXKS(data); err != nil {
 		return nil, err
@@ -67,7 +69,7 @@ func (k *Key) DecryptXKS(keyID [16]byte, data, blob []byte) ([]byte, error) {
 	info, aad := bindXKS(keyID, version, data)
 	plaintext, err := aead.OpenCompact(nil, k.plain, xksLabel, info, aad, blob[5:])
 	if errors.Is(err, aead.ErrOpen) {
-		return nil, errInvalid()
+		return nil, errInvalidCiphertext()
 	}
 	return plaintext, err
 }
@@ -82,9 +84,9 @@ func (k *Key) checkXKS(data []byte) error {
 	return nil
 }
 
-// bindXKS returns what the derived key is bound to, key id | key version, and what is authenticated beside the
-// plaintext: length and bytes of data, then length and bytes of the ciphertextMetadata, of which package aead appends
-// the commitment.
+// bindXKS returns the key derivation info, which is key id | key version, and the associated data. The associated data
+// is the length and bytes of data, then the length and bytes of the ciphertextMetadata. Package aead appends the last
+// part of that metadata, the key commitment.
 func bindXKS(keyID [16]byte, version uint32, data []byte) (info, aad []byte) {
 	info = binary.BigEndian.AppendUint32(append(make([]byte, 0, 20), keyID[:]...), version)
 	aad = binary.BigEndian.AppendUint16(make([]byte, 0, 2+len(data)+1+XKSMetadataSize), uint16(len(data)))

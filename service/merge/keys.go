@@ -11,16 +11,18 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// maxAliases is how many aliases come back with one key, in all its regions, so that they fit into its transaction.
+// maxAliases limits the aliases restored with one key, across all its regions, so that they fit into the key's
+// transaction.
 const maxAliases = 100
 
-// keyName names the keys that share material: one key, or the related keys of a multi-Region key.
+// keyName identifies the keys that share material: a single key, or all related keys of a multi-Region key.
 type keyName struct{ account, id string }
 
-// keySteps returns a step for each key in which the backup differs, and the accounts of those keys.
+// keySteps returns a step for each key that differs between the backup and the cluster, and the accounts that own those
+// keys.
 func (m *merger) keySteps(now *catalog.View) (steps []step, accounts []string) {
 	regions, owners := map[keyName][]string{}, map[string]bool{}
-	each(m.from, fsm.KindKey, now, func(k *kms.Key) {
+	forEachRecord(m.backup, fsm.KindKey, now, func(k *kms.Key) {
 		if !m.named.all() && !m.named.keys[m.keyARN(k)] {
 			return
 		}
@@ -33,14 +35,15 @@ func (m *merger) keySteps(now *catalog.View) (steps []step, accounts []string) {
 	return steps, slices.Sorted(maps.Keys(owners))
 }
 
-// keysOf opens the keys of a name that a view has in some regions, and those that are related to them.
+// keysOf decrypts the keys with the given name that v holds in the given regions, along with their related keys in
+// other regions.
 func keysOf(v *catalog.View, name keyName, regions []string) (all []*kms.Key, err error) {
 	regions = slices.Clone(regions)
 	for i := 0; i < len(regions); i++ {
 		if slices.Index(regions, regions[i]) < i {
 			continue
 		}
-		k, err := live[kms.Key](v, v.IDs().Key(kms.Scope{Account: name.account, Region: regions[i]}, name.id))
+		k, err := openLive[kms.Key](v, v.IDs().Key(kms.Scope{Account: name.account, Region: regions[i]}, name.id))
 		if err != nil {
 			return nil, err
 		}
@@ -54,12 +57,13 @@ func keysOf(v *catalog.View, name keyName, regions []string) (all []*kms.Key, er
 	return all, nil
 }
 
-// planKey merges a key that the backup has in some regions. Related keys are planned together, as they are changed.
+// planKey plans the merge of a key that the backup holds in the given regions. Related multi-Region keys are planned
+// together, because they are always changed together.
 func (m *merger) planKey(r *gate.Request, name keyName, regions []string) (*plan, error) {
 	p, ids := &plan{Change: gate.Change{Event: "key.merged"}}, r.View.IDs()
-	theirs, err := keysOf(m.from, name, regions)
+	theirs, err := keysOf(m.backup, name, regions)
 	if err != nil {
-		return m.unreadable(p, "key", name.id, err)
+		return m.skipUnreadable(p, "key", name.id, err)
 	}
 	everywhere := regions
 	if kms.IsMultiRegionID(name.id) {
@@ -67,9 +71,9 @@ func (m *merger) planKey(r *gate.Request, name keyName, regions []string) (*plan
 	}
 	ours, err := keysOf(r.View, name, everywhere)
 	if err != nil {
-		return m.unreadable(p, "key", name.id, err)
+		return m.skipUnreadable(p, "key", name.id, err)
 	}
-	offer, err := m.offerOf(r, p, theirs)
+	offer, err := m.loadBackupMaterial(r, p, theirs)
 	if err != nil {
 		return nil, err
 	}
@@ -78,58 +82,60 @@ func (m *merger) planKey(r *gate.Request, name keyName, regions []string) (*plan
 		p.Guard(r.View.Guard(ids.Key(k.Scope, k.ID)))
 		at := slices.IndexFunc(theirs, func(other *kms.Key) bool { return other.Scope == k.Scope })
 		if at >= 0 && k.Deletion > 0 && theirs[at].Deletion == 0 {
-			p.leave("key", m.keyARN(k), "is pending deletion here but not in the backup: cancel that to keep it")
+			p.skip("key", m.keyARN(k), "is pending deletion here but not in the backup: cancel that to keep it")
 		}
-		if err := m.extend(r, p, k, offer.in(theirs[max(at, 0)])); err != nil {
+		if err := m.extend(r, p, k, offer.forKey(theirs[max(at, 0)])); err != nil {
 			return nil, err
 		}
 	}
 	group := slices.Clone(ours)
 	for _, k := range theirs {
 		ref := ids.Key(k.Scope, k.ID)
-		if r.View.Has(ref) || !slices.Contains(regions, k.Scope.Region) || !m.mayReturn(r.View, p, k, ours, offer) {
+		if r.View.Has(ref) || !slices.Contains(regions, k.Scope.Region) || !m.canRestoreKey(r.View, p, k, ours, offer) {
 			continue
 		}
 		p.Guard(catalog.Absent(ref))
-		if err := m.bringBack(r, p, k, ours, offer); err != nil {
+		if err := m.restoreKey(r, p, k, ours, offer); err != nil {
 			return nil, err
 		}
 		group = append(group, k)
 	}
 	if len(group) > len(ours) && group[0].MultiRegion != nil {
-		relate(group)
+		linkRegions(group)
 		p.keys = group
 	}
 	return p, m.writeKeys(r, p, offer)
 }
 
-// unreadable leaves an object out of the merge because a record of it does not open. Other errors end the merge.
-func (m *merger) unreadable(p *plan, what, name string, err error) (*plan, error) {
+// skipUnreadable leaves an object out of the merge because one of its records cannot be decrypted. If err means that
+// the node is sealed, skipUnreadable returns err instead, which ends the merge.
+func (m *merger) skipUnreadable(p *plan, what, name string, err error) (*plan, error) {
 	if kms.CodeOf(err) == kms.CodeSealed {
 		return nil, err
 	}
-	p.leave(what, name, "has a record that does not open, here or in the backup")
+	p.skip(what, name, "has a record that does not open, here or in the backup")
 	return p, nil
 }
 
-// mayReturn reports whether a key that the cluster lacks comes back, and otherwise says why not.
-func (m *merger) mayReturn(now *catalog.View, p *plan, k *kms.Key, ours []*kms.Key, offer *offer) bool {
+// canRestoreKey reports whether a key that the cluster lacks can be restored. If not, it records the reason in p.
+func (m *merger) canRestoreKey(now *catalog.View, p *plan, k *kms.Key, ours []*kms.Key, offer *backupMaterial) bool {
 	arn := m.keyARN(k)
 	switch why := m.destroyedKey(now, k); {
 	case why != "" && !m.named.keys[arn]:
-		p.leave("key", arn, "%s; name it (--key) to bring it back", why)
+		p.skip("key", arn, "%s; name it (--key) to bring it back", why)
 	case slices.ContainsFunc(ours, func(o *kms.Key) bool { return o.Primary() && o.State == kms.StatePendingDeletion }):
-		p.leave("key", arn, "needs its primary key: cancel that key's deletion, and merge again")
+		p.skip("key", arn, "needs its primary key: cancel that key's deletion, and merge again")
 	case k.Origin != kms.OriginExternal && !slices.ContainsFunc(k.Materials, offer.has):
-		p.leave("key", arn, "has no material in this backup")
+		p.skip("key", arn, "has no material in this backup")
 	default:
 		return true
 	}
 	return false
 }
 
-// bringBack turns a key of the backup into one that the cluster takes, and plans the writes of its policy and aliases.
-func (m *merger) bringBack(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Key, offer *offer) error {
+// restoreKey adapts a key from the backup so that the cluster can store it, and plans the writes of its policy and
+// aliases.
+func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Key, offer *backupMaterial) error {
 	if len(ours) > 0 { // Related keys have the same materials.
 		own := *k
 		k.Materials, k.Merged, k.Announced = slices.Clone(ours[0].Materials), slices.Clone(ours[0].Merged), nil
@@ -139,11 +145,11 @@ func (m *merger) bringBack(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Key
 		offer.keepImports(k, &own)
 		k.MinDecryption, k.MinEncryption, k.Rotation = ours[0].MinDecryption, ours[0].MinEncryption, nil
 	} else {
-		offer.trim(k)
+		offer.trimUnavailable(k)
 	}
 	k.Deletion, k.Window, k.Destroying = 0, 0, false
 	if k.State = k.AfterCancel(); k.Managed != "" {
-		k.State = kms.StateEnabled // Nobody could enable a managed key.
+		k.State = kms.StateEnabled // Callers cannot enable a managed key themselves.
 	}
 	p.keys = append(p.keys, k)
 	p.add("key", m.keyARN(k), "comes back, %s", k.State)
@@ -153,20 +159,20 @@ func (m *merger) bringBack(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Key
 			return err
 		} else if err != nil {
 			k.DefaultPolicy = true
-			p.leave("policy of key", m.keyARN(k), "does not open: the key has the default policy")
+			p.skip("policy of key", m.keyARN(k), "does not open: the key has the default policy")
 		}
 	}
 	raw, _ := kms.KeyIDBytes(k.ID) // The catalog has checked the id.
-	if len(m.from.Grants(k.Scope, raw, "", 1)) > 0 {
-		p.leave("grants of key", m.keyARN(k), "may have been revoked since: create those that are needed again")
+	if len(m.backup.Grants(k.Scope, raw, "", 1)) > 0 {
+		p.skip("grants of key", m.keyARN(k), "may have been revoked since: create those that are needed again")
 	}
-	for _, a := range m.from.AliasesOf(k.Scope, raw, "", gate.MaxAliasesOfKey) {
+	for _, a := range m.backup.AliasesOf(k.Scope, raw, "", gate.MaxAliasesOfKey) {
 		ref := r.View.IDs().Alias(a.Scope, a.Name)
 		switch {
 		case r.View.Has(ref):
-			p.leave("alias", a.Name, "names another key now, and no longer %s", k.ID)
+			p.skip("alias", a.Name, "names another key now, and no longer %s", k.ID)
 		case len(p.Writes) >= maxAliases:
-			p.leave("alias", a.Name, "is one of very many of key %s: create it again", k.ID)
+			p.skip("alias", a.Name, "is one of very many of key %s: create it again", k.ID)
 		default:
 			p.add("alias", a.Name, "names %s again", k.ID)
 			if err := m.copyRecord(r, p, ref); err != nil {
@@ -177,8 +183,9 @@ func (m *merger) bringBack(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Key
 	return nil
 }
 
-// relate makes the keys one multi-Region key. The primary key of the first one stays so if it is among them.
-func relate(group []*kms.Key) {
+// linkRegions joins the keys into one multi-Region key. The first key's primary region stays primary if the group has a
+// key in that region.
+func linkRegions(group []*kms.Key) {
 	together := &kms.MultiRegion{}
 	for _, k := range group {
 		together.Regions = append(together.Regions, k.Scope.Region)
@@ -193,9 +200,9 @@ func relate(group []*kms.Key) {
 	}
 }
 
-// writeKeys plans the writes of the plan's keys and of the material that they lack. If there is too much material for
-// one transaction, the plan writes a part of it and nothing else.
-func (m *merger) writeKeys(r *gate.Request, p *plan, offer *offer) error {
+// writeKeys plans the writes of the plan's keys and of their material that the cluster lacks. If the material does not
+// fit into one transaction, the plan becomes partial and writes only some of the material.
+func (m *merger) writeKeys(r *gate.Request, p *plan, offer *backupMaterial) error {
 	materials := &gate.Change{Event: p.Event, Guards: p.Guards}
 	more, err := offer.write(r, materials, p.keys)
 	if err != nil {

@@ -13,20 +13,22 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// maxMaterials is how many material records one transaction writes.
+// maxMaterials is the maximum number of material records written in one transaction.
 const maxMaterials = 100
 
-// offer is the material that the backup has of one key, in any of its regions.
-type offer struct {
-	key     *kms.Key                     // in one region: imported material is missing and expires region by region
-	records map[string]*catalog.Material // the material that opens and has not expired, by its id
+// backupMaterial holds the material that the backup has for one key, across all of the key's regions.
+type backupMaterial struct {
+	// key is the backup's key in one region. The region matters because imported material is deleted and expires
+	// separately in each region.
+	key     *kms.Key
+	records map[string]*catalog.Material // decrypted, unexpired material, by material ID
 	ids     catalog.IDs
-	now     int64 // in ms
+	now     int64 // log time in ms
 }
 
-// offerOf opens the material of the backup's keys. The caller wipes it.
-func (m *merger) offerOf(r *gate.Request, p *plan, keys []*kms.Key) (*offer, error) {
-	o := &offer{key: keys[0], records: map[string]*catalog.Material{}, ids: r.View.IDs()}
+// loadBackupMaterial decrypts the material of the given keys from the backup. The caller must wipe the result.
+func (m *merger) loadBackupMaterial(r *gate.Request, p *plan, keys []*kms.Key) (*backupMaterial, error) {
+	o := &backupMaterial{key: keys[0], records: map[string]*catalog.Material{}, ids: r.View.IDs()}
 	var all []kms.Material
 	for _, k := range keys {
 		all = append(all, k.AllMaterials()...)
@@ -36,17 +38,17 @@ func (m *merger) offerOf(r *gate.Request, p *plan, keys []*kms.Key) (*offer, err
 		if one.Missing || o.records[one.ID] != nil {
 			continue
 		}
-		record, err := live[catalog.Material](m.from, o.ids.Material(one.ID))
+		record, err := openLive[catalog.Material](m.backup, o.ids.Material(one.ID))
 		switch {
 		case kms.CodeOf(err) == kms.CodeSealed:
 			o.wipe()
 			return nil, err
 		case err != nil:
-			p.leave("key", m.keyARN(o.key), "has a version %d that does not open in the backup", one.Version)
+			p.skip("key", m.keyARN(o.key), "has a version %d that does not open in the backup", one.Version)
 		case record == nil:
 		case one.Expires > 0 && one.Expires <= r.LogNow():
 			secret.Wipe(record.Plain)
-			p.leave("key", m.keyARN(o.key), "has a version %d that has expired: import it again", one.Version)
+			p.skip("key", m.keyARN(o.key), "has a version %d that has expired: import it again", one.Version)
 		default:
 			o.records[one.ID] = record
 		}
@@ -54,23 +56,23 @@ func (m *merger) offerOf(r *gate.Request, p *plan, keys []*kms.Key) (*offer, err
 	return o, nil
 }
 
-func (o *offer) wipe() {
+func (o *backupMaterial) wipe() {
 	for _, record := range o.records {
 		secret.Wipe(record.Plain)
 	}
 }
 
-// in returns the offer as the backup's key of one region has it.
-func (o *offer) in(k *kms.Key) *offer {
-	return &offer{key: k, records: o.records, ids: o.ids, now: o.now}
+// forKey returns the same material as seen by k, the backup's key in one region.
+func (o *backupMaterial) forKey(k *kms.Key) *backupMaterial {
+	return &backupMaterial{key: k, records: o.records, ids: o.ids, now: o.now}
 }
 
-func (o *offer) has(m kms.Material) bool {
+func (o *backupMaterial) has(m kms.Material) bool {
 	return o.records[m.ID] != nil && !m.Missing && (m.Expires == 0 || m.Expires > o.now)
 }
 
-// keepImports leaves a replica that comes back with only the imported material that it had itself in the backup.
-func (o *offer) keepImports(k, had *kms.Key) {
+// keepImports restricts a restored replica key k to the imported material that this same key had in the backup.
+func (o *backupMaterial) keepImports(k, had *kms.Key) {
 	if k.Origin != kms.OriginExternal {
 		return
 	}
@@ -91,9 +93,9 @@ func (o *offer) keepImports(k, had *kms.Key) {
 	}
 }
 
-// asMerged returns one of a key's own materials as Key.Merged lists it. Imported material gets another id there: its
-// own is a fingerprint, and the same material may be imported again as another version.
-func (o *offer) asMerged(m kms.Material) kms.Material {
+// asMerged converts one of the key's own materials to an entry of Key.Merged. Imported material gets a new ID, because
+// its original ID is a fingerprint and the same material may be imported again as another version.
+func (o *backupMaterial) asMerged(m kms.Material) kms.Material {
 	if o.key.Origin == kms.OriginExternal {
 		id := o.ids.Hash("merged material", m.ID, strconv.Itoa(int(m.Version)))
 		m.ID = hex.EncodeToString(id[:])
@@ -101,8 +103,9 @@ func (o *offer) asMerged(m kms.Material) kms.Material {
 	return m
 }
 
-// trim takes what the backup cannot supply out of a key that comes back.
-func (o *offer) trim(k *kms.Key) {
+// trimUnavailable marks material that the backup cannot supply as missing in the restored key k, or removes it if it
+// was not imported.
+func (o *backupMaterial) trimUnavailable(k *kms.Key) {
 	for _, list := range []*[]kms.Material{&k.Materials, &k.Merged} {
 		for i := range *list {
 			if m := &(*list)[i]; !o.has(*m) {
@@ -118,8 +121,9 @@ func (o *offer) trim(k *kms.Key) {
 	}
 }
 
-// find returns the entry of k for a material of the backup, given as Key.Merged would list it, or nil.
-func (o *offer) find(k *kms.Key, merged kms.Material) *kms.Material {
+// find returns k's entry for a material from the backup, or nil. The material must be in the form that asMerged
+// returns.
+func (o *backupMaterial) find(k *kms.Key, merged kms.Material) *kms.Material {
 	for i := range k.Materials {
 		if m := &k.Materials[i]; m.Version == merged.Version && o.asMerged(*m).ID == merged.ID {
 			return m
@@ -131,8 +135,9 @@ func (o *offer) find(k *kms.Key, merged kms.Material) *kms.Material {
 	return nil
 }
 
-// continues reports whether the backup's key is k after further rotations, so that k can take them over as they are.
-func (o *offer) continues(k *kms.Key) bool {
+// continues reports whether the backup's key equals k plus further rotations, so that k can adopt the newer versions
+// unchanged.
+func (o *backupMaterial) continues(k *kms.Key) bool {
 	theirs, n := o.key.Materials, len(k.Materials)
 	same := func(a, b kms.Material) bool { return a.Version == b.Version && a.ID == b.ID }
 	return len(theirs) > n && k.Announced == nil && slices.EqualFunc(k.Materials, theirs[:n], same) &&
@@ -141,10 +146,10 @@ func (o *offer) continues(k *kms.Key) bool {
 		})
 }
 
-// extend gives a key of the cluster the material that it has in the backup alone.
-func (m *merger) extend(r *gate.Request, p *plan, k *kms.Key, o *offer) error {
+// extend adds to an existing key the material that only the backup has.
+func (m *merger) extend(r *gate.Request, p *plan, k *kms.Key, o *backupMaterial) error {
 	if k.Destroying {
-		p.leave("key", m.keyARN(k), "is being destroyed; afterwards name it (--key) to bring it back")
+		p.skip("key", m.keyARN(k), "is being destroyed; afterwards name it (--key) to bring it back")
 		return nil
 	}
 	arn, added := m.keyARN(k), len(p.added)
@@ -170,13 +175,13 @@ func (m *merger) extend(r *gate.Request, p *plan, k *kms.Key, o *offer) error {
 		switch ours := o.find(k, merged); {
 		case !o.has(theirs), ours != nil && !ours.Missing:
 		case ours != nil && !m.named.keys[arn]:
-			p.leave("key", arn, "lacks its imported version %d, perhaps on purpose; name it (--key) to bring that back",
+			p.skip("key", arn, "lacks its imported version %d, perhaps on purpose; name it (--key) to bring that back",
 				theirs.Version)
 		case ours != nil:
 			ours.Missing, ours.Expires, o.records[ours.ID] = false, theirs.Expires, record
 			p.add("key", arn, "gets its deleted version %d back", theirs.Version)
 		case k.Spec != kms.SymmetricDefault:
-			p.leave("key", arn, "has other imported material in the backup: import that into a new key")
+			p.skip("key", arn, "has other imported material in the backup: import that into a new key")
 		default:
 			if err := r.View.Allow(level.MergedMaterial); err != nil {
 				return err
@@ -188,15 +193,16 @@ func (m *merger) extend(r *gate.Request, p *plan, k *kms.Key, o *offer) error {
 	}
 	if len(p.added) > added {
 		if k.State == kms.StatePendingImport {
-			k.State = k.AfterCancel() // With its material it comes back, and so is disabled.
+			k.State = k.AfterCancel() // The key has its material again; like any restored key, it starts out disabled.
 		}
 		p.keys = append(p.keys, k)
 	}
 	return nil
 }
 
-// write plans the records of the material that the keys hold and the cluster lacks, and reports whether more is left.
-func (o *offer) write(r *gate.Request, c *gate.Change, keys []*kms.Key) (more bool, err error) {
+// write plans the writes of the material records that the keys refer to and the cluster lacks. It reports whether more
+// records remain than fit into this transaction.
+func (o *backupMaterial) write(r *gate.Request, c *gate.Change, keys []*kms.Key) (more bool, err error) {
 	written := map[string]bool{}
 	for _, k := range keys {
 		for _, m := range k.AllMaterials() {

@@ -1,9 +1,9 @@
-// Package merge carries keys and secrets from another history of the cluster into the present one: from a backup, from
-// the state that a restore replaced, or from a data directory that lost a recovery.
+// Package merge copies keys and secrets from a diverged history of the cluster into the current state. The source can
+// be a backup, the state that a restore replaced, or the data directory of a node whose state a recovery discarded.
 //
-// A merge only adds. It never replaces key material or a secret's value, and what was destroyed on purpose stays away
-// unless the request names it. Each key and each secret is one transaction, planned on the newest state and guarded, so
-// an interrupted merge can be run again. DESIGN.md has the rules and their reasons.
+// A merge only adds. It never replaces key material or a secret's value, and it restores a deliberately destroyed
+// object only if the request names that object. Each key and each secret is merged in its own guarded transaction,
+// planned against the latest state, so an interrupted merge can be run again. DESIGN.md explains the rules.
 package merge
 
 import (
@@ -24,14 +24,14 @@ import (
 )
 
 const (
-	maxListed = 1000 // differences in each list of an answer
-	parallel  = 32   // transactions under way, so that many share a log entry
+	maxListed            = 1000 // maximum length of each list of differences in a response
+	maxConcurrentCommits = 32   // concurrent transactions, so that many share one log entry
 
-	// eventMergeKey is the audit event by which the owner of a key learns that it was merged.
+	// eventMergeKey is the audit event that tells a key's owner that the key was merged.
 	eventMergeKey = "MergeKey"
 )
 
-// Bind binds MergeSnapshot.
+// Bind registers the handler for MergeSnapshot.
 func Bind(t *gate.Table) {
 	t.Handlers[kms.OpMergeSnapshot] = gate.Admin(nil, mergeSnapshot, gate.AuditResponse(auditResponse))
 }
@@ -46,11 +46,12 @@ func auditResponse(_ *gate.Request, a *ceremony.MergeSnapshotAnswer) []audit.Pai
 func mergeSnapshot(ctx context.Context, r *gate.Request, q *ceremony.MergeSnapshotRequest) (any, uint64, error) {
 	var answer *ceremony.MergeSnapshotAnswer
 	index, err := r.Cluster.ReadStaged(ctx, q, func(from *catalog.View) (keep bool, err error) {
-		m := &merger{caller: r, from: from}
+		m := &merger{caller: r, backup: from}
 		if answer, err = m.run(ctx, q); err != nil {
 			return false, err
 		}
-		return !answer.Merged && !q.DryRun, nil // The caller may come back to agree.
+		// Keep the staged backup, because the caller may still confirm the merge.
+		return !answer.Merged && !q.DryRun, nil
 	})
 	if err != nil {
 		return nil, 0, err
@@ -58,46 +59,48 @@ func mergeSnapshot(ctx context.Context, r *gate.Request, q *ceremony.MergeSnapsh
 	return answer, index, nil
 }
 
-// merger is one merge.
+// merger holds the state of one merge.
 type merger struct {
 	caller *gate.Request
-	from   *catalog.View // the backup, opened
+	backup *catalog.View // the decrypted backup
 	named  selection
 
-	// coming has the ARNs of the keys that the preview would add or extend. Their secrets can follow them.
-	coming map[string]bool
+	// previewedKeys holds the ARNs of the keys that the preview would add or extend, so that secrets encrypted under
+	// them can be previewed too.
+	previewedKeys map[string]bool
 }
 
-// previewing reports whether plans are only shown. They may then be larger than a transaction.
-func (m *merger) previewing() bool { return m.coming != nil }
+// previewing reports whether plans are only being listed, not committed. A previewed plan may exceed the size of a
+// transaction.
+func (m *merger) previewing() bool { return m.previewedKeys != nil }
 
-// A step plans the merge of one account, key or secret on the view of a request.
+// A step plans the merge of one account, key or secret against the request's view.
 type step func(*gate.Request) (*plan, error)
 
-// plan is what a step would write, and how the answer describes it. Without writes there is nothing to do.
+// plan holds the writes of a step and their description for the response. A plan without writes has nothing to commit.
 type plan struct {
 	gate.Change
-	added, left []ceremony.Difference
-	keys        []*kms.Key // those that the change writes
-	partial     bool       // the change is only a part: the step has to be planned again after it
+	added, skipped []ceremony.Difference
+	keys           []*kms.Key // the keys that the change writes
+	partial        bool       // the change is incomplete, so the step must be planned again after the commit
 }
 
 func (p *plan) add(what, name, format string, args ...any) {
 	p.added = append(p.added, ceremony.Difference{What: what, Name: name, How: fmt.Sprintf(format, args...)})
 }
 
-func (p *plan) leave(what, name, format string, args ...any) {
-	p.left = append(p.left, ceremony.Difference{What: what, Name: name, How: fmt.Sprintf(format, args...)})
+func (p *plan) skip(what, name, format string, args ...any) {
+	p.skipped = append(p.skipped, ceremony.Difference{What: what, Name: name, How: fmt.Sprintf(format, args...)})
 }
 
-// run previews the merge, and carries it out if the request agrees to it.
+// run previews the merge and then carries it out if the request confirms it.
 func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ceremony.MergeSnapshotAnswer, error) {
 	stages, err := m.steps(ctx, q)
 	if err != nil {
 		return nil, err
 	}
 	preview, done := m.newReport(), m.newReport()
-	m.coming = map[string]bool{}
+	m.previewedKeys = map[string]bool{}
 	for i, steps := range stages {
 		stages[i] = nil
 		for _, s := range steps {
@@ -105,34 +108,34 @@ func (m *merger) run(ctx context.Context, q *ceremony.MergeSnapshotRequest) (*ce
 			if err != nil {
 				return nil, err
 			}
-			preview.note(p)
+			preview.addPlan(p)
 			if len(p.Writes) > 0 {
 				stages[i] = append(stages[i], s)
 			} else {
-				done.note(p)
+				done.addPlan(p)
 			}
 		}
 	}
-	if a := preview.answer(); q.DryRun || a.List != "" && !q.Yes && q.Agreed != a.List {
+	if a := preview.response(); q.DryRun || a.List != "" && !q.Yes && q.Agreed != a.List {
 		return a, nil
 	}
-	m.coming = nil
+	m.previewedKeys = nil
 	for _, steps := range stages {
 		group, ctx := errgroup.WithContext(ctx)
-		group.SetLimit(parallel)
+		group.SetLimit(maxConcurrentCommits)
 		for _, s := range steps {
 			group.Go(func() error { return m.commit(ctx, s, done) })
 		}
 		if err := group.Wait(); err != nil {
-			return nil, unfinished(err)
+			return nil, errUnfinished(err)
 		}
 	}
 	done.Merged = true
-	return done.answer(), nil
+	return done.response(), nil
 }
 
-// steps finds what the backup has and the cluster may lack. Accounts come first, then keys, then secrets, since each
-// needs the one before.
+// steps finds the objects that the backup has and the cluster may lack. It returns three stages, for accounts, keys and
+// secrets, because each stage depends on the previous stage.
 func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([][]step, error) {
 	r, err := m.caller.Background(ctx)
 	if err != nil {
@@ -149,13 +152,13 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 	return [][]step{m.accountSteps(accounts), keys, m.secretSteps(r.View)}, nil
 }
 
-// checkOrigin refuses a backup that does not have this cluster's index key. Anybody can make a backup that bears the
-// cluster's id and opens with shares of their own; it must not plant key material that its maker knows.
+// checkOrigin rejects a backup that does not have this cluster's index key. Anyone can forge a backup that carries the
+// cluster's ID and is encrypted under their own shares, and merging it would plant key material that the forger knows.
 func (m *merger) checkOrigin(now *catalog.View) error {
-	if m.from.IDs().Rekey() != now.IDs().Rekey() {
+	if m.backup.IDs().Rekey() != now.IDs().Rekey() {
 		return kms.Errorf(kms.CodeConflict, "This backup is of another cluster, and cannot be merged into this one.")
 	}
-	if level := m.from.State().Level(); level > now.State().Level() {
+	if level := m.backup.State().Level(); level > now.State().Level() {
 		return kms.Errorf(kms.CodeLevelNotTaken, "The backup has level %d, which the cluster has not taken: "+
 			"see 'lockstep operator level'.", level)
 	}
@@ -176,12 +179,12 @@ func (m *merger) preview(ctx context.Context, s step) (*plan, error) {
 		return nil, err
 	}
 	for _, k := range p.keys {
-		m.coming[m.keyARN(k)] = true
+		m.previewedKeys[m.keyARN(k)] = true
 	}
 	return p, nil
 }
 
-// commit carries out a step, and notes it in the report and on the audit trail.
+// commit carries out a step and records the result in the report and the audit trail.
 func (m *merger) commit(ctx context.Context, s step, done *report) error {
 	if err := m.caller.CheckAudit(); err != nil {
 		return err
@@ -204,7 +207,7 @@ func (m *merger) commit(ctx context.Context, s step, done *report) error {
 			return &p.Change, nil
 		})
 		if p.partial && err == nil {
-			done.note(&plan{added: p.added})
+			done.addPlan(&plan{added: p.added})
 		}
 	}
 	if err != nil && kms.CodeOf(err) != kms.CodeOutcomeUnknown {
@@ -216,42 +219,42 @@ func (m *merger) commit(ctx context.Context, s step, done *report) error {
 			err = blocked
 		}
 	}
-	done.note(p)
+	done.addPlan(p)
 	return err
 }
 
-// unfinished is the error of a merge that stopped half-way.
-func unfinished(err error) error {
+// errUnfinished returns the error for a merge that stopped partway.
+func errUnfinished(err error) error {
 	return kms.Errorf(kms.CodeOutcomeUnknown, "The merge stopped before its end. What it has added stays; "+
 		"run it again to add the rest. The cause: %s", kms.AsError(err).Message).WithCause(err)
 }
 
-// report collects the plans of a merge into its answer. It is safe for concurrent use.
+// report builds the response from the plans of a merge. It is safe for concurrent use.
 type report struct {
 	mu sync.Mutex
 	ceremony.MergeSnapshotAnswer
-	list hash.Hash // of everything that is added, also beyond maxListed
+	list hash.Hash // hash of all added objects, including those beyond maxListed
 }
 
 func (m *merger) newReport() *report {
 	return &report{list: sha256.New(), MergeSnapshotAnswer: ceremony.MergeSnapshotAnswer{
-		ClusterID: m.from.ClusterID(), At: kms.Time(m.from.LogTime()), Unreadable: m.from.Unreadable(),
+		ClusterID: m.backup.ClusterID(), At: kms.Time(m.backup.LogTime()), Unreadable: m.backup.Unreadable(),
 		Added: []ceremony.Difference{}, Left: []ceremony.Difference{},
 	}}
 }
 
-func (r *report) note(p *plan) {
+func (r *report) addPlan(p *plan) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, d := range p.added {
 		fmt.Fprintf(r.list, "%q %q %q\n", d.What, d.Name, d.How)
 	}
-	added, left := min(len(p.added), maxListed-len(r.Added)), min(len(p.left), maxListed-len(r.Left))
+	added, left := min(len(p.added), maxListed-len(r.Added)), min(len(p.skipped), maxListed-len(r.Left))
 	r.Added, r.OthersAdded = append(r.Added, p.added[:added]...), r.OthersAdded+len(p.added)-added
-	r.Left, r.OthersLeft = append(r.Left, p.left[:left]...), r.OthersLeft+len(p.left)-left
+	r.Left, r.OthersLeft = append(r.Left, p.skipped[:left]...), r.OthersLeft+len(p.skipped)-left
 }
 
-func (r *report) answer() *ceremony.MergeSnapshotAnswer {
+func (r *report) response() *ceremony.MergeSnapshotAnswer {
 	if len(r.Added) > 0 && !r.Merged {
 		r.List = hex.EncodeToString(r.list.Sum(nil)[:16])
 	}

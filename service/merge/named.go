@@ -10,16 +10,17 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// selection is what a request names. Naming restricts the merge, and is the consent to undo a destruction.
+// selection holds the keys and secrets that a request names. Naming objects limits the merge to them, and also permits
+// restoring them if they were destroyed on purpose.
 type selection struct {
 	keys, secrets map[string]bool // by ARN
 }
 
-// all reports whether the request names nothing, and so asks for everything.
+// all reports whether the request names no objects, which selects everything.
 func (s selection) all() bool { return len(s.keys)+len(s.secrets) == 0 }
 
-// selectNamed finds what the request names in the backup. A name without an account and region matches in all of them;
-// an alias or a secret's name that matches twice is refused.
+// selectNamed looks up the request's keys and secrets in the backup. A name that is not an ARN is matched in all
+// accounts and regions. An alias or secret name with more than one match is rejected.
 func (m *merger) selectNamed(q *ceremony.MergeSnapshotRequest) (selection, error) {
 	s := selection{map[string]bool{}, map[string]bool{}}
 	keys, secrets := map[string][]string{}, map[string][]string{}
@@ -31,25 +32,27 @@ func (m *merger) selectNamed(q *ceremony.MergeSnapshotRequest) (selection, error
 		}
 	}
 	if len(q.Keys) > 0 {
-		each(m.from, fsm.KindKey, nil, func(k *kms.Key) { note(keys, q.Keys, m.keyARN(k), m.keyARN(k), k.ID) })
-		each(m.from, fsm.KindAlias, nil, func(a *kms.Alias) {
+		forEachRecord(m.backup, fsm.KindKey, nil, func(k *kms.Key) {
+			note(keys, q.Keys, m.keyARN(k), m.keyARN(k), k.ID)
+		})
+		forEachRecord(m.backup, fsm.KindAlias, nil, func(a *kms.Alias) {
 			arn := m.keyARN(&kms.Key{Scope: a.Scope, ID: a.KeyID})
 			note(keys, q.Keys, arn, a.Name, kms.ARN(m.caller.Partition, a.Scope, a.Name))
 		})
 	}
 	if len(q.Secrets) > 0 {
-		each(m.from, fsm.KindSecret, nil, func(s *kms.Secret) {
+		forEachRecord(m.backup, fsm.KindSecret, nil, func(s *kms.Secret) {
 			note(secrets, q.Secrets, m.secretARN(s), m.secretARN(s), s.Name)
 		})
 	}
-	if err := choose(s.keys, "key", q.Keys, keys); err != nil {
+	if err := selectARNs(s.keys, "key", q.Keys, keys); err != nil {
 		return s, err
 	}
-	return s, choose(s.secrets, "secret", q.Secrets, secrets)
+	return s, selectARNs(s.secrets, "secret", q.Secrets, secrets)
 }
 
-// choose puts the ARNs that were found for each name into a set.
-func choose(set map[string]bool, what string, names []string, found map[string][]string) error {
+// selectARNs adds the ARNs found for each name to set. It returns an error if a name is unknown or ambiguous.
+func selectARNs(set map[string]bool, what string, names []string, found map[string][]string) error {
 	for _, name := range names {
 		switch arns := found[name]; {
 		case len(arns) == 0:
@@ -67,53 +70,56 @@ func choose(set map[string]bool, what string, names []string, found map[string][
 }
 
 const (
-	// shortestWait is the least time, in ms, between the request for a key's deletion and its destruction.
-	shortestWait = int64(7 * 24 * time.Hour / time.Millisecond)
+	// minDeletionWait is the shortest time, in ms, between a request to delete a key and its destruction.
+	minDeletionWait = int64(7 * 24 * time.Hour / time.Millisecond)
 
-	// switchSlack is how long before the beginning of an epoch, in ms, a backup counts as the state at that beginning.
-	switchSlack = int64(time.Hour / time.Millisecond)
+	// epochStartSlack is a tolerance, in ms. A backup made at most this long before an epoch began counts as the state
+	// at the start of that epoch.
+	epochStartSlack = int64(time.Hour / time.Millisecond)
 )
 
-// deletionsKnownSince returns the time, in ms, since which the cluster remembers every deletion of a kind of record.
+// deletionsKnownSince returns the time, in ms, from which the cluster knows of every deletion of a record of the given
+// kind.
 func deletionsKnownSince(state *fsm.View, kind fsm.Kind) int64 {
 	known := state.DeletionsKnownSince(kind)
-	if state.Began() != state.Epoch() { // A restore has replaced the tombstones of the time before it.
+	if state.Began() != state.Epoch() { // A restore has replaced the tombstones from before it.
 		known = max(known, state.RestoredAt())
 	}
 	return known
 }
 
-// destroyedKey says why a key that the cluster lacks may have been destroyed on purpose, or "" if it was only lost.
-// Tombstones last a week, so the cluster cannot tell for an old backup.
+// destroyedKey returns the reason to suspect that a key missing from the cluster was destroyed on purpose, or "" if the
+// key was merely lost. Tombstones last only a week, so the cluster cannot be sure if the backup is old.
 func (m *merger) destroyedKey(now *catalog.View, k *kms.Key) string {
-	earliest := m.from.LogTime() + shortestWait
+	earliest := m.backup.LogTime() + minDeletionWait
 	if k.Deletion > 0 {
 		earliest = k.Deletion
 	}
 	switch {
-	case deleted(now, now.IDs().Key(k.Scope, k.ID)):
+	case isDeleted(now, now.IDs().Key(k.Scope, k.ID)):
 		return "was destroyed on purpose"
 	case k.Destroying || k.Deletion > 0 && k.Deletion <= now.LogTime():
 		return "was due for deletion"
-	case earliest+switchSlack < deletionsKnownSince(now.State(), fsm.KindKey):
+	case earliest+epochStartSlack < deletionsKnownSince(now.State(), fsm.KindKey):
 		return "may have been destroyed on purpose since this old backup"
 	}
 	return ""
 }
 
-// reusedName reports whether a secret of the cluster may be a new one under the name of the backup's destroyed one. If
-// the backup is the end of the history before this one, each history has created its own instead.
+// reusedName reports whether the cluster's secret may be a new secret that reuses the name of the backup's secret after
+// its destruction. It returns false if the backup is the final state of the previous history, because then each history
+// created its own secret independently.
 func (m *merger) reusedName(now *fsm.View, ours, theirs *kms.Secret) bool {
-	ended := m.from.Epoch() < now.Epoch() && m.from.LogTime()+switchSlack >= fsm.EpochTime(now.Epoch())*1000
-	return ours.Created != theirs.Created && ours.Created > m.from.LogTime() && !ended
+	ended := m.backup.Epoch() < now.Epoch() && m.backup.LogTime()+epochStartSlack >= fsm.EpochTime(now.Epoch())*1000
+	return ours.Created != theirs.Created && ours.Created > m.backup.LogTime() && !ended
 }
 
-// destroyedSecret is destroyedKey for a secret, which has no waiting period.
+// destroyedSecret is like destroyedKey, but for a secret. Secrets have no waiting period.
 func (m *merger) destroyedSecret(now *catalog.View, s *kms.Secret) string {
 	switch {
-	case deleted(now, now.IDs().Secret(s.Scope, s.Name)):
+	case isDeleted(now, now.IDs().Secret(s.Scope, s.Name)):
 		return "was destroyed on purpose"
-	case m.from.LogTime()+switchSlack < deletionsKnownSince(now.State(), fsm.KindSecret):
+	case m.backup.LogTime()+epochStartSlack < deletionsKnownSince(now.State(), fsm.KindSecret):
 		return "may have been destroyed on purpose since this old backup"
 	}
 	return ""

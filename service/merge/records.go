@@ -10,10 +10,10 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// A record has the same id and scopes in every history of a cluster, since these derive from the index key.
+// A record has the same ID and scopes in every history of a cluster, because both are derived from the index key.
 
-// live opens a record of a view. It returns nil if there is none, or only its tombstone.
-func live[T any](v *catalog.View, ref fsm.Ref) (*T, error) {
+// openLive decrypts a record in v. It returns nil if the record does not exist or is a tombstone.
+func openLive[T any](v *catalog.View, ref fsm.Ref) (*T, error) {
 	if !v.Has(ref) {
 		return nil, nil
 	}
@@ -24,14 +24,15 @@ func live[T any](v *catalog.View, ref fsm.Ref) (*T, error) {
 	return body.(*T), nil
 }
 
-// deleted reports whether a view has the tombstone of a record.
-func deleted(v *catalog.View, ref fsm.Ref) bool {
+// isDeleted reports whether v holds a tombstone for the record.
+func isDeleted(v *catalog.View, ref fsm.Ref) bool {
 	revision, live := v.State().Revision(ref.Kind, ref.ID)
 	return revision > 0 && !live
 }
 
-// each visits the backup's records of a kind that open. With a view, it passes over those that the view has unchanged.
-func each[T any](from *catalog.View, kind fsm.Kind, unless *catalog.View, visit func(*T)) {
+// forEachRecord calls visit for each of the backup's records of the given kind that can be decrypted. If unless is not
+// nil, records that are identical in that view are skipped.
+func forEachRecord[T any](from *catalog.View, kind fsm.Kind, unless *catalog.View, visit func(*T)) {
 	from.State().Ascend(kind, "", func(id fsm.ID, theirs fsm.Record) bool {
 		if unless != nil {
 			if ours, ok := unless.State().Get(kind, id); ok && bytes.Equal(ours.Body, theirs.Body) {
@@ -45,16 +46,16 @@ func each[T any](from *catalog.View, kind fsm.Kind, unless *catalog.View, visit 
 	})
 }
 
-// copyRecord plans the write of a record of the backup, and guards that it replaces none.
+// copyRecord plans to write a record from the backup, with a guard that no existing record is replaced.
 func (m *merger) copyRecord(r *gate.Request, p *plan, ref fsm.Ref) error {
-	body, err := m.from.Open(ref)
+	body, err := m.backup.Open(ref)
 	if err != nil {
 		return err
 	}
 	if c, is := body.(*kms.Credential); is {
 		defer secret.Wipe(c.Secret)
 	}
-	record, _ := m.from.State().Get(ref.Kind, ref.ID)
+	record, _ := m.backup.State().Get(ref.Kind, ref.ID)
 	p.Guard(catalog.Absent(ref))
 	return p.Put(r, ref, body, record.Scopes...)
 }
@@ -67,8 +68,8 @@ func (m *merger) accountSteps(accounts []string) (all []step) {
 	return all
 }
 
-// planAccount brings an account that was created in the other history. Its root and the root's access keys come with
-// it, since nobody else could enable its keys.
+// planAccount plans to restore an account that was created in the other history. The root user and its access keys are
+// restored too, because nobody else could enable the account's keys.
 func (m *merger) planAccount(r *gate.Request, account string) (*plan, error) {
 	p, ids := &plan{Change: gate.Change{Event: "account.merged"}}, r.View.IDs()
 	if r.View.Has(ids.Account(account)) {
@@ -76,7 +77,7 @@ func (m *merger) planAccount(r *gate.Request, account string) (*plan, error) {
 	}
 	refs := []fsm.Ref{ids.Account(account), ids.Identity(account, account)}
 	p.add("account", account, "comes back with its root, but without users, roles and policies")
-	each(m.from, fsm.KindCredential, nil, func(c *kms.Credential) {
+	forEachRecord(m.backup, fsm.KindCredential, nil, func(c *kms.Credential) {
 		secret.Wipe(c.Secret)
 		if c.Account == account && c.Identity == account && !c.Disabled {
 			refs = append(refs, ids.Credential(c.AccessKeyID))

@@ -14,16 +14,17 @@ import (
 	"github.com/lockstep-kms/lockstep/service/secrets"
 )
 
-// maxValueBytes is the size of values after which a transaction takes no further version of a secret.
+// maxValueBytes limits the secret values written in one transaction. Once their total size exceeds it, no further
+// version is added.
 const maxValueBytes = 96 << 10
 
 func (m *merger) secretARN(s *kms.Secret) string {
 	return secrets.ARN(m.caller.Partition, s.Scope, s.Name)
 }
 
-// secretSteps returns a step for each secret in which the backup differs.
+// secretSteps returns a step for each secret that differs between the backup and the cluster.
 func (m *merger) secretSteps(now *catalog.View) (all []step) {
-	each(m.from, fsm.KindSecret, now, func(s *kms.Secret) {
+	forEachRecord(m.backup, fsm.KindSecret, now, func(s *kms.Secret) {
 		if m.named.all() || m.named.secrets[m.secretARN(s)] || slices.ContainsFunc(s.Versions, m.underNamedKey(s)) {
 			all = append(all, func(r *gate.Request) (*plan, error) { return m.planSecret(r, s) })
 		}
@@ -35,42 +36,44 @@ func (m *merger) underNamedKey(s *kms.Secret) func(kms.SecretVersion) bool {
 	return func(v kms.SecretVersion) bool { return m.named.keys[m.keyARN(&kms.Key{Scope: s.Scope, ID: v.KeyID})] }
 }
 
-// secretMerge is the merge of one secret.
+// secretMerge holds the state for merging one secret.
 type secretMerge struct {
 	*merger
 	r            *gate.Request
 	p            *plan
 	ours, theirs *kms.Secret
 	arn          string
-	size         int // bytes of the values that the plan writes
+	size         int // total bytes of the values that the plan writes
 }
 
-// planSecret adds the versions of a secret that the cluster lacks. If both histories wrote the secret, the backup's
-// versions get new numbers and the present value is written once more after them, so that readers get what they got.
+// planSecret plans to add the versions of a secret that the cluster lacks. If both histories wrote to the secret, the
+// backup's versions get new numbers, and the current value is then written again as the newest version, so that readers
+// still get the same value.
 func (m *merger) planSecret(r *gate.Request, theirs *kms.Secret) (*plan, error) {
 	p, ids := &plan{Change: gate.Change{Event: "secret.merged"}}, r.View.IDs()
 	s := &secretMerge{merger: m, r: r, p: p, theirs: theirs, arn: m.secretARN(theirs)}
 	ref := ids.Secret(theirs.Scope, theirs.Name)
 	var err error
-	if s.ours, err = live[kms.Secret](r.View, ref); err != nil {
-		return m.unreadable(p, "secret", s.arn, err)
+	if s.ours, err = openLive[kms.Secret](r.View, ref); err != nil {
+		return m.skipUnreadable(p, "secret", s.arn, err)
 	}
 	if s.ours == nil {
 		if why := m.destroyedSecret(r.View, theirs); why != "" && !m.named.secrets[s.arn] {
-			p.leave("secret", s.arn, "%s; name it (--secret) to bring it back", why)
+			p.skip("secret", s.arn, "%s; name it (--secret) to bring it back", why)
 			return p, nil
 		}
 		s.ours = new(*theirs)
 		s.ours.Versions = nil
 	}
 	if m.reusedName(r.View.State(), s.ours, theirs) && !m.named.secrets[s.arn] {
-		p.leave("secret", s.arn, "may have been destroyed before its name was used again; name it (--secret) to add it")
+		p.skip("secret", s.arn, "may have been destroyed before its name was used again; name it (--secret) to add it")
 		return p, nil
 	}
 	if err := s.addVersions(); err != nil || len(p.Writes) == 0 {
 		return p, err
 	}
-	for len(s.ours.Versions) > secrets.MaxVersions { // As at a write, the oldest destroyed versions are not listed.
+	// As in a normal write, the oldest destroyed versions are dropped from the list.
+	for len(s.ours.Versions) > secrets.MaxVersions {
 		at := slices.IndexFunc(s.ours.Versions, func(v kms.SecretVersion) bool { return v.Destroyed })
 		s.ours.Versions = slices.Delete(s.ours.Versions, at, at+1)
 	}
@@ -85,13 +88,13 @@ func (s *secretMerge) addVersions() error {
 	diverged := current.Version > 0 && (theirs == nil || !s.sameVersion(current, *theirs))
 	for _, v := range s.theirs.Versions {
 		if v.Destroyed {
-			// An older value must not take its place.
+			// Keep the destroyed version in the list, so that an older value does not become current.
 			if !diverged && s.liveVersions() < secrets.MaxVersions && v.Version > s.ours.Current().Version {
 				s.ours.Versions = append(s.ours.Versions, v)
 			}
 			continue
 		}
-		number, why := s.place(v, diverged)
+		number, why := s.targetVersion(v, diverged)
 		if number == 0 && why == "" {
 			continue
 		}
@@ -100,17 +103,17 @@ func (s *secretMerge) addVersions() error {
 			break
 		}
 		if why == "" {
-			why = s.write(s.from, v, number)
+			why = s.write(s.backup, v, number)
 			if why != "" && !s.named.secrets[s.arn] { // Without this version, an older value might become current.
 				*s.p = plan{}
-				s.p.leave("secret", s.arn, "has a version %d that %s; name it (--secret) to get the others", v.Version,
+				s.p.skip("secret", s.arn, "has a version %d that %s; name it (--secret) to get the others", v.Version,
 					why)
 				return s.r.CheckSealing()
 			}
 		}
 		switch {
 		case why != "":
-			s.p.leave("secret", s.arn, "has a version %d that %s", v.Version, why)
+			s.p.skip("secret", s.arn, "has a version %d that %s", v.Version, why)
 		case number == v.Version:
 			s.p.add("secret", s.arn, "gets version %d", number)
 		default:
@@ -123,9 +126,9 @@ func (s *secretMerge) addVersions() error {
 	return s.keepCurrent(current)
 }
 
-// place returns the number that a version of the backup gets, or why it gets none. If the cluster has the version, it
-// returns neither.
-func (s *secretMerge) place(v kms.SecretVersion, diverged bool) (number int, why string) {
+// targetVersion returns the number to assign to a version from the backup, or the reason why the version cannot be
+// added. It returns 0 and "" if the cluster already has the version.
+func (s *secretMerge) targetVersion(v kms.SecretVersion, diverged bool) (number int, why string) {
 	at := slices.IndexFunc(s.ours.Versions, func(ours kms.SecretVersion) bool { return s.sameVersion(ours, v) })
 	newest := s.ours.Current().Version
 	switch {
@@ -148,7 +151,8 @@ func (s *secretMerge) place(v kms.SecretVersion, diverged bool) (number int, why
 	return number, ""
 }
 
-// liveVersions counts the versions that the secret has to list: the newest one, and those that are not destroyed.
+// liveVersions counts the versions that must stay in the secret's list: the newest version and all versions that are
+// not destroyed.
 func (s *secretMerge) liveVersions() (n int) {
 	for i, v := range s.ours.Versions {
 		if !v.Destroyed || i == len(s.ours.Versions)-1 {
@@ -158,17 +162,18 @@ func (s *secretMerge) liveVersions() (n int) {
 	return n
 }
 
-// sameVersion reports whether a version of the cluster is one of the backup, perhaps under another number.
+// sameVersion reports whether a version in the cluster and a version in the backup are the same, possibly under
+// different numbers.
 func (s *secretMerge) sameVersion(ours, theirs kms.SecretVersion) bool {
 	if ours.Created != theirs.Created || ours.KeyID != theirs.KeyID {
 		return false
 	}
 	if ours.Destroyed || theirs.Destroyed {
-		return ours.Version >= theirs.Version // A merge only raises numbers.
+		return ours.Version >= theirs.Version // A merge can only increase a version's number.
 	}
 	a, errOurs := s.open(s.r.View, ours)
 	defer secret.Wipe(a.plaintext)
-	b, errTheirs := s.open(s.from, theirs)
+	b, errTheirs := s.open(s.backup, theirs)
 	defer secret.Wipe(b.plaintext)
 	if errOurs != nil || errTheirs != nil {
 		return ours.Version == theirs.Version
@@ -176,7 +181,7 @@ func (s *secretMerge) sameVersion(ours, theirs kms.SecretVersion) bool {
 	return bytes.Equal(a.plaintext, b.plaintext)
 }
 
-// keepCurrent writes the version that was current before the merge once more, as the newest.
+// keepCurrent writes the version that was current before the merge again, as the newest version.
 func (s *secretMerge) keepCurrent(current kms.SecretVersion) error {
 	number := s.ours.Current().Version + 1
 	if current.Destroyed {
@@ -186,15 +191,15 @@ func (s *secretMerge) keepCurrent(current kms.SecretVersion) error {
 	}
 	if why := s.write(s.r.View, current, number); why != "" {
 		*s.p = plan{}
-		s.p.leave("secret", s.arn, "has a current version that %s", why)
+		s.p.skip("secret", s.arn, "has a current version that %s", why)
 		return s.r.CheckSealing()
 	}
 	s.p.add("secret", s.arn, "keeps its current value, as version %d", number)
 	return nil
 }
 
-// value is a decrypted version of the secret, with the material that it was encrypted under.
-type value struct {
+// decryptedValue is a decrypted version of the secret, with the key material that encrypted it.
+type decryptedValue struct {
 	plaintext []byte
 	key       *catalog.Key
 	version   uint32
@@ -202,7 +207,7 @@ type value struct {
 }
 
 // open decrypts a version of the secret in a view. The caller wipes the plaintext.
-func (s *secretMerge) open(in *catalog.View, v kms.SecretVersion) (opened value, err error) {
+func (s *secretMerge) open(in *catalog.View, v kms.SecretVersion) (opened decryptedValue, err error) {
 	raw, err := kms.KeyIDBytes(v.KeyID)
 	if err != nil {
 		return opened, err
@@ -226,8 +231,8 @@ func (s *secretMerge) open(in *catalog.View, v kms.SecretVersion) (opened value,
 	return opened, err
 }
 
-// write plans a version of a view as the version of that number, or says why that cannot be. The value is encrypted
-// anew, since its context has the number.
+// write plans to store version v from the view in under the given number. If that is impossible, it returns the reason.
+// The value is re-encrypted, because the version number is part of its encryption context.
 func (s *secretMerge) write(in *catalog.View, v kms.SecretVersion, number int) (why string) {
 	opened, err := s.open(in, v)
 	if err != nil {
@@ -257,13 +262,14 @@ func (s *secretMerge) write(in *catalog.View, v kms.SecretVersion, number int) (
 	return ""
 }
 
-// checkKey says why the cluster could not keep a value: its key must decrypt it and must not be about to be deleted.
-func (s *secretMerge) checkKey(opened value, ciphertext []byte, context map[string]string) (why string) {
+// checkKey returns the reason why the cluster cannot store a value, or "". The cluster's copy of the key must be able
+// to decrypt the value and must not be pending deletion.
+func (s *secretMerge) checkKey(opened decryptedValue, ciphertext []byte, context map[string]string) (why string) {
 	k, err := s.r.View.Key(s.theirs.Scope, opened.key.Raw)
 	switch {
 	case err == nil && (k.State == kms.StatePendingDeletion || k.State == kms.StatePendingReplicaDeletion):
 		return "needs key " + k.ID + ": cancel its deletion, and merge again"
-	case s.coming[opened.key.ARN]:
+	case s.previewedKeys[opened.key.ARN]:
 		return ""
 	case err == nil:
 		s.p.Guard(k.Guard())

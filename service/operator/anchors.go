@@ -10,14 +10,15 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// Each node signs the head of its audit trail and puts it into the replicated state, in one record that the next head overwrites. So
-// somebody who has only the files cannot change unnoticed what they said then.
+// anchorHandlers registers the operations on audit anchors. Each node signs the head of its audit trail and stores it
+// in the replicated state, in one record that the next head overwrites. An attacker who has only the audit files
+// therefore cannot change the records up to that head without being detected.
 
 func anchorHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetAuditCheckpoint] = gate.Read(nil, auditCheckpoint)
 }
 
-// auditCheckpoint answers the latest head of every node that ever had one.
+// auditCheckpoint returns the latest head of every node that has ever anchored its trail.
 func auditCheckpoint(r *gate.Request, _ *kms.Empty) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
@@ -36,8 +37,8 @@ func auditCheckpoint(r *gate.Request, _ *kms.Empty) (any, error) {
 	return answer, err
 }
 
-// AuditAnchor returns what the cluster keeps of this node's audit trail. The first time, it makes the node's audit key.
-// The caller wipes the seed.
+// AuditAnchor returns the cluster's anchor for this node's audit trail. The first call creates the node's audit key.
+// The caller must wipe the seed.
 func AuditAnchor(ctx context.Context, s *gate.Gate) (*kms.AuditAnchor, error) {
 	r, err := s.Background(ctx)
 	if err != nil {
@@ -55,19 +56,19 @@ func AuditAnchor(ctx context.Context, s *gate.Gate) (*kms.AuditAnchor, error) {
 		a = &kms.AuditAnchor{Schema: 1, Node: s.NodeName, Seed: make(kms.Sensitive, ed25519.SeedSize)}
 		defer clear(a.Seed)
 		rand.Read(a.Seed)
-		return anchor(r, "audit.key_created", a)
+		return anchorChange(r, "audit.key_created", a)
 	})
 	if err != nil {
 		return nil, err
 	}
 	a, err := r.View.AuditAnchor(s.NodeName)
-	if err == nil && a == nil { // a backup was restored meanwhile that is older than this node's key
+	if err == nil && a == nil { // A backup older than this node's key was restored in the meantime.
 		return nil, kms.Errorf(kms.CodeNotFound, "The node's audit key is gone.")
 	}
 	return a, err
 }
 
-// AnchorAudit replaces this node's anchor by a later head of its trail.
+// AnchorAudit replaces the head in this node's anchor with a later head of its trail.
 func AnchorAudit(ctx context.Context, s *gate.Gate, head chain.Head) error {
 	r, err := s.Background(ctx)
 	if err != nil {
@@ -84,13 +85,13 @@ func AnchorAudit(ctx context.Context, s *gate.Gate, head chain.Head) error {
 		}
 		defer clear(a.Seed)
 		a.Seq, a.Hash, a.Signed = head.Seq, head.Hash[:], head.Time
-		return anchor(r, "audit.anchored", a)
+		return anchorChange(r, "audit.anchored", a)
 	})
 	return err
 }
 
-// anchor plans the write of an anchor.
-func anchor(r *gate.Request, event string, a *kms.AuditAnchor) (*gate.Change, error) {
+// anchorChange returns the change that writes an anchor.
+func anchorChange(r *gate.Request, event string, a *kms.AuditAnchor) (*gate.Change, error) {
 	ref := r.View.IDs().AuditAnchor(a.Node)
 	c := &gate.Change{Event: event}
 	c.Guard(r.View.Guard(ref))

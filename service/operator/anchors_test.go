@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// Every node has an audit key of its own, and one record that each head overwrites.
+// Every node has its own audit key, and a single record that each new head overwrites.
 func TestAuditAnchors(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	nodes := []*servicetest.Node{w.Node, w.Cluster.Node(servicetest.Options{})}
@@ -70,7 +70,7 @@ func TestAuditAnchors(t *testing.T) {
 	servicetest.Want(t, "a tenant's root", err, kms.CodeAccessDenied)
 }
 
-// A backup that is restored while a node makes its audit key may not have that key.
+// A backup that is restored while a node creates its audit key may not contain that key.
 func TestAuditKeyThatIsGone(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	ref := w.Catalog.View().IDs().AuditAnchor(w.Name)

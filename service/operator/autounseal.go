@@ -13,15 +13,18 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// The seal configuration has the keys of providers that unseal, under its MAC. A rekey replaces the whole configuration, so it ends them all.
+// unsealHandlers registers the auto-unseal operations. The providers' auto-unseal keys are part of the seal
+// configuration and are covered by its MAC. A rekey replaces the whole configuration, so it removes all of them.
 
 func unsealHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetAutoUnseal] = gate.Read(nil, getAutoUnseal)
-	all[kms.OpAddAutoUnseal] = gate.Write(nil, addAutoUnseal, replayAutoUnseal, gate.Fresh, gate.AuditResponse(unsealElements))
-	all[kms.OpRemoveAutoUnseal] = gate.Write(nil, removeAutoUnseal, replayAutoUnseal, gate.AuditResponse(unsealElements))
+	all[kms.OpAddAutoUnseal] = gate.Write(nil, addAutoUnseal, replayAutoUnseal, gate.Fresh,
+		gate.AuditResponse(autoUnsealAudit))
+	all[kms.OpRemoveAutoUnseal] = gate.Write(nil, removeAutoUnseal, replayAutoUnseal,
+		gate.AuditResponse(autoUnsealAudit))
 }
 
-func unsealElements(_ *gate.Request, a *ceremony.AutoUnsealAnswer) []audit.Pair {
+func autoUnsealAudit(_ *gate.Request, a *ceremony.AutoUnsealAnswer) []audit.Pair {
 	names := make([]string, len(a.Keys))
 	for i, k := range a.Keys {
 		names[i] = k.Name
@@ -29,7 +32,7 @@ func unsealElements(_ *gate.Request, a *ceremony.AutoUnsealAnswer) []audit.Pair 
 	return []audit.Pair{audit.List("keys", names)}
 }
 
-func namesOf(c seal.Config) (all []string) {
+func wrapperNames(c seal.Config) (all []string) {
 	for _, w := range c.Wrappers {
 		all = append(all, w.Name)
 	}
@@ -41,14 +44,14 @@ func getAutoUnseal(r *gate.Request, _ *kms.Empty) (any, error) {
 		return nil, err
 	}
 	c, _, err := r.View.SealConfig()
-	return unsealedBy(r, c), err
+	return autoUnsealAnswer(r, c), err
 }
 
 func replayAutoUnseal(r *gate.Request, _ *gate.Records) (any, error) {
 	return getAutoUnseal(r, nil)
 }
 
-func unsealedBy(r *gate.Request, c seal.Config) *ceremony.AutoUnsealAnswer {
+func autoUnsealAnswer(r *gate.Request, c seal.Config) *ceremony.AutoUnsealAnswer {
 	a := &ceremony.AutoUnsealAnswer{Keys: []ceremony.AutoUnsealKey{}}
 	for _, w := range c.Wrappers {
 		a.Keys = append(a.Keys, ceremony.AutoUnsealKey{Name: w.Name, CreatedAt: kms.Time(w.Made), Void: w.Epoch != r.View.Epoch()})
@@ -56,7 +59,8 @@ func unsealedBy(r *gate.Request, c seal.Config) *ceremony.AutoUnsealAnswer {
 	return a
 }
 
-// AutoUnsealTerms returns what holders agree to when this node's provider is added. It refuses a node that has none.
+// AutoUnsealTerms returns the terms that share holders agree to when this node's provider is added. It returns an error
+// if the node has no provider.
 func AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
 	if err := r.View.Allow(level.AutoUnseal); err != nil {
 		return ceremony.Terms{}, err
@@ -67,12 +71,13 @@ func AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
 	}
 	at := r.ProviderAt()
 	if strings.HasPrefix(at, provider.SchemeTPM) || strings.HasPrefix(at, provider.SchemePeer) {
-		at += " of " + r.NodeName() // The same setting stands for another TPM on every node.
+		at += " of " + r.NodeName() // The same setting refers to a different TPM on every node.
 	}
 	return ceremony.AutoUnsealTerms(at), nil
 }
 
-// addAutoUnseal makes this node's provider keep a key that unseals. The caller needs a threshold of the key shares.
+// addAutoUnseal has this node's provider wrap a key that unseals the cluster. The caller needs a threshold of the key
+// shares.
 func addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Change, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
@@ -90,7 +95,7 @@ func addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Cha
 		return nil, err
 	}
 	barrier := r.View.Barrier()
-	if err := barrier.Prove(present, texts(shares)); err != nil {
+	if err := barrier.Prove(present, shareStrings(shares)); err != nil {
 		return nil, err
 	}
 	made, err := gate.Once(r, func() (*seal.Wrapper, error) {
@@ -103,7 +108,7 @@ func addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Cha
 	if err != nil {
 		return nil, err
 	}
-	if ownKey(r, made.Name) {
+	if isOwnKey(r, made.Name) {
 		return nil, kms.Errorf(kms.CodeValidation, "%s is a key of this very cluster, which cannot use it before it is unsealed: name one of another cluster in auto_unseal.", made.Name)
 	}
 	made.Made, made.Epoch = r.LogNow(), r.View.Epoch()
@@ -111,8 +116,8 @@ func addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Cha
 	return putWrappers(r, "auto_unseal.added", append(others, *made))
 }
 
-// ownKey reports whether a provider's key is one of this cluster.
-func ownKey(r *gate.Request, name string) bool {
+// isOwnKey reports whether the provider key called name is a key of this cluster.
+func isOwnKey(r *gate.Request, name string) bool {
 	ref, err := kms.ParseKeyRef(strings.TrimPrefix(name, provider.SchemeKMS))
 	if err != nil || ref.ID == "" {
 		return false
@@ -149,7 +154,7 @@ func putWrappers(r *gate.Request, event string, all []seal.Wrapper) (*gate.Chang
 	if err != nil {
 		return nil, err
 	}
-	c := &gate.Change{Event: event, Answer: unsealedBy(r, next)}
+	c := &gate.Change{Event: event, Answer: autoUnsealAnswer(r, next)}
 	c.Guard(guard)
 	c.Writes = append(c.Writes, r.View.PutSealConfig(body))
 	return c, nil

@@ -31,7 +31,7 @@ func withKeyFile(t *testing.T) provider.Provider {
 	return p
 }
 
-// opensBy has a provider open the cluster's configuration as a node that starts does.
+// opensBy uses a provider to unlock the cluster's seal configuration, as a starting node does.
 func opensBy(t *testing.T, w *world, p provider.Provider) error {
 	t.Helper()
 	r, _ := w.State().Get(fsm.KindSealConfig, catalog.SealConfigID)
@@ -70,7 +70,7 @@ func TestAutoUnseal(t *testing.T) {
 	_, err = w.Do(w.Root, kms.OpAddAutoUnseal, &ceremony.AddAutoUnsealRequest{KeyShares: []kms.SensitiveString{"lockstep1x"}})
 	servicetest.Want(t, "no share", err, kms.CodeInvalidShare)
 
-	for range 2 { // the second time the key takes the place of the first
+	for range 2 { // The second key replaces the first.
 		got := keys(kms.OpAddAutoUnseal, &ceremony.AddAutoUnsealRequest{KeyShares: share})
 		if len(got) != 1 || got[0].Void || !strings.HasPrefix(got[0].Name, "file:") {
 			t.Fatalf("%+v", got)
@@ -96,7 +96,7 @@ func TestAutoUnseal(t *testing.T) {
 	}
 }
 
-// A rekey ends what providers opened, and says so.
+// A rekey invalidates the auto-unseal keys, and reports that it did.
 func TestRekeyEndsAutoUnseal(t *testing.T) {
 	p := withKeyFile(t)
 	w := newWorld(t, servicetest.Options{Provider: p})
@@ -124,26 +124,26 @@ func TestRekeyEndsAutoUnseal(t *testing.T) {
 	}
 }
 
-// keeping is a provider whose key has a name.
-type keeping struct {
+// namedProvider is a provider whose key has a fixed name.
+type namedProvider struct {
 	provider.Provider
 	name   string
 	before func() error
 }
 
-func (k keeping) Encrypt(ctx context.Context, cluster string, key []byte) (string, []byte, error) {
+func (k namedProvider) Encrypt(ctx context.Context, cluster string, key []byte) (string, []byte, error) {
 	if err := k.before(); err != nil {
 		return "", nil, err
 	}
 	return k.name, append([]byte(cluster), key...), nil
 }
 
-func (k keeping) Decrypt(_ context.Context, cluster, _ string, ciphertext []byte) (secret.Bytes, error) {
+func (k namedProvider) Decrypt(_ context.Context, cluster, _ string, ciphertext []byte) (secret.Bytes, error) {
 	return secret.Bytes(strings.TrimPrefix(string(ciphertext), cluster)), nil
 }
 
 func TestAutoUnsealRefusals(t *testing.T) {
-	k := &keeping{before: func() error { return nil }}
+	k := &namedProvider{before: func() error { return nil }}
 	w := newWorld(t, servicetest.Options{Provider: k})
 	refused := func(n *servicetest.Node, code kms.Code, says string) {
 		t.Helper()
@@ -164,9 +164,9 @@ func TestAutoUnsealRefusals(t *testing.T) {
 	refused(w.Node, kms.CodeUnavailable, "nobody?is there. Nothing was changed.")
 }
 
-// Shares that a rekey replaces while the provider is asked add nothing to the configuration that follows.
+// If a rekey replaces the shares during the call to the provider, no key is added to the new configuration.
 func TestAutoUnsealDuringARekey(t *testing.T) {
-	k := &keeping{name: "aws-kms:k"}
+	k := &namedProvider{name: "aws-kms:k"}
 	w := newWorld(t, servicetest.Options{Provider: k})
 	w.TakeLevel()
 	old := []kms.SensitiveString{w.KeyShare()}

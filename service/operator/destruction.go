@@ -14,18 +14,19 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// A deleted key leaves the state at once, but its sealed material stays in older copies of the state. A node only says how old its oldest
-// copies are: every key that was deleted since may be in them. So nobody has to search the copies for a key.
+// A deleted key leaves the state at once, but its encrypted material remains in older copies of the state. Each node
+// reports only the age of its oldest copies, and any key deleted since then may be in them. No node has to search its
+// copies for a key.
 
 const (
 	questionCopies = 5
 
-	maxDeleted = 100              // keys that an answer lists
-	clockError = 10 * time.Second // by which a node's clock may be off log time
+	maxDeletedKeys = 100              // maximum number of keys in a response
+	maxClockSkew   = 10 * time.Second // how far a node's clock may differ from log time
 )
 
-// takeDeletedKey takes the identifier of a key that may be gone, of any account and region.
-func takeDeletedKey(r *gate.Request, member, key string) (err error) {
+// parseDeletedKey parses the identifier of a key that may no longer exist, in any account and region.
+func parseDeletedKey(r *gate.Request, member, key string) (err error) {
 	if r.Key, err = kms.ParseKeyRef(key); err == nil && r.Key.Alias != "" {
 		err = kms.Errorf(kms.CodeValidation, "The aliases of a key go with it: name a deleted key by its id or ARN.")
 	}
@@ -33,7 +34,7 @@ func takeDeletedKey(r *gate.Request, member, key string) (err error) {
 	return err
 }
 
-// copiesQuestion asks a member how old its copies are.
+// copiesQuestion asks a member for the age of its copies of the state.
 type copiesQuestion struct{}
 
 func answerCopies(_ context.Context, s *gate.Gate, _ *catalog.View, _ *copiesQuestion) (any, error) {
@@ -44,12 +45,12 @@ func (l *lookups) destructionStatus(r *gate.Request, _ *ceremony.DestructionStat
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
-	keys, others, err := r.View.DeletedKeys(r.Key, maxDeleted)
+	keys, others, err := r.View.DeletedKeys(r.Key, maxDeletedKeys)
 	if err != nil {
 		return nil, err
 	}
 	if r.Key.ID != "" && len(keys) == 0 {
-		found, err := l.deletedBefore(r)
+		found, err := l.findDeletionInTrail(r)
 		if err != nil {
 			return nil, err
 		}
@@ -66,31 +67,35 @@ func (l *lookups) destructionStatus(r *gate.Request, _ *ceremony.DestructionStat
 		*d = ceremony.DeletedKey{ARN: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), DeletedAt: kms.Time(k.At), InUse: k.InUse, Left: []ceremony.LeftCopy{}}
 		var until int64
 		d.Keyring, until = r.View.Keyring(k.Term)
-		d.KeyringUntil = timeOf(until)
+		d.KeyringUntil = optionalTime(until)
 		for _, c := range copies {
-			d.Left = append(d.Left, left(&c, k.At, brought)...)
+			d.Left = append(d.Left, remainingCopies(&c, k.At, brought)...)
 		}
 	}
 	return answer, nil
 }
 
-// left says which copies of a node are from before a key was deleted. Those of Raft may also have what a backup brought into the log since.
-func left(c *ceremony.Copies, deleted, brought int64) (all []ceremony.LeftCopy) {
+// remainingCopies returns the copies on a node that are older than the deletion of a key. A restore can bring the key
+// back into the Raft log, so the log and the Raft snapshots also count if they are older than the last restore
+// (restoredAt).
+func remainingCopies(c *ceremony.Copies, deleted, restoredAt int64) (all []ceremony.LeftCopy) {
 	from := func(oldest, to int64) bool { return oldest > 0 && oldest <= to }
-	if from(c.Log, max(deleted, brought)) {
+	if from(c.Log, max(deleted, restoredAt)) {
 		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyLog})
 	}
-	if from(c.Snapshots, max(deleted, brought)) {
+	if from(c.Snapshots, max(deleted, restoredAt)) {
 		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopySnapshots})
 	}
-	made := deleted + clockError.Milliseconds()
+	made := deleted + maxClockSkew.Milliseconds()
 	switch {
 	case from(c.Kept, made):
 		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyBackups})
 	case from(c.Backups, made):
-		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyBackups, Until: timeOf(deleted + c.Keep)})
+		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyBackups,
+			Until: optionalTime(deleted + c.Keep)})
 	}
-	// A previous state may be of another history, in which the key outlived this deletion.
+	// A previous state may belong to another history of the cluster, in which the key still existed after this
+	// deletion.
 	if n := len(c.Previous); n > 0 {
 		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyPreviousState,
 			Until: &c.Previous[n-1].Until})
@@ -98,7 +103,7 @@ func left(c *ceremony.Copies, deleted, brought int64) (all []ceremony.LeftCopy) 
 	return all
 }
 
-func timeOf(ms int64) *time.Time {
+func optionalTime(ms int64) *time.Time {
 	if ms == 0 {
 		return nil
 	}
@@ -106,15 +111,15 @@ func timeOf(ms int64) *time.Time {
 	return &t
 }
 
-// askCopies asks every node how old its copies are. If that is not known of a node, it is in the list of nodes, with the reason, and not among
-// the copies.
+// askCopies asks every node for the age of its copies. A node that cannot report it is left out of copies, and its
+// entry in nodes gives the reason.
 func askCopies(r *gate.Request) (copies []ceremony.Copies, nodes []ceremony.NodeCopies, err error) {
 	members, err := r.Cluster.Members(r.Ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	own := make(chan ceremony.Copies, 1)
-	go func() { own <- r.Cluster.Copies() }() // a disk may hang
+	go func() { own <- r.Cluster.Copies() }() // The call runs in a goroutine, because a disk may hang.
 	take := func(c ceremony.Copies) bool { copies = append(copies, c); return true }
 	if _, err := gate.AskMembers(r, questionCopies, &copiesQuestion{}, take); err != nil {
 		return nil, nil, err
@@ -124,14 +129,15 @@ func askCopies(r *gate.Request) (copies []ceremony.Copies, nodes []ceremony.Node
 		take(c)
 	case <-r.Ctx.Done():
 	}
-	earlier := r.View.Earlier()
+	earlier := r.View.NodesOnEarlierRelease()
 	for _, m := range members {
 		n := ceremony.NodeCopies{Node: m.Name}
 		i := slices.IndexFunc(copies, func(c ceremony.Copies) bool { return c.Node == m.Name })
 		switch {
 		case i >= 0 && !copies[i].Trouble:
 			c := copies[i]
-			n.Log, n.Snapshots, n.Backups = timeOf(c.Log), timeOf(c.Snapshots), timeOf(oldest(c.Backups, c.Kept))
+			n.Log, n.Snapshots, n.Backups = optionalTime(c.Log), optionalTime(c.Snapshots),
+				optionalTime(oldest(c.Backups, c.Kept))
 			n.PreviousStates = c.Previous
 		case i >= 0:
 			n.Reason = "its log says why"
@@ -152,7 +158,7 @@ func askCopies(r *gate.Request) (copies []ceremony.Copies, nodes []ceremony.Node
 	return copies, nodes, nil
 }
 
-// oldest returns the earlier of two times, of which 0 is none.
+// oldest returns the earlier of two times, ignoring a time of 0.
 func oldest(a, b int64) int64 {
 	if a == 0 || b == 0 {
 		return max(a, b)
@@ -160,8 +166,9 @@ func oldest(a, b int64) int64 {
 	return min(a, b)
 }
 
-// deletedBefore finds a key that was deleted so long ago that no tombstone is left: the audit trail has the time.
-func (l *lookups) deletedBefore(r *gate.Request) (catalog.DeletedKey, error) {
+// findDeletionInTrail searches the audit trail for the deletion time of a key that was deleted so long ago that no
+// tombstone is left.
+func (l *lookups) findDeletionInTrail(r *gate.Request) (catalog.DeletedKey, error) {
 	s := r.Scope
 	if r.Key.Scope.Region != "" {
 		s = r.Key.Scope
@@ -172,7 +179,7 @@ func (l *lookups) deletedBefore(r *gate.Request) (catalog.DeletedKey, error) {
 		return k, err
 	}
 	regions := []string{s.Region}
-	if kms.IsMultiRegionID(k.ID) { // its material went with the last of them
+	if kms.IsMultiRegionID(k.ID) { // The material was deleted only with the key of the last region.
 		regions = r.Regions()
 	}
 	silent := 0
@@ -190,8 +197,8 @@ func (l *lookups) deletedBefore(r *gate.Request) (catalog.DeletedKey, error) {
 			return k, err
 		}
 		silent += missed
-		if hits, _ := mergeEvents(found, 1, eventBytes); len(hits) > 0 {
-			k.At = max(k.At, hits[0].Time+clockError.Milliseconds())
+		if hits, _ := mergeEvents(found, 1, maxPageBytes); len(hits) > 0 {
+			k.At = max(k.At, hits[0].Time+maxClockSkew.Milliseconds())
 			k.Term = max(k.Term, keyringTerm(hits[0].Line))
 		}
 	}
@@ -204,7 +211,8 @@ func (l *lookups) deletedBefore(r *gate.Request) (catalog.DeletedKey, error) {
 	return k, kms.Errorf(kms.CodeNotFound, "No deletion of key %s is on the audit trail, as far back as its files go. One of another account or region is named by its ARN.", kms.ARN(r.Partition, s, "key/"+k.ID))
 }
 
-// keyringTerm reads the term from the record of a deletion. Release 1 does not name it: there it is always the first one.
+// keyringTerm reads the keyring term from the audit record of a deletion. Release 1 does not record the term, which is
+// always 1 in that release.
 func keyringTerm(line []byte) uint32 {
 	var record struct {
 		Details map[string]any `json:"serviceEventDetails"`

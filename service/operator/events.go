@@ -20,38 +20,42 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// Each node searches its own file, and the node that got the request merges the results. It also decides what the caller may see, by the
-// caller's account, and asks the members for no more than that.
+// In a lookup, each node searches its own audit file, and the node that received the request merges the results. That
+// node also decides from the caller's account which records the caller may see, and asks the other members only for
+// those records.
 
 const (
 	maxEvents     = 1000
 	defaultEvents = 50
-	// eventBytes bounds the lines of a page, but for the first one, and memberBytes those of one node's answer: a page is
-	// held, and an answer stands in the link between nodes, as often as there are turns.
-	eventBytes  = 2 << 20
-	memberBytes = 512 << 10
-	// eventTime is how long a node looks; a page that took longer is cut short, and the next one goes on from there. It is
-	// less than the second for which members are waited.
-	eventTime = 700 * time.Millisecond
+	// maxPageBytes limits the total size of the lines in a page, except that the first line is always included.
+	// maxNodeBytes limits the lines in one node's response. The limits matter because every concurrent lookup holds a
+	// page in memory and sends responses over the links between nodes.
+	maxPageBytes = 2 << 20
+	maxNodeBytes = 512 << 10
+	// searchTimeout limits how long a node searches. A search that takes longer returns a short page, and the next page
+	// continues from there. The timeout is below the one second for which a node waits for other members.
+	searchTimeout = 700 * time.Millisecond
 
-	eventsAll     = 32 // look-ups that run or wait
-	eventsAccount = 8  // of them from one account
+	maxLookups           = 32 // limit on lookups that are running or waiting
+	maxLookupsPerAccount = 8  // the same limit for a single account
 )
 
-// lookups bound how many look-ups run at a time, in all and for one account, since each costs every node disk and memory. Asking and
-// answering have separate queues: in a common one, nodes could wait for each other's answers for ever.
+// lookups limits the number of concurrent lookups, in total and per account, because each lookup costs disk reads and
+// memory on every node. Asking and answering have separate queues. With a shared queue, nodes could deadlock waiting
+// for each other's responses.
 type lookups struct {
-	asking    *fairqueue.Queue // in the audit trails of all nodes
-	answering *fairqueue.Queue // in this node's, for other members
+	asking    *fairqueue.Queue // lookups that this node starts across all nodes' trails
+	answering *fairqueue.Queue // searches of this node's trail for other members
 }
 
 func newLookups() *lookups {
-	return &lookups{fairqueue.NewQueue(eventsRunning(), eventsAll, eventsAccount), fairqueue.NewQueue(eventsRunning(), eventsAll, eventsAccount)}
+	return &lookups{fairqueue.NewQueue(maxRunningLookups(), maxLookups, maxLookupsPerAccount),
+		fairqueue.NewQueue(maxRunningLookups(), maxLookups, maxLookupsPerAccount)}
 }
 
-func eventsRunning() int { return max(2, runtime.GOMAXPROCS(0)) }
+func maxRunningLookups() int { return max(2, runtime.GOMAXPROCS(0)) }
 
-func tooManyEvents() error {
+func errTooManyLookups() error {
 	return kms.Errorf(kms.CodeThrottled, "Too many look-ups in the audit trail are under way; try again later.").RetryIn(time.Second)
 }
 
@@ -60,8 +64,8 @@ func (l *lookups) bind(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpDestructionStatus] = gate.Read(nil, l.destructionStatus)
 }
 
-// takeFilter reads a filter. Refusals name it as the query string does.
-func takeFilter(r *gate.Request, m *validate.Field, v reflect.Value) error {
+// parseFilter validates a filter and adds it to the audit record. Errors use the filter's name in the query string.
+func parseFilter(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	if err := m.Shape.Refuse(reflect.TypeFor[kms.LookupEventsRequest]().FieldByIndex(m.Index).Tag.Get("query"), v.String()); err != nil {
 		return err
 	}
@@ -70,11 +74,11 @@ func takeFilter(r *gate.Request, m *validate.Field, v reflect.Value) error {
 }
 
 func checkLookupEvents(r *gate.Request, q *kms.LookupEventsRequest) error {
-	from, err := eventMilli("start_time", q.StartTime)
+	from, err := parseEventTime("start_time", q.StartTime)
 	if err != nil {
 		return err
 	}
-	to, err := eventMilli("end_time", q.EndTime)
+	to, err := parseEventTime("end_time", q.EndTime)
 	if err != nil {
 		return err
 	}
@@ -95,8 +99,9 @@ func checkLookupEvents(r *gate.Request, q *kms.LookupEventsRequest) error {
 	return err
 }
 
-// eventMilli reads a time in ms since 1970, 0 when none is given. What a fraction of a millisecond says is left out.
-func eventMilli(field, text string) (int64, error) {
+// parseEventTime parses an RFC 3339 time into Unix milliseconds, dropping fractions of a millisecond. It returns 0 if
+// text is empty.
+func parseEventTime(field, text string) (int64, error) {
 	if text == "" {
 		return 0, nil
 	}
@@ -107,12 +112,12 @@ func eventMilli(field, text string) (int64, error) {
 	return t.UnixMilli(), nil
 }
 
-// lookUp answers one page of the records that the caller may see.
+// lookUp returns one page of the audit records that the caller may see.
 func (l *lookups) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
-	ask, err := eventsAskedFor(r, q)
+	ask, err := newEventsQuestion(r, q)
 	if err != nil {
 		return nil, err
 	}
@@ -120,9 +125,10 @@ func (l *lookups) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any, erro
 	if err != nil {
 		return nil, err
 	}
-	hits, next := mergeEvents(found, ask.Query.Limit, eventBytes)
+	hits, next := mergeEvents(found, ask.Query.Limit, maxPageBytes)
 	answer := &kms.LookupEventsAnswer{Events: make([]json.RawMessage, len(hits)), SilentNodes: silent}
-	slices.SortStableFunc(hits, func(a, b index.Hit) int { return cmp.Compare(b.Time, a.Time) }) // calls that overlap
+	// Overlapping calls can be recorded out of time order.
+	slices.SortStableFunc(hits, func(a, b index.Hit) int { return cmp.Compare(b.Time, a.Time) })
 	for i, h := range hits {
 		answer.Events[i] = h.Line
 	}
@@ -132,24 +138,24 @@ func (l *lookups) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any, erro
 	return answer, nil
 }
 
-// find searches the trails of all nodes, once it is the caller's turn.
+// find waits for the caller's turn in the queue, and then searches the trails of all nodes.
 func (l *lookups) find(r *gate.Request, ask *eventsQuestion) (found []eventsAnswer, silent int, err error) {
 	if r.Trail() == nil {
 		return nil, 0, kms.Errorf(kms.CodeUnsupported, "This node keeps its audit records in no file, so there is nothing to look in.")
 	}
 	leave, ok := l.asking.Wait(r.Ctx, r.Scope.Account)
 	if !ok {
-		return nil, 0, tooManyEvents()
+		return nil, 0, errTooManyLookups()
 	}
 	defer leave()
-	if err := r.CheckSealed(); err != nil { // sealed while it waited
+	if err := r.CheckSealed(); err != nil { // The node was sealed while the request waited.
 		return nil, 0, err
 	}
 	return findEvents(r, ask)
 }
 
-// eventsAskedFor turns a request into the question to the members.
-func eventsAskedFor(r *gate.Request, q *kms.LookupEventsRequest) (*eventsQuestion, error) {
+// newEventsQuestion converts a request into the question that is sent to the members.
+func newEventsQuestion(r *gate.Request, q *kms.LookupEventsRequest) (*eventsQuestion, error) {
 	all, err := seesAllEvents(r)
 	if err != nil {
 		return nil, err
@@ -159,14 +165,14 @@ func eventsAskedFor(r *gate.Request, q *kms.LookupEventsRequest) (*eventsQuestio
 	if ask.Query.All = all; !all {
 		ask.Query.Visible = r.Scope.Account
 	}
-	ask.Query.From, _ = eventMilli("", q.StartTime) // checked
-	ask.Query.To, _ = eventMilli("", q.EndTime)
+	ask.Query.From, _ = parseEventTime("", q.StartTime) // already validated
+	ask.Query.To, _ = parseEventTime("", q.EndTime)
 	if q.ReadOnly != "" {
 		readOnly, _ := strconv.ParseBool(q.ReadOnly)
 		ask.Query.ReadOnly = &readOnly
 	}
 	if q.KeyID != "" {
-		if ask.Query.Key, err = eventKey(r, all); err != nil {
+		if ask.Query.Key, err = eventKeyARN(r, all); err != nil {
 			return nil, err
 		}
 	}
@@ -174,11 +180,11 @@ func eventsAskedFor(r *gate.Request, q *kms.LookupEventsRequest) (*eventsQuestio
 	if err != nil || q.Marker == "" {
 		return ask, err
 	}
-	ask.After, err = decodePlace(p.After)
+	ask.After, err = decodeEventPosition(p.After)
 	return ask, err
 }
 
-// seesAllEvents reports whether the caller sees the records of all accounts, and not those of its own only.
+// seesAllEvents reports whether the caller may see the records of all accounts, not only of its own account.
 func seesAllEvents(r *gate.Request) (bool, error) {
 	if !r.Principal.Operator {
 		return false, nil
@@ -190,9 +196,9 @@ func seesAllEvents(r *gate.Request) (bool, error) {
 	return err == nil, err
 }
 
-// eventKey returns the ARN of the key in the request. The key may be deleted, but an alias has to exist. An alias of another account is
-// resolved only for callers who see all records.
-func eventKey(r *gate.Request, all bool) (string, error) {
+// eventKeyARN returns the ARN of the key in the request. The key may be deleted, but an alias has to exist. An alias of
+// another account is resolved only for callers who see all records.
+func eventKeyARN(r *gate.Request, all bool) (string, error) {
 	ref, s := r.Key, r.Scope
 	if ref.Scope.Region != "" {
 		s = ref.Scope
@@ -215,8 +221,8 @@ func eventKey(r *gate.Request, all bool) (string, error) {
 	return kms.ARN(r.Partition, s, "key/"+id), nil
 }
 
-// findEvents looks in this node's file while the others look in theirs. A node that cannot read all of its trail counts as silent,
-// and what it found is shown.
+// findEvents searches this node's trail while the other members search theirs. A node that cannot read all of its trail
+// counts as silent, but the records that it found are still returned.
 func findEvents(r *gate.Request, q *eventsQuestion) (found []eventsAnswer, silent int, err error) {
 	type own struct {
 		answer eventsAnswer
@@ -233,7 +239,7 @@ func findEvents(r *gate.Request, q *eventsQuestion) (found []eventsAnswer, silen
 			return false
 		}
 		hits := a.Page.Hits[:0]
-		for _, h := range a.Page.Hits { // a node of an earlier release shows more than the caller may see
+		for _, h := range a.Page.Hits { // A node of an earlier release returns more than the caller may see.
 			if h.Line = q.Query.Show(h.Line); h.Line != nil {
 				hits = append(hits, h)
 			}
@@ -254,39 +260,40 @@ func findEvents(r *gate.Request, q *eventsQuestion) (found []eventsAnswer, silen
 
 const questionEvents = 3
 
-// eventsQuestion asks what a member finds in its own file. Its Query's bounds, and where it begins, are the member's to fill in.
+// eventsQuestion asks a member to search its own audit file. The member fills in the size limits and the start position
+// of Query.
 type eventsQuestion struct {
-	Query index.Query `cbor:"0,keyasint"`
-	After *eventPlace `cbor:"1,keyasint,omitempty"` // where the page before ended
-	// Account is the caller's, whose turn it is.
+	Query index.Query    `cbor:"0,keyasint"`
+	After *eventPosition `cbor:"1,keyasint,omitempty"` // where the previous page ended
+	// Account is the caller's account. The member queues the search under this account.
 	Account string `cbor:"2,keyasint,omitempty"`
 }
 
-// eventsAnswer is what a node found.
+// eventsAnswer is the search result of one node.
 type eventsAnswer struct {
 	Node string     `cbor:"0,keyasint"`
 	Page index.Page `cbor:"1,keyasint"`
 }
 
-// answerMember looks in this node's file for another member, when it is the caller's turn.
+// answerMember searches this node's audit file for another member, after waiting for the caller's turn in the queue.
 func (l *lookups) answerMember(ctx context.Context, s *gate.Gate, _ *catalog.View, q *eventsQuestion) (any, error) {
 	leave, ok := l.answering.Wait(ctx, q.Account)
 	if !ok {
-		return nil, tooManyEvents()
+		return nil, errTooManyLookups()
 	}
 	defer leave()
 	return answerEvents(ctx, s.NodeName, s.Trail, q)
 }
 
-// answerEvents looks in this node's file.
+// answerEvents searches this node's audit file.
 func answerEvents(ctx context.Context, node string, trail gate.Trail, q *eventsQuestion) (eventsAnswer, error) {
 	if trail == nil {
 		return eventsAnswer{}, kms.Errorf(kms.CodeUnsupported, "%s keeps its audit records in no file.", node)
 	}
-	ctx, cancel := context.WithTimeout(ctx, eventTime)
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 	query := q.Query
-	query.Limit, query.Bytes = min(query.Limit, maxEvents), memberBytes
+	query.Limit, query.Bytes = min(query.Limit, maxEvents), maxNodeBytes
 	if a := q.After; a != nil && a.Node == node {
 		query.After = &a.Position
 	} else if a != nil {
@@ -294,52 +301,56 @@ func answerEvents(ctx context.Context, node string, trail gate.Trail, q *eventsQ
 	}
 	page, err := trail.Search(ctx, query)
 	if err != nil {
-		return eventsAnswer{}, kms.Errorf(kms.CodeUnavailable, "The audit trail of %s cannot be searched now: its index is being made, or its files cannot be read.", node).
+		return eventsAnswer{}, kms.Errorf(kms.CodeUnavailable, "The audit trail of %s cannot be searched now: its "+
+			"index is being made, or its files cannot be read.", node).
 			RetryIn(time.Second).WithCause(err)
 	}
 	return eventsAnswer{Node: node, Page: page}, nil
 }
 
-// eventPlace is a position among the records of all nodes: by time, the later first, then by node, then as the node has them.
-type eventPlace struct {
+// eventPosition is a position among the records of all nodes. Records are ordered by time (newest first), then by node,
+// then by their order on the node.
+type eventPosition struct {
 	Node     string         `cbor:"0,keyasint"`
 	Position index.Position `cbor:"1,keyasint"`
 }
 
-// compare is less than 0 when p comes before o.
-func (p eventPlace) compare(o eventPlace) int {
+// compare returns a negative number if p comes before o.
+func (p eventPosition) compare(o eventPosition) int {
 	return cmp.Or(cmp.Compare(o.Position.Time, p.Position.Time), cmp.Compare(p.Node, o.Node))
 }
 
-// encode writes the place into a marker: time 8 | file 8 | offset 8 | node, integers big-endian.
-func (p eventPlace) encode() string {
+// encode encodes the position for a page marker: time 8 | file 8 | offset 8 | node, with big-endian integers.
+func (p eventPosition) encode() string {
 	b := binary.BigEndian.AppendUint64(nil, uint64(p.Position.Time))
 	b = binary.BigEndian.AppendUint64(b, p.Position.File)
 	b = binary.BigEndian.AppendUint64(b, uint64(p.Position.Offset))
 	return string(append(b, p.Node...))
 }
 
-const placeSize = 24
+const positionFixedSize = 24
 
-// decodePlace reads what encode wrote. One that names no place of any trail does no harm: places are compared, no more.
-func decodePlace(s string) (*eventPlace, error) {
-	if len(s) <= placeSize || len(s) > placeSize+256 {
+// decodeEventPosition parses the output of encode. A position that exists in no trail is harmless, because positions
+// are only compared.
+func decodeEventPosition(s string) (*eventPosition, error) {
+	if len(s) <= positionFixedSize || len(s) > positionFixedSize+256 {
 		return nil, paging.ErrMarker()
 	}
 	n := func(i int) uint64 { return binary.BigEndian.Uint64([]byte(s[i:])) }
-	return &eventPlace{Node: s[placeSize:], Position: index.Position{Time: int64(n(0)), File: n(8), Offset: int64(n(16))}}, nil
+	return &eventPosition{Node: s[positionFixedSize:], Position: index.Position{Time: int64(n(0)), File: n(8),
+		Offset: int64(n(16))}}, nil
 }
 
-// mergeEvents makes a page of what nodes found, and says where the next one begins; nil when there is none. Where a node
-// stopped before it had looked at everything, the page ends: what other nodes have beyond may come after what that one
-// has not found yet.
-func mergeEvents(found []eventsAnswer, limit, bytes int) (hits []index.Hit, next *eventPlace) {
+// mergeEvents merges the nodes' results into a page. next is where the following page begins, or nil if there is none.
+// If a node stopped before it had searched everything, the page ends at that point, because the node may still find
+// records that sort before the remaining records of other nodes.
+func mergeEvents(found []eventsAnswer, limit, bytes int) (hits []index.Hit, next *eventPosition) {
 	size := 0
 	for {
-		best, at, stopped := -1, eventPlace{}, false
+		best, at, stopped := -1, eventPosition{}, false
 		for i := range found {
 			f := &found[i]
-			head := eventPlace{Node: f.Node}
+			head := eventPosition{Node: f.Node}
 			switch {
 			case len(f.Page.Hits) > 0:
 				head.Position = f.Page.Hits[0].At

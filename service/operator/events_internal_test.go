@@ -15,13 +15,13 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// scripted is a trail in memory, in the order in which it was written. It stops early now and then.
-type scripted struct {
+// scriptedTrail is an in-memory trail in write order. Its searches sometimes stop early.
+type scriptedTrail struct {
 	records []index.Hit
 	early   func() bool
 }
 
-func (s *scripted) Search(_ context.Context, q index.Query) (index.Page, error) {
+func (s *scriptedTrail) Search(_ context.Context, q index.Query) (index.Page, error) {
 	var p index.Page
 	for i := len(s.records) - 1; i >= 0; i-- {
 		h := s.records[i]
@@ -46,24 +46,24 @@ func (s *scripted) Search(_ context.Context, q index.Query) (index.Page, error) 
 	return p, nil
 }
 
-// Paging through what several nodes have neither repeats nor skips, whatever the pages, whenever nodes stop early, and
-// although records are added meanwhile; and it is in order.
+// Paging through the records of several nodes returns them in order, without repeats or gaps. This holds for any page
+// size, when nodes stop early, and while records are added.
 func TestPagesOfEvents(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		stops := rapid.IntRange(0, 20).Draw(t, "stops")
 		var nodes []*gate.Gate
-		var trails []*scripted
+		var trails []*scriptedTrail
 		written := 0
 		write := func(n int, at int64) {
 			s := trails[n]
 			if k := len(s.records); k > 0 {
-				at = max(at, s.records[k-1].At.Time) // time of a place never goes back
+				at = max(at, s.records[k-1].At.Time) // The time of a position never decreases.
 			}
 			written++
 			s.records = append(s.records, index.Hit{Line: fmt.Appendf(nil, "%d", written), Time: at, At: index.Position{Time: at, File: 1, Offset: int64(10 * len(s.records))}})
 		}
 		for n := range rapid.IntRange(1, 4).Draw(t, "nodes") {
-			s := &scripted{early: func() bool {
+			s := &scriptedTrail{early: func() bool {
 				stops--
 				return stops > 0 && rapid.IntRange(0, 3).Draw(t, "early") == 0
 			}}
@@ -75,7 +75,7 @@ func TestPagesOfEvents(t *testing.T) {
 		}
 		first := written
 		seen := map[string]bool{}
-		var after *eventPlace
+		var after *eventPosition
 		before := int64(1 << 60)
 		for pages := 0; ; pages++ {
 			if pages > 200 {
@@ -95,7 +95,7 @@ func TestPagesOfEvents(t *testing.T) {
 			if next == nil {
 				break
 			}
-			again, err := decodePlace(next.encode())
+			again, err := decodeEventPosition(next.encode())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -113,18 +113,18 @@ func TestPagesOfEvents(t *testing.T) {
 }
 
 func FuzzEventMarker(f *testing.F) {
-	f.Add(eventPlace{Node: "node-1", Position: index.Position{Time: 1, File: 2, Offset: 3}}.encode())
+	f.Add(eventPosition{Node: "node-1", Position: index.Position{Time: 1, File: 2, Offset: 3}}.encode())
 	f.Add(strings.Repeat("x", 24))
 	f.Fuzz(func(t *testing.T, s string) {
-		p, err := decodePlace(s)
+		p, err := decodeEventPosition(s)
 		if err == nil && p.encode() != s {
 			t.Errorf("%q is read as %+v", s, p)
 		}
 	})
 }
 
-// pageOf is one page of what some nodes find.
-func pageOf(nodes []*gate.Gate, after *eventPlace, limit int) ([]index.Hit, *eventPlace, error) {
+// pageOf returns one page of the merged results of the given nodes.
+func pageOf(nodes []*gate.Gate, after *eventPosition, limit int) ([]index.Hit, *eventPosition, error) {
 	var found []eventsAnswer
 	for _, s := range nodes {
 		q := &eventsQuestion{Query: index.Query{Limit: limit}, After: after}
@@ -138,9 +138,9 @@ func pageOf(nodes []*gate.Gate, after *eventPlace, limit int) ([]index.Hit, *eve
 	return hits, next, nil
 }
 
-// busyTrail is searched until it is let go.
+// busyTrail is a trail whose searches block until the test releases them.
 type busyTrail struct {
-	let           chan struct{}
+	release       chan struct{}
 	running, most atomic.Int32
 	bytes         atomic.Int64
 }
@@ -151,49 +151,50 @@ func (b *busyTrail) Search(_ context.Context, q index.Query) (index.Page, error)
 	for most := b.most.Load(); now > most && !b.most.CompareAndSwap(most, now); most = b.most.Load() {
 	}
 	b.bytes.Store(int64(q.Bytes))
-	<-b.let
+	<-b.release
 	return index.Page{}, nil
 }
 
-// Of those whom members ask for, too, a few are answered at a time, and one account cannot take the turns of the others.
+// Searches on behalf of other members are also limited to a few at a time, and one account cannot take the turns of the
+// others.
 func TestMembersAreAnsweredInTurn(t *testing.T) {
-	trail := &busyTrail{let: make(chan struct{})}
+	trail := &busyTrail{release: make(chan struct{})}
 	s, l := gate.New(gate.Config{NodeName: "node-0", Trail: trail}, gate.NewTable()), newLookups()
 	look := func(account string) error {
 		_, err := l.answerMember(context.Background(), s, nil, &eventsQuestion{Account: account})
 		return err
 	}
 	const beyond = 5
-	greedy, other := make(chan error, eventsAccount+beyond), make(chan error, 1)
-	for range eventsAccount + beyond {
+	greedy, other := make(chan error, maxLookupsPerAccount+beyond), make(chan error, 1)
+	for range maxLookupsPerAccount + beyond {
 		go func() { greedy <- look("greedy") }()
 	}
 	patience := time.After(time.Minute)
-	for range beyond { // none of the others can be done
+	for range beyond { // The other searches are blocked, so they cannot finish.
 		select {
 		case err := <-greedy:
 			if kms.CodeOf(err) != kms.CodeThrottled {
 				t.Errorf("beyond the share: %v", err)
 			}
 		case <-patience:
-			close(trail.let)
+			close(trail.release)
 			t.Fatal("an account got more than its share")
 		}
 	}
 	go func() { other <- look("other") }()
-	close(trail.let)
+	close(trail.release)
 	if err := <-other; err != nil {
 		t.Errorf("another account: %v", err)
 	}
-	for range eventsAccount {
+	for range maxLookupsPerAccount {
 		if err := <-greedy; err != nil {
 			t.Errorf("within the share: %v", err)
 		}
 	}
-	if most := int(trail.most.Load()); most > eventsRunning() {
-		t.Errorf("%d looked up at a time, want %d at most", most, eventsRunning())
+	if most := int(trail.most.Load()); most > maxRunningLookups() {
+		t.Errorf("%d looked up at a time, want %d at most", most, maxRunningLookups())
 	}
-	if got := trail.bytes.Load(); got != memberBytes {
-		t.Errorf("an answer has up to %d bytes, want %d", got, memberBytes)
+	if got := trail.bytes.Load(); got != maxNodeBytes {
+		t.Errorf("an answer has up to %d bytes, want %d", got, maxNodeBytes)
 	}
 }

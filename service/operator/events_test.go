@@ -15,14 +15,14 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// event is what the tests read of a record.
+// event holds the fields of an audit record that the tests read.
 type event struct {
 	EventID, EventName, RequestID, ErrorCode, RecipientAccountID string
 	UserIdentity                                                 struct{ ARN, AccessKeyID, PrincipalID string }
 	Resources                                                    []struct{ ARN, AccountID string }
 }
 
-// lookUp returns one page.
+// lookUp returns one page of LookupEvents results.
 func lookUp(t *testing.T, n *servicetest.Node, who servicetest.Credentials, q kms.LookupEventsRequest) (events []event, a *kms.LookupEventsAnswer) {
 	t.Helper()
 	answer, err := n.Do(who, kms.OpLookupEvents, &q)
@@ -38,7 +38,7 @@ func lookUp(t *testing.T, n *servicetest.Node, who servicetest.Credentials, q km
 	return events, a
 }
 
-// namesOf are the names of events, in their order.
+// namesOf returns the names of events, in order.
 func namesOf(events []event) (all []string) {
 	for _, e := range events {
 		all = append(all, e.EventName)
@@ -46,13 +46,15 @@ func namesOf(events []event) (all []string) {
 	return all
 }
 
-// Every filter finds what has it and nothing else, from every node, newest first; the look-up itself is found by the next.
+// Every filter finds exactly the matching events from all nodes, newest first. A lookup itself shows up in the next
+// lookup.
 func TestLookupEvents(t *testing.T) {
 	p := servicetest.NewPair(t)
 	key := p.CreateKey(p.Alice)
 	p.Must(t, p.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: key})
 	ciphertext := p.Encrypt(t, p.Alice, key, servicetest.Message, nil)
-	for encrypted := time.Now().UnixMilli(); time.Now().UnixMilli() == encrypted; { // times have ms
+	// Event times have millisecond precision.
+	for encrypted := time.Now().UnixMilli(); time.Now().UnixMilli() == encrypted; {
 	}
 	p.On(t, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext})
 	_, err := p.Do(p.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: "alias/nowhere"})
@@ -73,8 +75,10 @@ func TestLookupEvents(t *testing.T) {
 		{"alias", kms.LookupEventsRequest{KeyID: "alias/a", ReadOnly: "false"}, []string{"CreateAlias", "CreateKey"}},
 		{"alias arn", kms.LookupEventsRequest{KeyID: strings.Replace(arn, "key/"+key, "alias/a", 1), Limit: 1}, []string{"Decrypt"}},
 		{"error", kms.LookupEventsRequest{ErrorCode: "not_found"}, []string{"DescribeKey"}},
-		{"principal's arn", kms.LookupEventsRequest{Principal: "arn:aws:iam::" + servicetest.AliceID + ":root", EventName: "Decrypt"}, []string{"Decrypt"}},
-		{"access key", kms.LookupEventsRequest{Principal: p.Alice.AccessKeyID, EventName: "Decrypt"}, []string{"Decrypt"}},
+		{"principal's arn", kms.LookupEventsRequest{Principal: "arn:aws:iam::" + servicetest.AliceID + ":root",
+			EventName: "Decrypt"}, []string{"Decrypt"}},
+		{"access key", kms.LookupEventsRequest{Principal: p.Alice.AccessKeyID, EventName: "Decrypt"},
+			[]string{"Decrypt"}},
 		{"another principal", kms.LookupEventsRequest{Principal: p.Bob.AccessKeyID}, nil},
 		{"event id", kms.LookupEventsRequest{EventID: last[0].EventID}, []string{"Decrypt"}},
 		{"request id", kms.LookupEventsRequest{RequestID: last[0].RequestID, EventName: "Decrypt"}, []string{"Decrypt"}},
@@ -98,12 +102,13 @@ func TestLookupEvents(t *testing.T) {
 		t.Errorf("the latest record is %s, not that of the look-up before", all[0].EventName)
 	}
 	p.Second.Catalog.Seal()
-	if got, a := lookUp(t, p.Node, p.Alice, kms.LookupEventsRequest{KeyID: key}); a.SilentNodes != 1 || slices.Contains(namesOf(got), "Decrypt") {
+	if got, a := lookUp(t, p.Node, p.Alice, kms.LookupEventsRequest{KeyID: key}); a.SilentNodes != 1 ||
+		slices.Contains(namesOf(got), "Decrypt") {
 		t.Errorf("while a node is sealed: %v, %d silent", namesOf(got), a.SilentNodes)
 	}
 }
 
-// What is wrong with a look-up is said before anything is looked for.
+// An invalid lookup is rejected before the search starts.
 func TestLookupEventsRefuses(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	for name, c := range map[string]struct {
@@ -149,15 +154,15 @@ func (broken) Search(context.Context, index.Query) (index.Page, error) {
 	return index.Page{}, errors.New("broken")
 }
 
-// partial is a trail of which a file cannot be read.
+// partial is a trail with a file that cannot be read.
 type partial struct{}
 
 func (partial) Search(context.Context, index.Query) (index.Page, error) {
 	return index.Page{Partial: true}, nil
 }
 
-// A tenant sees what belongs to its account. What another one did with its keys belongs to both, but a refused call
-// tells nobody of another's resources.
+// A tenant sees the events of its own account. Another tenant's use of its keys is visible to both, but a denied call
+// reveals no resources of the other account.
 func TestTenantsLookUpTheirOwn(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)
@@ -171,10 +176,12 @@ func TestTenantsLookUpTheirOwn(t *testing.T) {
 	_, err := w.Do(servicetest.Credentials{}, kms.OpListKeys, &kms.ListRequest{})
 	servicetest.Want(t, "nobody", err, kms.CodeUnauthenticated)
 
-	for _, q := range []kms.LookupEventsRequest{{}, {AccountID: servicetest.AliceID}, {Principal: w.Alice.AccessKeyID}, {KeyID: own}, {ErrorCode: "unauthenticated"}, {KeyID: arn}} {
+	for _, q := range []kms.LookupEventsRequest{{}, {AccountID: servicetest.AliceID}, {Principal: w.Alice.AccessKeyID},
+		{KeyID: own}, {ErrorCode: "unauthenticated"}, {KeyID: arn}} {
 		events, _ := lookUp(t, w.Node, w.Bob, q)
 		for _, e := range events {
-			if e.RecipientAccountID != servicetest.BobID && e.EventName != "CreateAccount" { // by the operator, of this account
+			// The operator created this account.
+			if e.RecipientAccountID != servicetest.BobID && e.EventName != "CreateAccount" {
 				t.Errorf("%+v shows %+v to the other tenant", q, e)
 			}
 			for _, r := range e.Resources {
@@ -187,17 +194,18 @@ func TestTenantsLookUpTheirOwn(t *testing.T) {
 			}
 		}
 	}
-	// The calls that were refused are told alike, whether the key is there or not.
+	// Denied calls look the same whether or not the key exists.
 	refused, a := lookUp(t, w.Node, w.Bob, kms.LookupEventsRequest{ErrorCode: "access_denied", EventName: "Encrypt"})
 	if len(refused) != 2 || strings.Contains(string(a.Events[0]), `"resources"`) || strings.Contains(string(a.Events[1]), `"resources"`) {
 		t.Errorf("%s", a.Events)
 	}
-	// Whose key it is sees who tried to use it.
+	// The key's owner sees who tried to use it.
 	tried, _ := lookUp(t, w.Node, w.Alice, kms.LookupEventsRequest{KeyID: key, ErrorCode: "access_denied"})
-	if len(tried) != 1 || tried[0].UserIdentity.PrincipalID != servicetest.BobID || tried[0].UserIdentity.AccessKeyID != "" || len(tried[0].Resources) != 1 || tried[0].Resources[0].ARN != arn {
+	if len(tried) != 1 || tried[0].UserIdentity.PrincipalID != servicetest.BobID ||
+		tried[0].UserIdentity.AccessKeyID != "" || len(tried[0].Resources) != 1 || tried[0].Resources[0].ARN != arn {
 		t.Errorf("the owner of the key sees %+v", tried)
 	}
-	// The operator's root sees all, calls of nobody too.
+	// The operator's root sees all events, including unauthenticated calls.
 	seen, _ := lookUp(t, w.Node, w.Root, kms.LookupEventsRequest{ErrorCode: "unauthenticated"})
 	if len(seen) != 1 || seen[0].RecipientAccountID != "" {
 		t.Errorf("the operator sees %+v", seen)
@@ -207,7 +215,8 @@ func TestTenantsLookUpTheirOwn(t *testing.T) {
 	}
 }
 
-// Who of the operator account sees all is as the policies say: deny wins. Of another account nobody does, whatever they say.
+// In the operator account, policies decide who sees all events, and a Deny wins. In other accounts nobody sees them
+// all, whatever the policies say.
 func TestReadAuditIsTheOperators(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	w.CreateKey(w.Alice)
@@ -220,15 +229,19 @@ func TestReadAuditIsTheOperators(t *testing.T) {
 		all        bool
 	}{
 		{"nothing", w.Root, []string{servicetest.Statement("Allow", "kms:*", "*")}, kms.CodeAccessDenied, false},
-		{"audit without look-up", w.Root, []string{servicetest.Statement("Allow", "lockstep:ReadAudit", "*")}, kms.CodeAccessDenied, false},
+		{"audit without look-up", w.Root, []string{servicetest.Statement("Allow", "lockstep:ReadAudit", "*")},
+			kms.CodeAccessDenied, false},
 		{"look-up", w.Root, []string{look}, "", false},
 		{"audit", w.Root, []string{look, servicetest.Statement("Allow", "lockstep:ReadAudit", "*")}, "", true},
 		{"everything", w.Root, []string{servicetest.Statement("Allow", "*", "*")}, "", true},
-		{"denied", w.Root, []string{servicetest.Statement("Allow", "*", "*"), servicetest.Statement("Deny", "Lockstep:readaudit", "*")}, "", false},
-		{"look-up denied", w.Root, []string{servicetest.Statement("Allow", "*", "*"), servicetest.Statement("Deny", "cloudtrail:*", "*")}, kms.CodeAccessDenied, false},
+		{"denied", w.Root, []string{servicetest.Statement("Allow", "*", "*"),
+			servicetest.Statement("Deny", "Lockstep:readaudit", "*")}, "", false},
+		{"look-up denied", w.Root, []string{servicetest.Statement("Allow", "*", "*"),
+			servicetest.Statement("Deny", "cloudtrail:*", "*")}, kms.CodeAccessDenied, false},
 		{"another account", w.Bob, []string{servicetest.Statement("Allow", "*", "*")}, "", false},
 	} {
-		of := servicetest.World{Cluster: w.Cluster, Node: w.Node, Alice: c.root, Bob: w.Bob} // who hires is of that account
+		// Create the user in that account.
+		of := servicetest.World{Cluster: w.Cluster, Node: w.Node, Alice: c.root, Bob: w.Bob}
 		user := of.NewUser(t, fmt.Sprintf("user-%d", i), servicetest.Policy(c.statements...))
 		answer, err := w.Do(user, kms.OpLookupEvents, &kms.LookupEventsRequest{Principal: w.Alice.AccessKeyID})
 		servicetest.Want(t, c.name, err, c.code)

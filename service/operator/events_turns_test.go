@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// busyTrail is searched until it is let go.
+// busyTrail is a trail whose Search blocks until it is released.
 type busyTrail struct{ let chan struct{} }
 
 func (b *busyTrail) Search(context.Context, index.Query) (index.Page, error) {
@@ -18,7 +18,7 @@ func (b *busyTrail) Search(context.Context, index.Query) (index.Page, error) {
 	return index.Page{}, nil
 }
 
-// A few look up at a time, and one account cannot take the turns of the others.
+// Only a few lookups run at a time, and one account cannot starve the others.
 func TestEventsAreLookedUpInTurn(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	look := func(who servicetest.Credentials) error {
@@ -27,13 +27,13 @@ func TestEventsAreLookedUpInTurn(t *testing.T) {
 	}
 	trail := &busyTrail{let: make(chan struct{})}
 	w.Trail = trail
-	const share, beyond = 8, 5 // of one account, and more
+	const share, beyond = 8, 5 // one account's share, and the number of extra requests
 	greedy, other := make(chan error, share+beyond), make(chan error, 1)
 	for range share + beyond {
 		go func() { greedy <- look(w.Alice) }()
 	}
 	patience := time.After(time.Minute)
-	for range beyond { // none of the others can be done
+	for range beyond { // Only the extra requests can have finished.
 		select {
 		case err := <-greedy:
 			servicetest.Want(t, "beyond the share", err, kms.CodeThrottled)

@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// released is the trail of a node of release 1, which shows records whole to whom they belong.
+// released is the trail of a release 1 node, which returns unredacted records to every account involved.
 type released struct{ gate.Trail }
 
 func (r released) Search(ctx context.Context, q index.Query) (index.Page, error) {
@@ -19,7 +19,8 @@ func (r released) Search(ctx context.Context, q index.Query) (index.Page, error)
 	return r.Trail.Search(ctx, q)
 }
 
-// A tenant whose key another one uses sees that, and nothing that is the other's: by whichever node recorded it.
+// A tenant sees that another tenant used its key, but sees none of the other tenant's details, whichever node recorded
+// the use.
 func TestOwnersSeeUsesAndNoNames(t *testing.T) {
 	p := servicetest.NewPair(t)
 	key, own := p.CreateKey(p.Alice), p.CreateKey(p.Bob)
@@ -31,11 +32,13 @@ func TestOwnersSeeUsesAndNoNames(t *testing.T) {
 	old.Trail = released{old.Trail}
 	for _, n := range []*servicetest.Node{p.Node, p.Second, old} {
 		servicetest.Want(t, "catch up", n.CatchUp(t.Context()), "")
-		_, err := n.Do(p.Bob, kms.OpReEncrypt, &kms.ReEncryptRequest{CiphertextBlob: ciphertext, SourceEncryptionContext: map[string]string{"private": "source"},
-			KeyID: "alias/private", DestinationEncryptionContext: map[string]string{"private": "destination"}})
+		_, err := n.Do(p.Bob, kms.OpReEncrypt, &kms.ReEncryptRequest{CiphertextBlob: ciphertext,
+			SourceEncryptionContext: map[string]string{"private": "source"},
+			KeyID:                   "alias/private", DestinationEncryptionContext: map[string]string{"private": "destination"}})
 		servicetest.Want(t, "re-encrypt", err, "")
 	}
-	p.Must(t, p.Bob, kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: arn, GranteePrincipal: servicetest.BobRoot, Operations: []kms.GrantOperation{"Encrypt"}, Name: "private"})
+	p.Must(t, p.Bob, kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: arn, GranteePrincipal: servicetest.BobRoot,
+		Operations: []kms.GrantOperation{"Encrypt"}, Name: "private"})
 	for name, count := range map[string]int{"Encrypt": 1, "ReEncrypt": 3, "CreateGrant": 1} {
 		events, a := lookUp(t, p.Node, p.Alice, kms.LookupEventsRequest{KeyID: key, EventName: name})
 		if len(events) != count {
@@ -46,32 +49,38 @@ func TestOwnersSeeUsesAndNoNames(t *testing.T) {
 			if e.UserIdentity.PrincipalID != servicetest.BobID || len(e.Resources) != 1 || e.Resources[0].ARN != arn {
 				t.Errorf("%s: %s", name, line)
 			}
-			for _, hidden := range []string{"private", own, p.Bob.AccessKeyID, "192.0.2.1", "servicetest", servicetest.BobRoot} {
+			for _, hidden := range []string{"private", own, p.Bob.AccessKeyID, "192.0.2.1", "servicetest",
+				servicetest.BobRoot} {
 				if strings.Contains(line, hidden) {
 					t.Errorf("%s tells %s: %s", name, hidden, line)
 				}
 			}
 		}
 	}
-	for _, q := range []kms.LookupEventsRequest{{Principal: p.Bob.AccessKeyID}, {Principal: servicetest.BobRoot}, {KeyID: servicetest.KeyARN(own)}} {
+	for _, q := range []kms.LookupEventsRequest{{Principal: p.Bob.AccessKeyID}, {Principal: servicetest.BobRoot},
+		{KeyID: servicetest.KeyARN(own)}} {
 		if events, _ := lookUp(t, p.Node, p.Alice, q); len(events) > 0 {
 			t.Errorf("%+v finds %v", q, namesOf(events))
 		}
 	}
 }
 
-// The owner of a role is told which session another tenant made of it: that one is the owner's.
+// The owner of a role sees the session that another tenant created from it, because that session belongs to the owner's
+// account.
 func TestOwnersSeeWhoMadeASession(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	role := w.NewRole(t, "r", servicetest.Trusting(servicetest.BobRoot), servicetest.AllowAll)
-	made := w.Must(t, w.Bob, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: role, RoleSessionName: "build"}).(*kms.SessionAnswer)
+	made := w.Must(t, w.Bob, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: role,
+		RoleSessionName: "build"}).(*kms.SessionAnswer)
 	events, a := lookUp(t, w.Node, w.Alice, kms.LookupEventsRequest{EventName: "AssumeRole"})
-	if len(events) != 1 || events[0].UserIdentity.PrincipalID != servicetest.BobID || !strings.Contains(string(a.Events[0]), made.AccessKeyID) || strings.Contains(string(a.Events[0]), w.Bob.AccessKeyID) {
+	if len(events) != 1 || events[0].UserIdentity.PrincipalID != servicetest.BobID ||
+		!strings.Contains(string(a.Events[0]), made.AccessKeyID) ||
+		strings.Contains(string(a.Events[0]), w.Bob.AccessKeyID) {
 		t.Errorf("the owner sees %s", a.Events)
 	}
 }
 
-// The last use of a key names its owner's principals only.
+// The last use of a key names only principals of the key's own account.
 func TestLastUseNamesNobodyElses(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.Alice)

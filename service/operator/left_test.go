@@ -17,8 +17,8 @@ func (c *rekeying) destruction(t *testing.T, key string) *ceremony.DestructionSt
 	return answer.(*ceremony.DestructionStatusAnswer)
 }
 
-// TestDestructionStatus deletes a key and looks for what is left of it: in the copies of each node, under the keys of the keyring, and after the
-// tombstone is gone.
+// TestDestructionStatus deletes a key and checks what is reported to remain of it: in each node's copies, under the
+// keyring's keys, and after the tombstone is gone.
 func TestDestructionStatus(t *testing.T) {
 	c := newRekeying(t)
 	arn := kms.ARN("aws", servicetest.AliceScope, "key/"+c.key)
@@ -70,7 +70,8 @@ func TestDestructionStatus(t *testing.T) {
 	if s = c.destruction(t, ""); len(s.Keys) != 0 {
 		t.Errorf("without a tombstone: %+v", s)
 	}
-	c.Break(servicetest.Faults{Copies: ceremony.Copies{Log: 1}}) // records have the time of this machine, not of the test's log
+	// Audit records carry this machine's time, not the test's log time.
+	c.Break(servicetest.Faults{Copies: ceremony.Copies{Log: 1}})
 	if k := c.destruction(t, arn).Keys[0]; k.Keyring != ceremony.KeyringReplaced || len(k.Left) != 1 {
 		t.Errorf("by the audit trail: %+v", k)
 	}
@@ -85,22 +86,26 @@ func TestDestructionStatus(t *testing.T) {
 	c.MustRunDue(t)
 	c.Advance(8 * servicetest.Day)
 	c.DropTombstones()
-	if k := c.destruction(t, kms.ARN("aws", servicetest.AliceScope, "key/"+key)).Keys[0]; k.Keyring != ceremony.KeyringPresent {
+	if k := c.destruction(t,
+		kms.ARN("aws", servicetest.AliceScope, "key/"+key)).Keys[0]; k.Keyring != ceremony.KeyringPresent {
 		t.Errorf("a key that was deleted since: %+v", k)
 	}
 }
 
-// A key whose material another region uses is not destroyed, whether or not its tombstone is there.
+// A key whose material another region still uses is not reported as destroyed, whether or not its tombstone exists.
 func TestDestructionOfReplicas(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
 	key := w.Must(t, w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{MultiRegion: true}).(*kms.KeyAnswer).Key.KeyID
-	w.Must(t, w.Alice, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: servicetest.SecondRegion})
-	w.Must(t, w.Alice, kms.OpUpdatePrimaryRegion, &kms.UpdatePrimaryRegionRequest{KeyID: key, PrimaryRegion: servicetest.SecondRegion})
+	w.Must(t, w.Alice, kms.OpReplicateKey,
+		&kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: servicetest.SecondRegion})
+	w.Must(t, w.Alice, kms.OpUpdatePrimaryRegion, &kms.UpdatePrimaryRegionRequest{KeyID: key,
+		PrimaryRegion: servicetest.SecondRegion})
 	w.ScheduleDeletion(t, key, 7)
 	w.Advance(7*servicetest.Day + time.Minute)
 	w.MustRunDue(t)
 	for range 2 {
-		answer, err := w.Do(w.Root, kms.OpDestructionStatus, &ceremony.DestructionStatusRequest{KeyID: kms.ARN("aws", servicetest.AliceScope, "key/"+key)})
+		answer, err := w.Do(w.Root, kms.OpDestructionStatus,
+			&ceremony.DestructionStatusRequest{KeyID: kms.ARN("aws", servicetest.AliceScope, "key/"+key)})
 		servicetest.Want(t, "status", err, "")
 		if s := answer.(*ceremony.DestructionStatusAnswer); len(s.Keys) != 1 || !s.Keys[0].InUse {
 			t.Errorf("%+v", s)

@@ -1,4 +1,5 @@
-// Package operator has the operations on the cluster: members, levels, settings, sealing, and the events and heads of the audit trail.
+// Package operator implements the operations on the cluster itself: members, format levels, settings, sealing, and the
+// events and heads of the audit trail.
 package operator
 
 import (
@@ -11,14 +12,14 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// Bind binds what acts on the cluster itself, its settings and its audit trail.
+// Bind registers the operations on the cluster, its settings and its audit trail in t.
 func Bind(t *gate.Table) {
 	maps.Copy(t.Parsers, map[string]gate.FieldParser{
-		"Setting":      gate.StringParser(takeSetting),
-		"SettingValue": gate.StringParser(takeSettingValue),
-		"Filter":       takeFilter,
-		"KeyShares":    takeKeyShares,
-		"DeletedKey":   gate.StringParser(takeDeletedKey),
+		"Setting":      gate.StringParser(parseSettingName),
+		"SettingValue": gate.StringParser(parseSettingValue),
+		"Filter":       parseFilter,
+		"KeyShares":    parseKeyShares,
+		"DeletedKey":   gate.StringParser(parseDeletedKey),
 	})
 	l := newLookups()
 	clusterHandlers(t.Handlers)
@@ -27,9 +28,9 @@ func Bind(t *gate.Table) {
 	rekeyHandlers(t.Handlers)
 	unsealHandlers(t.Handlers)
 	l.bind(t.Handlers)
-	t.Answers[questionKeys] = gate.Answering(takeKeys)
+	t.Answers[questionKeys] = gate.Answering(answerKeys)
 	t.Answers[questionCopies] = gate.Answering(answerCopies)
-	t.Answers[questionStatus] = gate.Answering(answerStatus)
+	t.Answers[questionStatus] = gate.Answering(handleStatusQuestion)
 	t.Answers[questionEvents] = gate.Answering(l.answerMember)
 }
 
@@ -40,17 +41,17 @@ func clusterHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpRemoveMember] = gate.Admin(nil, removeMember)
 	all[kms.OpPromoteMember] = gate.Admin(nil, promoteMember)
 	all[kms.OpDemoteMember] = gate.Admin(nil, demoteMember)
-	all[kms.OpTransferLeadership] = gate.Admin(nil, transferLeadership, gate.AuditResponse(leaderElements))
+	all[kms.OpTransferLeadership] = gate.Admin(nil, transferLeadership, gate.AuditResponse(transferLeadershipAudit))
 	all[kms.OpGetLevel] = gate.Admin(nil, getLevel)
 	all[kms.OpTakeLevel] = gate.Admin(nil, takeLevel)
 	all[kms.OpHoldLevel] = gate.Admin(checkHoldLevel, holdLevel)
 	all[kms.OpSaveSnapshot] = gate.Admin(nil, saveSnapshot)
 	all[kms.OpStageSnapshot] = gate.Admin(nil, stageSnapshot)
-	all[kms.OpRestoreSnapshot] = gate.Admin(nil, restoreSnapshot, gate.AuditResponse(restoreElements))
-	all[kms.OpSeal] = gate.Admin(nil, sealNodes, gate.Urgent, gate.AuditResponse(sealElements))
+	all[kms.OpRestoreSnapshot] = gate.Admin(nil, restoreSnapshot, gate.AuditResponse(restoreAudit))
+	all[kms.OpSeal] = gate.Admin(nil, sealNodes, gate.Urgent, gate.AuditResponse(sealAudit))
 }
 
-func sealElements(_ *gate.Request, a *kms.SealAnswer) []audit.Pair {
+func sealAudit(_ *gate.Request, a *kms.SealAnswer) []audit.Pair {
 	return []audit.Pair{audit.List("sealed", a.Sealed), audit.List("unreachable", a.Unreachable)}
 }
 
@@ -103,7 +104,7 @@ func transferLeadership(ctx context.Context, r *gate.Request, q *kms.TransferLea
 	return &kms.TransferLeadershipAnswer{LeaderName: leader}, 0, err
 }
 
-func leaderElements(_ *gate.Request, a *kms.TransferLeadershipAnswer) []audit.Pair {
+func transferLeadershipAudit(_ *gate.Request, a *kms.TransferLeadershipAnswer) []audit.Pair {
 	return audit.Texts("leaderName", a.LeaderName)
 }
 

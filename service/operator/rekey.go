@@ -22,53 +22,56 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// A rekey makes two changes. The first writes the complete new seal configuration into a record of its own, which has no effect yet. The
-// second puts it in the place of the present one, byte for byte, once a threshold of its shares has opened it. So at every moment one
-// set of shares opens the cluster. Before the second change the unsealed members get the shares, so they change to the new keys
-// without a pause.
+// A rekey makes two changes. The first writes the complete new seal configuration into a separate record, which has no
+// effect yet. The second replaces the current configuration with the new one, byte for byte, once a threshold of the
+// new shares has decrypted it. At every moment, therefore, one set of shares can unseal the cluster. The unsealed
+// members receive the new shares before the second change, so they switch to the new keys without a pause.
 
 const (
-	// questionKeys has a member take the keys that are to follow. See gate.AskMembers.
+	// questionKeys asks a member to load the new keys of a rekey. See gate.AskMembers.
 	questionKeys = 4
-	keysTime     = 700 * time.Millisecond // for a member to have the record: less than the second for which members are waited
-	keysTries    = 3
+	// A member waits this long for the rekey record, which is less than the one second for which the asking node waits.
+	rekeyRecordTimeout = 700 * time.Millisecond
+	handoverAttempts   = 3
 
-	restorePause = 10 * time.Minute // a restore of which nothing was heard for so long was given up
+	restoreIdleTimeout = 10 * time.Minute // a restore that is inactive for this long counts as abandoned
 
-	provenRoom = 128 // bytes by which the record of a rekey grows until all of its shares are proven
+	provenReserveBytes = 128 // bytes by which the rekey record grows until all of its shares are proven
 )
 
 func rekeyHandlers(all map[*kms.Operation]*gate.Handler) {
-	all[kms.OpRekey] = gate.Write(checkRekey, rekey, replayRekey, gate.Fresh, gate.AuditResponse(func(_ *gate.Request, a *ceremony.RekeyAnswer) []audit.Pair {
-		return audit.Texts("rekeyId", a.RekeyID)
-	}))
+	all[kms.OpRekey] = gate.Write(checkRekey, rekey, replayRekey, gate.Fresh,
+		gate.AuditResponse(func(_ *gate.Request, a *ceremony.RekeyAnswer) []audit.Pair {
+			return audit.Texts("rekeyId", a.RekeyID)
+		}))
 	all[kms.OpRekeyStatus] = gate.Read(nil, rekeyStatus)
-	all[kms.OpRekeyProve] = gate.Write(nil, proveShares, replayProve, gate.Fresh, gate.AuditResponse(provenElements))
-	all[kms.OpRekeyFinish] = gate.Write(nil, finishRekey, gate.Replay(replayed, finished), gate.Fresh, gate.AuditResponse(finishElements))
+	all[kms.OpRekeyProve] = gate.Write(nil, proveShares, replayProve, gate.Fresh, gate.AuditResponse(proveSharesAudit))
+	all[kms.OpRekeyFinish] = gate.Write(nil, finishRekey, gate.Replay(replayedRekeyRecord, finishedRekeyAnswer),
+		gate.Fresh, gate.AuditResponse(finishRekeyAudit))
 	all[kms.OpRekeyCancel] = gate.Write(nil, cancelRekey, replayCancel, gate.Fresh, gate.AuditResponse(
 		func(*gate.Request, *kms.Empty) []audit.Pair { return nil }))
 }
 
-// takeKeyShares notes how many shares are given, and nothing else about them.
-func takeKeyShares(r *gate.Request, m *validate.Field, v reflect.Value) error {
+// parseKeyShares validates the shares. It records their number in the audit record, and nothing else about them.
+func parseKeyShares(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	r.NoteInt(m.Name, v.Len())
 	return m.Refuse("", v)
 }
 
-func provenElements(_ *gate.Request, a *ceremony.RekeyStatusAnswer) []audit.Pair {
+func proveSharesAudit(_ *gate.Request, a *ceremony.RekeyStatusAnswer) []audit.Pair {
 	p := a.Pending
-	if p == nil { // it ended before the request was repeated
+	if p == nil { // The rekey ended before the request was retried.
 		return nil
 	}
 	return append(audit.Texts("rekeyId", p.RekeyID), audit.Int("proven", int64(len(p.Proven))), audit.Int("shares", int64(p.Shares)))
 }
 
-func finishElements(_ *gate.Request, a *ceremony.RekeyFinishAnswer) []audit.Pair {
+func finishRekeyAudit(_ *gate.Request, a *ceremony.RekeyFinishAnswer) []audit.Pair {
 	all := append(audit.Texts("rekeyId", a.RekeyID), audit.Int("threshold", int64(a.Threshold)), audit.Int("shares", int64(a.Shares)), audit.Int("unproven", int64(len(a.Missing))))
 	return audit.AppendList(all, "missed", a.Missed)
 }
 
-func texts(shares []kms.SensitiveString) []string {
+func shareStrings(shares []kms.SensitiveString) []string {
 	all := make([]string, len(shares))
 	for i, s := range shares {
 		all[i] = string(s)
@@ -88,7 +91,8 @@ func checkRekey(_ *gate.Request, q *ceremony.RekeyRequest) error {
 	return seal.Params{Shares: q.Shares, Threshold: q.Threshold, AllowSingle: true}.Check()
 }
 
-// mayRekey refuses a rekey that the level does not allow, or beside another one or a restore.
+// mayRekey returns an error if the format level does not allow a rekey, or if another rekey or a restore is in
+// progress.
 func mayRekey(r *gate.Request) error {
 	if err := r.View.Allow(level.Rekeying); err != nil {
 		return err
@@ -101,15 +105,16 @@ func mayRekey(r *gate.Request) error {
 			"'lockstep operator rekey finish' or 'lockstep operator rekey cancel' ends it.",
 			pending.ID, audit.Stamp(kms.Time(pending.Created)))
 	}
-	if staged := r.View.StagedAt(); staged > r.LogNow()-restorePause.Milliseconds() {
+	if staged := r.View.StagedAt(); staged > r.LogNow()-restoreIdleTimeout.Milliseconds() {
 		return kms.Errorf(kms.CodeConflict, "A backup is being restored: parts of it came at %s. "+
 			"If that was given up, begin the rekey %d minutes later.",
-			audit.Stamp(kms.Time(staged)), int(restorePause.Minutes()))
+			audit.Stamp(kms.Time(staged)), int(restoreIdleTimeout.Minutes()))
 	}
 	return nil
 }
 
-// rekey makes a set of shares that is to take over, for callers with a threshold of the present ones.
+// rekey generates a new set of shares, which takes effect when the rekey is finished. The caller needs a threshold of
+// the current shares.
 func rekey(r *gate.Request, q *ceremony.RekeyRequest) (*gate.Change, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
@@ -126,7 +131,7 @@ func rekey(r *gate.Request, q *ceremony.RekeyRequest) (*gate.Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.View.Barrier().Prove(present, texts(given)); err != nil {
+	if err := r.View.Barrier().Prove(present, shareStrings(given)); err != nil {
 		return nil, err
 	}
 	next, shares, err := r.View.Barrier().Rekey(present, seal.Params{Shares: q.Shares, Threshold: q.Threshold, AllowSingle: present.Threshold == 1}, q.SharesOnly)
@@ -151,10 +156,10 @@ func rekey(r *gate.Request, q *ceremony.RekeyRequest) (*gate.Change, error) {
 			answer.Shares = append(answer.Shares, kms.SensitiveString(s))
 		}
 	} else {
-		if err := encrypt(pending, q.Recipients, shares); err != nil {
+		if err := encryptShares(pending, q.Recipients, shares); err != nil {
 			return nil, err
 		}
-		answer = begun(pending, next)
+		answer = encryptedSharesAnswer(pending, next)
 	}
 	ref := r.View.IDs().Rekey()
 	c := &gate.Change{Event: "rekey.begun", Answer: answer}
@@ -162,14 +167,14 @@ func rekey(r *gate.Request, q *ceremony.RekeyRequest) (*gate.Change, error) {
 	if err := c.Put(r, ref, pending); err != nil {
 		return nil, err
 	}
-	if len(c.Writes[0].Body)+provenRoom > fsm.MaxBody {
+	if len(c.Writes[0].Body)+provenReserveBytes > fsm.MaxBody {
 		return nil, kms.Errorf(kms.CodeValidation, "The shares, encrypted to these recipients, are too long to be kept until the rekey is finished: name shorter keys. Nothing was changed.")
 	}
 	return c, nil
 }
 
-// encrypt puts the shares into the record, each encrypted to its holder.
-func encrypt(pending *kms.Rekey, recipients []string, shares []secret.Bytes) error {
+// encryptShares encrypts each share to its holder and stores the results in the rekey record.
+func encryptShares(pending *kms.Rekey, recipients []string, shares []secret.Bytes) error {
 	all, err := recipient.Parse(recipients)
 	if err != nil {
 		return err
@@ -181,8 +186,8 @@ func encrypt(pending *kms.Rekey, recipients []string, shares []secret.Bytes) err
 	return err
 }
 
-// begun answers from the record of shares that are encrypted.
-func begun(pending *kms.Rekey, next seal.Config) *ceremony.RekeyAnswer {
+// encryptedSharesAnswer builds the response from a rekey record that holds encrypted shares.
+func encryptedSharesAnswer(pending *kms.Rekey, next seal.Config) *ceremony.RekeyAnswer {
 	answer := &ceremony.RekeyAnswer{RekeyID: pending.ID, Threshold: int(next.Threshold)}
 	for _, file := range pending.Encrypted {
 		answer.Shares = append(answer.Shares, kms.SensitiveString(file))
@@ -190,27 +195,28 @@ func begun(pending *kms.Rekey, next seal.Config) *ceremony.RekeyAnswer {
 	return answer
 }
 
-// replayRekey answers a repeated request. It has only encrypted shares again: others were in the first answer alone.
+// replayRekey responds to a retried request. It can return the shares again only if they are encrypted, because
+// plaintext shares existed only in the first response.
 func replayRekey(r *gate.Request, rs *gate.Records) (any, error) {
-	pending, err := replayed(r, rs)
+	pending, err := replayedRekeyRecord(r, rs)
 	if err != nil {
 		return nil, err
 	}
 	if len(pending.Encrypted) > 0 {
 		next, err := seal.DecodeConfig(pending.Config)
-		return begun(pending, next), err
+		return encryptedSharesAnswer(pending, next), err
 	}
 	return nil, kms.Errorf(kms.CodeConflict, "The rekey was begun, but its shares were in an answer that got lost. The present shares stay valid: 'lockstep operator rekey cancel', then begin again.")
 }
 
-func replayed(r *gate.Request, rs *gate.Records) (*kms.Rekey, error) {
+func replayedRekeyRecord(r *gate.Request, rs *gate.Records) (*kms.Rekey, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
 	return gate.Record[kms.Rekey](rs, fsm.KindRekey)
 }
 
-// pendingRekey authorizes the request and returns the set that is to take over.
+// pendingRekey authorizes the request and returns the pending rekey with its new seal configuration.
 func pendingRekey(r *gate.Request) (*kms.Rekey, seal.Config, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, seal.Config{}, err
@@ -234,18 +240,18 @@ func rekeyStatus(r *gate.Request, _ *kms.Empty) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
-	answer, err := statusOf(r)
+	answer, err := rekeyStatusAnswer(r)
 	if err != nil {
 		return nil, err
 	}
 	for _, c := range rekeyCollections(r) {
-		c.ID = "" // The right to read is not one to cancel.
+		c.ID = "" // Permission to read the status must not give the means to cancel.
 		answer.Collections = append(answer.Collections, c)
 	}
 	return answer, nil
 }
 
-func statusOf(r *gate.Request) (*ceremony.RekeyStatusAnswer, error) {
+func rekeyStatusAnswer(r *gate.Request) (*ceremony.RekeyStatusAnswer, error) {
 	present, _, err := r.View.SealConfig()
 	if err != nil {
 		return nil, err
@@ -256,22 +262,22 @@ func statusOf(r *gate.Request) (*ceremony.RekeyStatusAnswer, error) {
 		return answer, err
 	}
 	next, err := seal.DecodeConfig(pending.Config)
-	answer.Pending = described(pending, next)
+	answer.Pending = describePendingRekey(pending, next)
 	return answer, err
 }
 
-func described(pending *kms.Rekey, next seal.Config) *ceremony.PendingRekey {
+func describePendingRekey(pending *kms.Rekey, next seal.Config) *ceremony.PendingRekey {
 	p := &ceremony.PendingRekey{RekeyID: pending.ID, CreatedAt: kms.Time(pending.Created), Threshold: int(next.Threshold), Shares: int(next.Shares), SharesOnly: pending.SharesOnly, Proven: []int{},
 		Recipients: pending.Recipients, EncryptedShares: pending.Encrypted}
 	for _, x := range pending.Proven {
 		p.Proven = append(p.Proven, int(x))
 	}
-	p.Missing = missing(pending, next)
+	p.Missing = unprovenShares(pending, next)
 	return p
 }
 
-// missing are the numbers of the shares that nobody has given back.
-func missing(pending *kms.Rekey, next seal.Config) []int {
+// unprovenShares returns the numbers of the new shares that no holder has submitted yet.
+func unprovenShares(pending *kms.Rekey, next seal.Config) []int {
 	all := []int{}
 	for x := 1; x <= int(next.Shares); x++ {
 		if !slices.Contains(pending.Proven, uint8(x)) {
@@ -281,8 +287,8 @@ func missing(pending *kms.Rekey, next seal.Config) []int {
 	return all
 }
 
-// prove notes that holders have given shares back.
-func prove(pending *kms.Rekey, next seal.Config, shares []kms.SensitiveString) error {
+// markProven verifies the submitted shares and records their numbers in pending.
+func markProven(pending *kms.Rekey, next seal.Config, shares []kms.SensitiveString) error {
 	for _, s := range shares {
 		x, err := next.ShareNumber(string(s))
 		if err != nil {
@@ -296,13 +302,13 @@ func prove(pending *kms.Rekey, next seal.Config, shares []kms.SensitiveString) e
 	return nil
 }
 
-// proveShares notes whose shares are good. They are kept nowhere.
+// proveShares records which of the new shares were submitted and are valid. The shares themselves are not stored.
 func proveShares(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, error) {
 	pending, next, err := pendingRekey(r)
 	if err != nil {
 		return nil, err
 	}
-	if err := prove(pending, next, q.KeyShares); err != nil {
+	if err := markProven(pending, next, q.KeyShares); err != nil {
 		return nil, err
 	}
 	present, _, err := r.View.SealConfig()
@@ -310,16 +316,17 @@ func proveShares(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, e
 		return nil, err
 	}
 	ref := r.View.IDs().Rekey()
-	c := &gate.Change{Event: "rekey.proven", Answer: &ceremony.RekeyStatusAnswer{Threshold: int(present.Threshold), Shares: int(present.Shares), Pending: described(pending, next), OldKeys: oldKeys(r.View)}}
+	c := &gate.Change{Event: "rekey.proven", Answer: &ceremony.RekeyStatusAnswer{Threshold: int(present.Threshold),
+		Shares: int(present.Shares), Pending: describePendingRekey(pending, next), OldKeys: oldKeys(r.View)}}
 	c.Guard(r.View.Guard(ref))
 	return c, c.Put(r, ref, pending)
 }
 
 func replayProve(r *gate.Request, rs *gate.Records) (any, error) {
-	if _, err := replayed(r, rs); err != nil {
+	if _, err := replayedRekeyRecord(r, rs); err != nil {
 		return nil, err
 	}
-	return statusOf(r)
+	return rekeyStatusAnswer(r)
 }
 
 func cancelRekey(r *gate.Request, _ *kms.Empty) (*gate.Change, error) {
@@ -342,8 +349,9 @@ func cancelRekey(r *gate.Request, _ *kms.Empty) (*gate.Change, error) {
 
 func replayCancel(r *gate.Request, _ *gate.Records) (any, error) { return &kms.Empty{}, r.AllowAll() }
 
-// endRekey deletes the record of the ceremony, whose set took over at a log time or never (0). What stays for a week answers a repeated request, and
-// says until when sessions of replaced keys count.
+// endRekey deletes the rekey record. tookOver is the log time at which the new shares took effect, or 0 if they never
+// did. The tombstone stays for a week. It is used to respond to a retried request, and it says how long sessions under
+// the replaced keys stay valid.
 func endRekey(r *gate.Request, event string, pending *kms.Rekey, tookOver int64, answer any) (*gate.Change, error) {
 	ref := r.View.IDs().Rekey()
 	c := &gate.Change{Event: event, Answer: answer}
@@ -351,20 +359,20 @@ func endRekey(r *gate.Request, event string, pending *kms.Rekey, tookOver int64,
 	return c, c.Delete(r, ref, &kms.Rekey{Schema: 1, ID: pending.ID, Proven: pending.Proven, AutoUnseal: pending.AutoUnseal, Terms: r.View.EndedTerms(tookOver)})
 }
 
-// finishRekey puts the configuration that is to follow in the place of the present one.
+// finishRekey replaces the current seal configuration with the pending one.
 func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, error) {
 	pending, next, err := pendingRekey(r)
 	if err != nil {
 		return nil, err
 	}
-	shares, err := r.KeyShares(q.KeyShares, ceremony.FinishTerms(described(pending, next)))
+	shares, err := r.KeyShares(q.KeyShares, ceremony.FinishTerms(describePendingRekey(pending, next)))
 	if err != nil {
 		return nil, err
 	}
-	if err := prove(pending, next, shares); err != nil {
+	if err := markProven(pending, next, shares); err != nil {
 		return nil, err
 	}
-	given, err := gate.Once(r, func() (*handedOver, error) { return handOver(r, pending, next, shares) })
+	given, err := gate.Once(r, func() (*handoverResult, error) { return handOver(r, pending, next, shares) })
 	if err != nil {
 		return nil, err
 	}
@@ -375,8 +383,10 @@ func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, e
 	if err != nil {
 		return nil, err
 	}
-	pending.AutoUnseal = namesOf(present)
-	c, err := endRekey(r, "rekey.finished", pending, r.LogNow(), &ceremony.RekeyFinishAnswer{RekeyID: pending.ID, Threshold: int(next.Threshold), Shares: int(next.Shares), Missing: missing(pending, next), Missed: given.missed,
+	pending.AutoUnseal = wrapperNames(present)
+	c, err := endRekey(r, "rekey.finished", pending, r.LogNow(), &ceremony.RekeyFinishAnswer{RekeyID: pending.ID,
+		Threshold: int(next.Threshold), Shares: int(next.Shares), Missing: unprovenShares(pending, next),
+		Missed:          given.missed,
 		AutoUnsealEnded: pending.AutoUnseal})
 	if err == nil {
 		c.Guard(guard)
@@ -385,46 +395,49 @@ func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, e
 	return c, err
 }
 
-// finished answers from the configuration that took over.
-func finished(r *gate.Request, ended *kms.Rekey) *ceremony.RekeyFinishAnswer {
+// finishedRekeyAnswer builds the response from the seal configuration that took effect.
+func finishedRekeyAnswer(r *gate.Request, ended *kms.Rekey) *ceremony.RekeyFinishAnswer {
 	answer := &ceremony.RekeyFinishAnswer{RekeyID: ended.ID, AutoUnsealEnded: ended.AutoUnseal}
 	if present, _, err := r.View.SealConfig(); err == nil {
-		answer.Threshold, answer.Shares, answer.Missing = int(present.Threshold), int(present.Shares), missing(ended, present)
+		answer.Threshold, answer.Shares, answer.Missing = int(present.Threshold), int(present.Shares),
+			unprovenShares(ended, present)
 	}
 	return answer
 }
 
-// handedOver says which members have the new keys.
-type handedOver struct {
+// handoverResult is the outcome of giving the new keys to the members.
+type handoverResult struct {
 	rekey  string
-	missed []string // members that did not answer and may be unsealed
+	missed []string // members that did not respond and may be unsealed
 }
 
-// keysQuestion asks a member to take the new keys.
+// keysQuestion asks a member to load the new keys.
 type keysQuestion struct {
 	Rekey  string   `cbor:"1,keyasint"`
-	Index  uint64   `cbor:"2,keyasint"` // at which the record is there
+	Index  uint64   `cbor:"2,keyasint"` // log index at which the rekey record exists
 	Shares []string `cbor:"3,keyasint"`
 }
 
-// keysAnswer names who has taken them.
+// keysAnswer names the member that has loaded the new keys.
 type keysAnswer struct {
 	Node string `cbor:"1,keyasint"`
 }
 
-// handOver opens the new keys here and on the other unsealed members. A member that is up and does not take them stops the rekey. A member
-// that cannot be reached will seal itself, and the answer names it. Those must be fewer than the members that have the keys. Otherwise
-// this node may be the one that is cut off, and the change would seal the cluster.
-func handOver(r *gate.Request, pending *kms.Rekey, next seal.Config, shares []kms.SensitiveString) (*handedOver, error) {
-	if err := r.View.Barrier().Prepare(next, texts(shares)); err != nil {
+// handOver loads the new keys on this node and on the other unsealed members. If a healthy member does not load them,
+// the rekey stops. An unreachable member will seal itself, and the result names it. The unreachable members must be
+// fewer than the members that have the keys. Otherwise this node may be the one that is cut off, and the change would
+// seal the cluster.
+func handOver(r *gate.Request, pending *kms.Rekey, next seal.Config, shares []kms.SensitiveString) (
+	*handoverResult, error) {
+	if err := r.View.Barrier().Prepare(next, shareStrings(shares)); err != nil {
 		return nil, err
 	}
-	if pending.SharesOnly { // the others have the root key, and follow by themselves
-		return &handedOver{rekey: pending.ID}, nil
+	if pending.SharesOnly { // The other members already have the root key, and switch on their own.
+		return &handoverResult{rekey: pending.ID}, nil
 	}
-	question := keysQuestion{Rekey: pending.ID, Index: r.View.Index(), Shares: texts(shares)[:next.Threshold]}
-	have, given, refusing, taken := []string{r.NodeName()}, &handedOver{rekey: pending.ID}, []string(nil), 0
-	for range keysTries {
+	question := keysQuestion{Rekey: pending.ID, Index: r.View.Index(), Shares: shareStrings(shares)[:next.Threshold]}
+	have, given, refusing, taken := []string{r.NodeName()}, &handoverResult{rekey: pending.ID}, []string(nil), 0
+	for range handoverAttempts {
 		if _, err := gate.AskMembers(r, questionKeys, question, func(a keysAnswer) bool { have = append(have, a.Node); return true }); err != nil {
 			return nil, err
 		}
@@ -437,7 +450,7 @@ func handOver(r *gate.Request, pending *kms.Rekey, next seal.Config, shares []km
 			switch {
 			case slices.Contains(have, m.Name):
 				taken++
-			case m.Sealed: // it has nothing to lose
+			case m.Sealed: // A sealed member has no keys to lose.
 			case m.Healthy:
 				refusing = append(refusing, m.Name)
 			default:
@@ -449,7 +462,8 @@ func handOver(r *gate.Request, pending *kms.Rekey, next seal.Config, shares []km
 		}
 	}
 	if len(refusing) > 0 {
-		return nil, kms.Errorf(kms.CodeUnavailable, "%s did not take the keys that are to follow, and would be sealed. Nothing was changed: look at the log there, or seal it, and give the shares again.",
+		return nil, kms.Errorf(kms.CodeUnavailable, "%s did not load the new keys, and would be sealed. Nothing was "+
+			"changed: look at the log there, or seal it, and give the shares again.",
 			strings.Join(refusing, ", "))
 	}
 	if taken <= len(given.missed) {
@@ -459,8 +473,8 @@ func handOver(r *gate.Request, pending *kms.Rekey, next seal.Config, shares []km
 	return given, nil
 }
 
-// takeKeys opens the new keys on this member. If that fails, only this member's log says why.
-func takeKeys(ctx context.Context, s *gate.Gate, _ *catalog.View, q *keysQuestion) (any, error) {
+// answerKeys loads the new keys on this member. If that fails, the reason appears only in this member's log.
+func answerKeys(ctx context.Context, s *gate.Gate, _ *catalog.View, q *keysQuestion) (any, error) {
 	err := prepareKeys(ctx, s, q)
 	if err == nil {
 		return &keysAnswer{Node: s.NodeName}, nil
@@ -469,17 +483,17 @@ func takeKeys(ctx context.Context, s *gate.Gate, _ *catalog.View, q *keysQuestio
 	if cause := errors.Unwrap(err); cause != nil {
 		with = append(with, "cause", cause)
 	}
-	s.Logger.WarnContext(ctx, "this node did not take the keys that are to follow after a rekey", with...)
+	s.Logger.WarnContext(ctx, "this node could not load the new keys of a rekey", with...)
 	return nil, err
 }
 
 func prepareKeys(ctx context.Context, s *gate.Gate, q *keysQuestion) error {
-	ctx, cancel := context.WithTimeout(ctx, keysTime)
+	ctx, cancel := context.WithTimeout(ctx, rekeyRecordTimeout)
 	defer cancel()
 	if err := s.Catalog.WaitOpened(ctx, q.Index); err != nil {
 		return kms.Errorf(kms.CodeUnavailable, "This node does not have the record of the rekey yet.").WithCause(err)
 	}
-	v := s.Catalog.View() // the question's hold keeps it
+	v := s.Catalog.View() // The hold taken for the question keeps this view valid.
 	if v == nil {
 		return kms.Errorf(kms.CodeSealed, "This node is sealed.")
 	}

@@ -25,7 +25,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// rekeying is a cluster of three nodes whose shares are replaced, and a ciphertext from before that.
+// rekeying is a three-node cluster whose shares are being replaced, with a ciphertext from before the rekey.
 type rekeying struct {
 	*world
 	second, third *servicetest.Node
@@ -37,12 +37,13 @@ func newRekeying(t *testing.T) *rekeying {
 	t.Helper()
 	w := newWorld(t, servicetest.Options{})
 	w.TakeLevel()
-	c := &rekeying{world: w, second: w.Cluster.Node(servicetest.Options{}), third: w.Cluster.Node(servicetest.Options{}), key: w.CreateKey(w.Alice)}
+	c := &rekeying{world: w, second: w.Cluster.Node(servicetest.Options{}),
+		third: w.Cluster.Node(servicetest.Options{}), key: w.CreateKey(w.Alice)}
 	c.ciphertext = w.Encrypt(t, w.Alice, c.key, "before", nil)
 	return c
 }
 
-// begin begins a rekey to 2 of 3 shares.
+// begin starts a rekey to 2 of 3 shares.
 func (c *rekeying) begin(t *testing.T, sharesOnly bool) *ceremony.RekeyAnswer {
 	t.Helper()
 	answer, err := c.Do(c.Root, kms.OpRekey, &ceremony.RekeyRequest{Shares: 3, Threshold: 2, SharesOnly: sharesOnly, KeyShares: []kms.SensitiveString{c.KeyShare()}})
@@ -57,7 +58,7 @@ func (c *rekeying) status(t *testing.T) *ceremony.RekeyStatusAnswer {
 	return answer.(*ceremony.RekeyStatusAnswer)
 }
 
-// sealedUnder returns how many live records are sealed under a keyring term.
+// sealedUnder returns the number of live records that are encrypted under a keyring term.
 func (c *rekeying) sealedUnder(term uint32) uint64 {
 	below, _ := c.State().SealedBefore(term)
 	with, _ := c.State().SealedBefore(term + 1)
@@ -68,7 +69,7 @@ func finishWith(shares ...kms.SensitiveString) *ceremony.KeySharesRequest {
 	return &ceremony.KeySharesRequest{KeyShares: shares}
 }
 
-// decrypts has a node decrypt the ciphertext from before the rekey.
+// decryptsOn checks that a node can decrypt the ciphertext from before the rekey.
 func (c *rekeying) decryptsOn(t *testing.T, n *servicetest.Node) {
 	t.Helper()
 	answer, err := n.Do(c.Alice, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: c.ciphertext})
@@ -104,7 +105,7 @@ func TestRekey(t *testing.T) {
 		t.Fatalf("%+v", s)
 	}
 
-	// The members that were unsealed go on, with what is written from now on, too.
+	// Members that were unsealed keep working, also with data written after the rekey.
 	after := c.Encrypt(t, c.Alice, c.CreateKey(c.Alice), "after", nil)
 	for _, n := range []*servicetest.Node{c.Node, c.second, c.third} {
 		c.decryptsOn(t, n)
@@ -133,7 +134,7 @@ func TestRekey(t *testing.T) {
 	}
 }
 
-// A rekey of the shares alone asks nothing of members: they have the root key.
+// A shares-only rekey needs nothing from the members, because they already have the root key.
 func TestRekeySharesOnly(t *testing.T) {
 	c := newRekeying(t)
 	made := c.begin(t, true)
@@ -188,7 +189,8 @@ func TestRekeyRefusals(t *testing.T) {
 	refused("shares of a cancelled rekey", kms.OpRekeyFinish, finishWith(made.Shares...), kms.CodeShareSuperseded)
 }
 
-// A member that did not get the keys seals itself once it hears of the change. One that is up and does not take them stops it.
+// A member that did not get the new keys seals itself when it learns of the rekey. A member that is up but does not
+// accept the keys blocks the rekey.
 func TestRekeyWithoutAMember(t *testing.T) {
 	c := newRekeying(t)
 	made := c.begin(t, false)
@@ -216,7 +218,8 @@ func TestRekeyWithoutAMember(t *testing.T) {
 	c.decryptsOn(t, c.third)
 }
 
-// A member that cannot take the keys says why in its own log, where finish has the operator look, and nothing of the shares.
+// A member that cannot accept the new keys logs the reason in its own log, which finish tells the operator to check.
+// The log contains nothing of the shares.
 func TestRekeyRefusedByAMember(t *testing.T) {
 	c := newRekeying(t)
 	log := servicetest.NewLogCapture()
@@ -239,7 +242,8 @@ func TestRekeyRefusedByAMember(t *testing.T) {
 	}
 }
 
-// A node that loses the others for a moment gives them the keys after that. One that is cut off does not seal them.
+// A node that briefly loses contact with the others sends them the keys afterwards. A node that is cut off does not
+// cause them to be sealed.
 func TestRekeyAlone(t *testing.T) {
 	c := newRekeying(t)
 	made := c.begin(t, false)
@@ -250,7 +254,8 @@ func TestRekeyAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	looks := 0
-	c.Break(servicetest.Faults{Alone: func() bool { looks++; return looks <= 2 }}) // one question, and one look at the members
+	// The node is alone for one question and one check of the members.
+	c.Break(servicetest.Faults{Alone: func() bool { looks++; return looks <= 2 }})
 	answer, err := c.Do(c.Root, kms.OpRekeyFinish, finishWith(made.Shares...))
 	servicetest.Want(t, "the others are back", err, "")
 	if f := answer.(*ceremony.RekeyFinishAnswer); f.Missed != nil {
@@ -261,15 +266,16 @@ func TestRekeyAlone(t *testing.T) {
 	}
 }
 
-// TestRekeyCrashes walks a rekey through a power cut at each of its writes, before it and after it, when the answer is lost: a
-// node that starts then is opened by the old shares or by the new ones, and never by both or neither.
+// TestRekeyCrashes simulates a power cut at each write of a rekey, both before the write and after it, with the
+// response lost. A node that starts afterwards must be unsealed by either the old shares or the new shares, never by
+// both or neither.
 func TestRekeyCrashes(t *testing.T) {
 	cut := errors.New("the power is cut")
 	before := servicetest.Faults{Propose: func(*fsm.Txn) error { return cut }}
 	after := servicetest.Faults{AfterPropose: func(*fsm.Txn) error { return cut }}
 	for _, step := range []struct {
 		op    *kms.Operation
-		taken bool // once it is written, the new shares open
+		taken bool // whether the new shares unseal once this write is applied
 	}{{kms.OpRekey, false}, {kms.OpRekeyProve, false}, {kms.OpRekeyCancel, false}, {kms.OpRekeyFinish, true}} {
 		for name, fault := range map[string]servicetest.Faults{"before": before, "after": after} {
 			t.Run(name+" "+step.op.Name, func(t *testing.T) {
@@ -305,7 +311,7 @@ func TestRekeyCrashes(t *testing.T) {
 				}
 				c.decryptsOn(t, started)
 
-				// The ceremony goes on, or begins anew.
+				// The ceremony either continues or starts again.
 				if c.Node = started; taken {
 					return
 				}
@@ -321,7 +327,7 @@ func TestRekeyCrashes(t *testing.T) {
 	}
 }
 
-// Shares that are encrypted to their holders are shown again, also to who lost the answer.
+// Shares that are encrypted to their holders can be shown again, even to a caller that lost the response.
 func TestRekeyToRecipients(t *testing.T) {
 	c := newRekeying(t)
 	var holders []*age.X25519Identity
@@ -360,7 +366,8 @@ func TestRekeyToRecipients(t *testing.T) {
 	servicetest.Want(t, "two recipients for three shares", err, kms.CodeValidation)
 }
 
-// The shares of the largest set fit into their record, also with the longest keys of age. Keys of SSH for which they do not are refused.
+// The shares of the largest set fit into their record, even with the longest age keys. SSH keys for which they would
+// not fit are refused.
 func TestRekeyToManyRecipients(t *testing.T) {
 	c := newRekeying(t)
 	q := &ceremony.RekeyRequest{Shares: 32, Threshold: 2, KeyShares: []kms.SensitiveString{c.KeyShare()}}
@@ -389,7 +396,7 @@ func TestRekeyToManyRecipients(t *testing.T) {
 	}
 }
 
-// A repeated request is answered like the first one, but for the shares, which nothing keeps.
+// A repeated request gets the same response as the first, except for the shares, which are not stored.
 func TestRekeyRepeated(t *testing.T) {
 	c := newRekeying(t)
 	do := func(n *servicetest.Node, id string, op *kms.Operation, request any) (any, error) {
@@ -426,7 +433,8 @@ func TestRekeyRepeated(t *testing.T) {
 	}
 }
 
-// TestSessionsOfOldKeys has somebody who kept an old key share and an old copy make a session after the rekey. Sessions that were asked for before it go on.
+// TestSessionsOfOldKeys simulates an attacker who kept an old key share and an old copy of the state, and forges a
+// session after the rekey. Sessions issued before the rekey must keep working.
 func TestSessionsOfOldKeys(t *testing.T) {
 	c := newRekeying(t)
 	old := c.Barrier()
@@ -434,7 +442,8 @@ func TestSessionsOfOldKeys(t *testing.T) {
 	before, err := c.Do(c.Alice, kms.OpGetSessionToken, &kms.GetSessionTokenRequest{})
 	servicetest.Want(t, "a session", err, "")
 	forged := func(issued, expires int64) string {
-		s := &auth.Session{Schema: 1, AccessKeyID: "ASIAFORGED", Secret: kms.Sensitive("secret"), Account: servicetest.AliceID, OfKey: c.Alice.AccessKeyID, Issued: issued, Expires: expires}
+		s := &auth.Session{Schema: 1, AccessKeyID: "ASIAFORGED", Secret: kms.Sensitive("secret"),
+			Account: servicetest.AliceID, OfKey: c.Alice.AccessKeyID, Issued: issued, Expires: expires}
 		plain, err := s.Encode()
 		if err != nil {
 			t.Fatal(err)

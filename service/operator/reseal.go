@@ -14,25 +14,28 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// After a rekey every record is sealed anew, under the new keyring term. The state itself says which records are left, so nothing has to be
-// remembered, and every new leader can go on. If somebody changes a record meanwhile, that change seals it anew.
+// After a rekey, every record is re-encrypted under the new keyring term. The state itself shows which records remain,
+// so no progress is stored and any new leader can continue. A record that is modified in the meantime is re-encrypted
+// by that write.
 
 const (
-	resealRecords = 64               // records in one transaction at most
-	resealBytes   = 64 << 10         // size after which a transaction takes no more records
-	resealRate    = 2000             // records a second at most
-	resealShare   = 10               // it works a tenth of the time: if a transaction takes longer on a busy cluster, the pause is longer, too
-	resealTurn    = 45 * time.Second // longest run, since other scheduled work waits for it
+	maxResealRecords = 64       // maximum number of records per transaction
+	maxResealBytes   = 64 << 10 // size at which a transaction takes no more records
+	maxResealRate    = 2000     // maximum number of records per second
+	// Re-encryption runs for one tenth of the time, so slower transactions on a busy cluster lead to longer pauses.
+	resealTimeDivisor = 10
+	maxResealRun      = 45 * time.Second // A run is limited because other scheduled work waits for it.
 )
 
-// Reseal seals records anew that are sealed under keys which a rekey has replaced, and ends those keys when nothing needs them any more. The leader calls it again and again.
+// Reseal re-encrypts the records that are still encrypted under keys replaced by a rekey. Once no record needs those
+// keys, it retires them. The leader calls Reseal periodically.
 func Reseal(ctx context.Context, s *gate.Gate) error {
 	v := s.Catalog.View()
 	if v == nil {
 		return nil
 	}
 	if _, old := v.SealedRecords(); old == 0 {
-		return retire(ctx, s)
+		return retireTerms(ctx, s)
 	}
 	var broken []fsm.Ref
 	done, begun := 0, time.Now()
@@ -45,11 +48,12 @@ func Reseal(ctx context.Context, s *gate.Gate) error {
 		}
 		done += len(part.Writes)
 		broken = append(broken, part.Broken...)
-		if part.Next == (fsm.Ref{}) || time.Since(begun) > resealTurn {
+		if part.Next == (fsm.Ref{}) || time.Since(begun) > maxResealRun {
 			break
 		}
 		select {
-		case <-time.After(max((resealShare-1)*time.Since(started), time.Duration(len(part.Writes))*time.Second/resealRate)):
+		case <-time.After(max((resealTimeDivisor-1)*time.Since(started),
+			time.Duration(len(part.Writes))*time.Second/maxResealRate)):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -59,10 +63,10 @@ func Reseal(ctx context.Context, s *gate.Gate) error {
 	}
 	_, left := v.SealedRecords()
 	s.Logger.InfoContext(ctx, "records were sealed anew, after a rekey", "records", done, "left", left)
-	return errBroken(broken)
+	return errUndecryptableRecords(broken)
 }
 
-// resealPart seals the next records anew.
+// resealPart re-encrypts the next batch of records in one transaction.
 func resealPart(ctx context.Context, s *gate.Gate, from fsm.Ref) (part catalog.Resealed, err error) {
 	r, err := s.Background(ctx)
 	if err != nil {
@@ -70,7 +74,7 @@ func resealPart(ctx context.Context, s *gate.Gate, from fsm.Ref) (part catalog.R
 	}
 	defer r.Release()
 	_, err = r.Commit(ctx, func() (*gate.Change, error) {
-		if part, err = r.View.Reseal(from, resealRecords, resealBytes); err != nil || len(part.Writes) == 0 {
+		if part, err = r.View.Reseal(from, maxResealRecords, maxResealBytes); err != nil || len(part.Writes) == 0 {
 			return nil, err
 		}
 		return &gate.Change{Event: "records.resealed", Writes: part.Writes, Guards: part.Guards}, nil
@@ -78,11 +82,12 @@ func resealPart(ctx context.Context, s *gate.Gate, from fsm.Ref) (part catalog.R
 	return part, err
 }
 
-// retire ends the keyring terms that rekeys have replaced, if there are any and their time has come.
-func retire(ctx context.Context, s *gate.Gate) error {
+// retireTerms retires the keyring terms that rekeys have replaced, once they are unused and their waiting period is
+// over.
+func retireTerms(ctx context.Context, s *gate.Gate) error {
 	due := func(v *catalog.View) bool {
 		end, unused := v.TermsEnd()
-		clock, from := v.State().Clock(), end-fsm.TombstoneAge // no term waits longer than that
+		clock, from := v.State().Clock(), end-fsm.TombstoneAge // No term waits longer than TombstoneAge.
 		return end > 0 && unused && clock.Elapsed(from, end) && s.Node.Due(clock.End(from, end))
 	}
 	if v := s.Catalog.View(); v == nil || !due(v) {
@@ -98,7 +103,7 @@ func retire(ctx context.Context, s *gate.Gate) error {
 	defer r.Release()
 	done, err := r.Commit(ctx, func() (*gate.Change, error) {
 		if pending, err := r.View.Rekey(); err != nil || pending != nil || !due(r.View) {
-			return nil, err // later
+			return nil, err // A later run tries again.
 		}
 		if err := r.View.Allow(level.Retirement); err != nil {
 			return nil, err
@@ -114,7 +119,7 @@ func retire(ctx context.Context, s *gate.Gate) error {
 	return s.Audit.Event("OldKeysRetired")
 }
 
-func errBroken(all []fsm.Ref) error {
+func errUndecryptableRecords(all []fsm.Ref) error {
 	const named = 10
 	if len(all) == 0 {
 		return nil
@@ -126,7 +131,7 @@ func errBroken(all []fsm.Ref) error {
 	return fmt.Errorf("%d records do not open, and stay sealed under the keys before the rekey: %s", len(all), strings.Join(names, ", "))
 }
 
-// oldKeys says why keys that a rekey has replaced are still there; nil when there are none.
+// oldKeys reports why the keys that a rekey replaced still exist. It returns nil if there are no such keys.
 func oldKeys(v *catalog.View) *ceremony.OldKeys {
 	end, _ := v.TermsEnd()
 	if end == 0 {

@@ -17,7 +17,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// rekeyed is a cluster after a rekey, with records of many kinds from before: more than one transaction seals anew.
+// rekeyed returns a cluster after a rekey. It has older records of many kinds, more than one transaction can
+// re-encrypt.
 func rekeyed(t *testing.T) *rekeying {
 	c := newRekeying(t)
 	for range 70 {
@@ -28,7 +29,8 @@ func rekeyed(t *testing.T) *rekeying {
 		request any
 	}{
 		{kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: c.key}},
-		{kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: c.key, GranteePrincipal: "arn:aws:iam::" + servicetest.AliceID + ":root", Operations: []kms.GrantOperation{"Decrypt"}}},
+		{kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: c.key, GranteePrincipal: "arn:aws:iam::" +
+			servicetest.AliceID + ":root", Operations: []kms.GrantOperation{"Decrypt"}}},
 		{kms.OpCreateUser, &kms.CreateUserRequest{Name: "u"}},
 	} {
 		_, err := c.Do(c.Alice, call.op, call.request)
@@ -38,7 +40,7 @@ func rekeyed(t *testing.T) *rekeying {
 	return c
 }
 
-// finish does a whole rekey.
+// finish performs a whole rekey.
 func (c *rekeying) finish(t *testing.T) *ceremony.RekeyAnswer {
 	t.Helper()
 	made := c.begin(t, false)
@@ -47,7 +49,7 @@ func (c *rekeying) finish(t *testing.T) *ceremony.RekeyAnswer {
 	return made
 }
 
-// bodies opens every live record that is sealed.
+// bodies decrypts every live encrypted record.
 func (c *rekeying) bodies(t *testing.T) map[fsm.Ref]any {
 	t.Helper()
 	all := map[fsm.Ref]any{}
@@ -86,12 +88,14 @@ func TestReseal(t *testing.T) {
 	for _, n := range []*servicetest.Node{c.Node, c.second, c.third} {
 		c.decryptsOn(t, n)
 	}
-	if _, err := c.Do(c.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: "alias/a", Plaintext: []byte("x")}); err != nil {
+	if _, err := c.Do(c.Alice, kms.OpEncrypt,
+		&kms.EncryptRequest{KeyID: "alias/a", Plaintext: []byte("x")}); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestResealCrashes ends the leader before and after each transaction: whoever leads then goes on, and every record stays readable.
+// TestResealCrashes stops the leader before and after each transaction. The next leader must continue, and every record
+// must stay readable.
 func TestResealCrashes(t *testing.T) {
 	c := rekeyed(t)
 	before := c.bodies(t)
@@ -121,7 +125,7 @@ func TestResealCrashes(t *testing.T) {
 	}
 }
 
-// What users change while their record is being sealed anew stays as they changed it.
+// A user's change to a record that is being re-encrypted is preserved.
 func TestResealRaces(t *testing.T) {
 	c := rekeyed(t)
 	raced := false
@@ -145,14 +149,15 @@ func TestResealRaces(t *testing.T) {
 	servicetest.Want(t, "an alias that was deleted", err, kms.CodeNotFound)
 }
 
-// A change that was decided on an older view has a lower revision than the record that is sealed anew.
+// A change that was decided on an older view has a lower revision than the re-encrypted record.
 func TestResealRacesANodeThatIsBehind(t *testing.T) {
 	c := rekeyed(t)
 	servicetest.Want(t, "catching up", c.second.CatchUp(t.Context()), "")
 	var delayed *fsm.Txn
 	c.second.Break(servicetest.Faults{Propose: func(txn *fsm.Txn) error { delayed = txn; return errors.New("it is on its way") }})
 	_, _ = c.second.Do(c.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: c.key})
-	// The key's id decides whether the caller's records are sealed anew in an earlier part, which would end the change.
+	// Keep only the key's guard. Depending on the key's id, the caller's records may be re-encrypted in an earlier
+	// batch, which would make the change fail.
 	delayed.Guards = slices.DeleteFunc(delayed.Guards, func(g fsm.Guard) bool { return g.Kind != fsm.KindKey })
 	c.CreateKey(c.Alice)
 	c.Break(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
@@ -168,7 +173,7 @@ func TestResealRacesANodeThatIsBehind(t *testing.T) {
 	servicetest.Want(t, "a key that was disabled", err, kms.CodeKeyDisabled)
 }
 
-// A record that does not open is named, and keeps no other from being sealed anew.
+// A record that cannot be decrypted is reported, and does not keep other records from being re-encrypted.
 func TestResealBroken(t *testing.T) {
 	c := rekeyed(t)
 	broken := fsm.Ref{Kind: fsm.KindUsage, ID: "broken"}
@@ -182,7 +187,7 @@ func TestResealBroken(t *testing.T) {
 	}
 }
 
-// What a restore made void does not count again when its record is sealed anew: the head of an audit trail that has gone on since.
+// The head of an audit trail that a restore invalidated does not become valid again when its record is re-encrypted.
 func TestResealRestored(t *testing.T) {
 	c := newRekeying(t)
 	_, err := c.AuditAnchor(t.Context())
@@ -195,7 +200,8 @@ func TestResealRestored(t *testing.T) {
 	}
 	c.Advance(time.Hour)
 	servicetest.Restore(t, c.Cluster, saved.Bytes())
-	servicetest.Want(t, "a node that has the state before", c.Catalog.WaitOpened(t.Context(), math.MaxInt64), kms.CodeSealed)
+	servicetest.Want(t, "a node that has the state before", c.Catalog.WaitOpened(t.Context(), math.MaxInt64),
+		kms.CodeSealed)
 	if err := c.UnsealWith(made.Shares...); err != nil {
 		t.Fatal(err)
 	}
@@ -205,10 +211,12 @@ func TestResealRestored(t *testing.T) {
 	}
 }
 
-// TestRetire ends the keys before a rekey: not while another rekey, a tombstone or a session may need them, and then everywhere and for good.
+// TestRetire retires the keys from before a rekey. They must stay while another rekey, a tombstone or a session may
+// need them, and then be removed permanently on every node.
 func TestRetire(t *testing.T) {
 	c := newRekeying(t)
-	grant, err := c.Do(c.Alice, kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: c.key, GranteePrincipal: "arn:aws:iam::" + servicetest.AliceID + ":root", Operations: []kms.GrantOperation{"Encrypt"}})
+	grant, err := c.Do(c.Alice, kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: c.key,
+		GranteePrincipal: "arn:aws:iam::" + servicetest.AliceID + ":root", Operations: []kms.GrantOperation{"Encrypt"}})
 	servicetest.Want(t, "grant", err, "")
 	token := grant.(*kms.CreateGrantAnswer).GrantToken
 	var backup bytes.Buffer
@@ -217,13 +225,13 @@ func TestRetire(t *testing.T) {
 	c.Break(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
 		if late == nil {
 			late = txn
-			late.Guards = nil // as if nothing else kept it out
+			late.Guards = nil // Drop the guards, so that only the retired term can reject the transaction.
 		}
 	}, Propose: func(*fsm.Txn) error { return errors.New("it hangs") }})
 	if _, err := c.Do(c.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{}); err == nil {
 		t.Fatal("it does not hang")
 	}
-	// The third node has the keys that are to follow, and hears of nothing from then on.
+	// The third node receives the upcoming keys, and then hears nothing more.
 	c.Break(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
 		if txn.Event == "rekey.finished" {
 			c.third.Lag(true)
@@ -274,12 +282,14 @@ func TestRetire(t *testing.T) {
 	if o := c.Commit(late)[0]; o.Status != fsm.Conflict {
 		t.Errorf("a late write under a retired term: %+v", o)
 	}
-	_, err = c.Do(c.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: c.key, Plaintext: []byte("x"), GrantTokens: []string{token}})
+	_, err = c.Do(c.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: c.key, Plaintext: []byte("x"),
+		GrantTokens: []string{token}})
 	servicetest.Want(t, "a grant token that has outlived its keys", err, "")
 
-	// A backup has the keys of its day.
+	// A backup contains the keys that were current when it was made.
 	servicetest.Restore(t, c.Cluster, backup.Bytes())
-	servicetest.Want(t, "a node that has the state before", c.Catalog.WaitOpened(t.Context(), math.MaxInt64), kms.CodeSealed)
+	servicetest.Want(t, "a node that has the state before", c.Catalog.WaitOpened(t.Context(), math.MaxInt64),
+		kms.CodeSealed)
 	if err := c.UnsealWith(c.KeyShare()); err != nil {
 		t.Fatal(err)
 	}
@@ -287,12 +297,13 @@ func TestRetire(t *testing.T) {
 	c.CreateKey(c.Alice)
 }
 
-// New key shares alone do not keep the keys before an earlier rekey.
+// A shares-only rekey does not keep the keys from before an earlier rekey from being retired.
 func TestRetireDespiteNewShares(t *testing.T) {
 	c := newRekeying(t)
 	_, err := c.Do(c.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/gone", TargetKeyID: c.key})
 	servicetest.Want(t, "alias", err, "")
-	_, err = c.Do(c.Alice, kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/gone"}) // its tombstone keeps the old keys for a week
+	// The alias's tombstone keeps the old keys alive for a week.
+	_, err = c.Do(c.Alice, kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/gone"})
 	servicetest.Want(t, "no alias", err, "")
 	made := c.finish(t)
 	until := c.status(t).OldKeys.Until

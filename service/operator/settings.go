@@ -15,14 +15,14 @@ import (
 
 func settingHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetSetting] = gate.Read(nil, getSetting)
-	all[kms.OpPutSetting] = gate.Write(nil, putSetting, replaySetting, gate.AuditResponse(settingElements))
+	all[kms.OpPutSetting] = gate.Write(nil, putSetting, replaySetting, gate.AuditResponse(settingAudit))
 }
 
-func settingElements(_ *gate.Request, a *kms.SettingAnswer) []audit.Pair {
+func settingAudit(_ *gate.Request, a *kms.SettingAnswer) []audit.Pair {
 	return audit.Texts("name", a.Name, "value", a.Value)
 }
 
-func takeSetting(r *gate.Request, member, name string) error {
+func parseSettingName(r *gate.Request, member, name string) error {
 	if _, known := kms.Settings[name]; !known {
 		return kms.Errorf(kms.CodeNotFound, "There is no setting %s; there is %s.", kms.Printable(name), strings.Join(slices.Sorted(maps.Keys(kms.Settings)), ", "))
 	}
@@ -30,11 +30,11 @@ func takeSetting(r *gate.Request, member, name string) error {
 	return nil
 }
 
-func takeSettingValue(r *gate.Request, member, value string) error {
+func parseSettingValue(r *gate.Request, member, value string) error {
 	r.Note(member, kms.Printable(value))
 	s, known := kms.Settings[r.Call.Request.(*kms.PutSettingRequest).Name]
 	if !known {
-		return nil // the name is refused
+		return nil // parseSettingName rejects the unknown name.
 	}
 	_, err := s.Form(value)
 	return err
@@ -54,7 +54,7 @@ func getSetting(r *gate.Request, q *kms.SettingRequest) (any, error) {
 	return &kms.SettingAnswer{Name: s.Name, Value: s.Value}, nil
 }
 
-// putSetting writes a setting, also in the place of one that cannot be read.
+// putSetting writes a setting. It also overwrites a setting whose record is unreadable.
 func putSetting(r *gate.Request, q *kms.PutSettingRequest) (*gate.Change, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err

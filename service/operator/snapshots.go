@@ -33,11 +33,12 @@ func restoreSnapshot(ctx context.Context, r *gate.Request, q *ceremony.RestoreSn
 	return answer, index, nil
 }
 
-func restoreElements(_ *gate.Request, a *ceremony.RestoreSnapshotAnswer) []audit.Pair {
+func restoreAudit(_ *gate.Request, a *ceremony.RestoreSnapshotAnswer) []audit.Pair {
 	return RestoreElements(a)
 }
 
-// RestoreElements is what the audit trail says of a restore: how old the state is, and how many rights came back that had been taken away.
+// RestoreElements returns the audit fields of a restore, such as the age of the restored state and the number of
+// revoked permissions that the restore brought back.
 func RestoreElements(a *ceremony.RestoreSnapshotAnswer) []audit.Pair {
 	all := []audit.Pair{audit.Bool("restored", a.Restored), audit.Int("index", int64(a.Index)),
 		audit.Int("keys", int64(a.Keys)),

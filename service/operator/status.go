@@ -10,10 +10,10 @@ import (
 
 const questionStatus = 6
 
-// statusQuestion asks a member how it is.
+// statusQuestion asks a member for its status report.
 type statusQuestion struct{}
 
-func answerStatus(_ context.Context, s *gate.Gate, _ *catalog.View, _ *statusQuestion) (any, error) {
+func handleStatusQuestion(_ context.Context, s *gate.Gate, _ *catalog.View, _ *statusQuestion) (any, error) {
 	return s.Watch.Report()
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// RekeyTerms returns what holders agree to with a rekey. It refuses a rekey that cannot begin, so that nobody collects
-// shares in vain.
+// RekeyTerms returns the terms of a rekey that share holders must agree to. It rejects a rekey that cannot start, so
+// that shares are not collected in vain.
 func RekeyTerms(r *gate.Request, q *ceremony.RekeyRequest) (ceremony.Terms, error) {
 	if err := checkRekey(r, q); err != nil {
 		return ceremony.Terms{}, err
@@ -33,13 +33,13 @@ func RekeyTerms(r *gate.Request, q *ceremony.RekeyRequest) (ceremony.Terms, erro
 	return ceremony.RekeyTerms(q.Threshold, q.Shares, q.SharesOnly, names), err
 }
 
-// PendingRekey returns the rekey that is under way, and the seal configuration of its shares.
+// PendingRekey returns the rekey in progress and the seal configuration of its shares.
 func PendingRekey(v *catalog.View) (*ceremony.PendingRekey, seal.Config, error) {
 	pending, next, err := readRekey(v)
 	if err != nil {
 		return nil, next, err
 	}
-	return described(pending, next), next, nil
+	return describePendingRekey(pending, next), next, nil
 }
 
 // rekeyCollections lists the collections of shares that begin or finish a rekey.

@@ -1,4 +1,5 @@
-// Package paging cuts listings into pages, whose markers hold for one operation, account and region.
+// Package paging splits listings into pages. A page marker is valid only for the operation, account and region that it
+// was issued for.
 package paging
 
 import (
@@ -12,29 +13,31 @@ import (
 
 // Page is the part of a listing that a request asks for.
 type Page struct {
-	After string // the place in the listing that the page before ended at; "" for the first page
-	Read  int    // entries to read for it: one more than it may have, which tells whether another page follows
+	After string // position at which the previous page ended; "" for the first page
+	// Read is the number of entries to read. It is the page size plus one, which reveals whether another page follows.
+	Read int
 
 	request *gate.Request
 }
 
-// Of reads the marker and the limit of a listing. Without a limit a page has the usual number of entries.
-func Of(r *gate.Request, marker string, limit, usual int) (Page, error) {
-	after, err := after(r, marker)
-	return Page{After: after, Read: cmp.Or(limit, usual) + 1, request: r}, err
+// Of returns the Page for a request's marker and limit. If limit is 0, the page size is defaultLimit.
+func Of(r *gate.Request, marker string, limit, defaultLimit int) (Page, error) {
+	after, err := parseMarker(r, marker)
+	return Page{After: after, Read: cmp.Or(limit, defaultLimit) + 1, request: r}, err
 }
 
-// Cut returns the entries of a page out of those that were read for it, and the marker of the next page, "" when there is none.
-// place is where an entry stands in the listing, as After has it.
-func Cut[E any](p Page, read []E, place func(E) string) (shown []E, next string) {
+// Cut trims the entries that were read to one page, and returns that page and the marker of the next page, or "" after
+// the last page. The position function returns an entry's position in the listing, in the format of Page.After.
+func Cut[E any](p Page, read []E, position func(E) string) (shown []E, next string) {
 	if len(read) < p.Read {
 		return read, ""
 	}
 	shown = read[:p.Read-1]
-	return shown, Marker(p.request, place(shown[len(shown)-1]))
+	return shown, Marker(p.request, position(shown[len(shown)-1]))
 }
 
-// Each describes the entries of a listing. Of none it returns an empty list, not nil: so clients are answered [] and not null.
+// Each converts every element with describe. It never returns nil, so an empty listing is encoded as [] rather than
+// null.
 func Each[E, Entry any](all []E, describe func(E) Entry) []Entry {
 	entries := make([]Entry, len(all))
 	for i, e := range all {
@@ -43,37 +46,37 @@ func Each[E, Entry any](all []E, describe func(E) Entry) []Entry {
 	return entries
 }
 
-// A marker is the place that a listing goes on after, behind 8 bytes of a keyed hash that ties it to the
-// operation, account and region it was given to, in URL-safe base64.
-const markerMAC = 8
+// markerMACSize is the length of a marker's MAC. A marker is the URL-safe base64 encoding of the MAC followed by the
+// position after which the listing continues. The MAC ties the marker to one operation, account and region.
+const markerMACSize = 8
 
 func macOf(r *gate.Request, place string) []byte {
 	mac := r.View.IDs().Hash("marker", r.Op.Name, r.Scope.Account, r.Scope.Region, place)
-	return mac[:markerMAC]
+	return mac[:markerMACSize]
 }
 
-// Marker returns the marker of the page that begins after a place in the listing.
+// Marker returns the marker of the page that starts after the given position in the listing.
 func Marker(r *gate.Request, place string) string {
 	return base64.RawURLEncoding.EncodeToString(append(macOf(r, place), place...))
 }
 
-// after reads a marker; the empty one is before everything.
-func after(r *gate.Request, marker string) (string, error) {
+// parseMarker verifies a marker and returns its position. An empty marker means the start of the listing.
+func parseMarker(r *gate.Request, marker string) (string, error) {
 	if marker == "" {
 		return "", nil
 	}
 	raw, err := base64.RawURLEncoding.Strict().DecodeString(marker)
-	if err != nil || len(raw) < markerMAC {
+	if err != nil || len(raw) < markerMACSize {
 		return "", ErrMarker()
 	}
-	mac, place := raw[:markerMAC], string(raw[markerMAC:])
+	mac, place := raw[:markerMACSize], string(raw[markerMACSize:])
 	if !hmac.Equal(mac, macOf(r, place)) {
 		return "", ErrMarker()
 	}
 	return place, nil
 }
 
-// ErrMarker refuses a marker that the listing did not give.
+// ErrMarker returns the error for a marker that this listing did not issue.
 func ErrMarker() error {
 	return kms.Errorf(kms.CodeInvalidMarker, "The marker is invalid: it must be the next_marker of the same listing.")
 }

@@ -1,9 +1,11 @@
-// Package secrets has the operations on secrets: versioned values that are encrypted under a key and given back to who may read them.
-// Databases that do their own encryption keep their keys so. Vault's door serves them as KV version 2.
+// Package secrets implements the operations on secrets, which are versioned values that are encrypted under a key and
+// returned to authorized callers. Databases that do their own encryption store their keys this way. The Vault door
+// serves secrets as KV version 2.
 //
-// A database needs an old version for as long as a page or a backup is encrypted with it, and nobody here can tell how long that is. So the
-// invariant that matters most: a value goes only on the word of somebody who may destroy it. A limit refuses the write instead, and a key
-// cannot be deleted while a value is encrypted under it.
+// A database needs an old version for as long as any page or backup is encrypted with it, and Lockstep cannot know how
+// long that is. The most important invariant is therefore that a value is removed only at the request of a caller who
+// is allowed to destroy it. When a limit is reached, the write is rejected instead, and a key cannot be deleted while a
+// value is encrypted under it.
 package secrets
 
 import (
@@ -23,31 +25,36 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// Bind binds the operations on secrets.
+// Bind registers the handlers for the operations on secrets.
 func Bind(t *gate.Table) {
-	t.Parsers["SecretName"] = gate.StringParser(takeName)
-	t.Handlers[kms.OpGetSecret] = gate.Read(nil, get, gate.AuditResponse(gotElements))
-	t.Handlers[kms.OpPutSecret] = gate.Write(checkPut, put, replayPut, gate.Takes("SecretVersion", takeCAS), gate.AuditResponse(putElements))
+	t.Parsers["SecretName"] = gate.StringParser(parseName)
+	t.Handlers[kms.OpGetSecret] = gate.Read(nil, get, gate.AuditResponse(getSecretAudit))
+	t.Handlers[kms.OpPutSecret] = gate.Write(checkPut, put, replayPut, gate.WithFieldParser("SecretVersion", parseCAS),
+		gate.AuditResponse(putSecretAudit))
 	t.Handlers[kms.OpDescribeSecret] = gate.Read(nil, describe)
 	t.Handlers[kms.OpListSecrets] = gate.Read(nil, list)
 	t.Handlers[kms.OpUpdateSecret] = gate.Write(checkUpdate, update, replay)
-	t.Handlers[kms.OpDeleteSecretVersions] = gate.Write(checkVersions, eachVersion("secret.hidden", hide), replay)
-	t.Handlers[kms.OpUndeleteSecretVersions] = gate.Write(checkVersions, eachVersion("secret.shown", show), replay)
-	t.Handlers[kms.OpDestroySecretVersions] = gate.Write(checkVersions, eachVersion("secret.versions_destroyed", destroyValue), replay)
+	t.Handlers[kms.OpDeleteSecretVersions] = gate.Write(checkVersions, eachVersion("secret.hidden", softDeleteVersion),
+		replay)
+	t.Handlers[kms.OpUndeleteSecretVersions] = gate.Write(checkVersions, eachVersion("secret.shown", undeleteVersion),
+		replay)
+	t.Handlers[kms.OpDestroySecretVersions] = gate.Write(checkVersions,
+		eachVersion("secret.versions_destroyed", destroyValue), replay)
 	t.Handlers[kms.OpDestroySecret] = gate.Write(nil, destroy, replay)
 }
 
-// typeSecret is the type of the resource in audit records.
+// typeSecret is the resource type of a secret in audit records.
 const typeSecret = "Lockstep::Secret"
 
 // Limits of a secret's metadata.
 const (
-	maxNotes     = 64
-	maxNoteBytes = 8 << 10
+	maxMetadataEntries = 64
+	maxMetadataBytes   = 8 << 10
 )
 
-// takeName refuses names that a URL would not carry as they are, or that a terminal would not show.
-func takeName(r *gate.Request, member, name string) error {
+// parseName validates a secret's name. It rejects names that would not survive unchanged in a URL or that contain
+// unprintable characters.
+func parseName(r *gate.Request, member, name string) error {
 	if err := validate.Named("SecretName").Refuse(member, name); err != nil {
 		return err
 	}
@@ -71,12 +78,12 @@ func ARN(partition string, s kms.Scope, name string) string {
 
 func arnOf(r *gate.Request, name string) string { return ARN(r.Partition, r.Scope, name) }
 
-// allow checks that the caller may do an operation with a name, whether or not there is such a secret.
+// allow checks that the caller may perform op on the named secret, whether or not the secret exists.
 func allow(r *gate.Request, op *kms.Operation, name string) error {
 	return r.Allow(&auth.Query{Action: op.Action, Resource: arnOf(r, name), ResourceAccount: r.Scope.Account}, gate.Facts{})
 }
 
-// authorize checks the right to the request's own operation, and notes the secret for the audit record.
+// authorize checks that the caller may perform the request's operation, and adds the secret to the audit record.
 func authorize(r *gate.Request, name string) error {
 	r.Resource(arnOf(r, name), typeSecret)
 	return allow(r, r.Op, name)
@@ -91,15 +98,16 @@ func find(r *gate.Request, name string) (*kms.Secret, error) {
 	return s, gate.NotFound(err, "There is no secret %s.", name)
 }
 
-// begin returns a change that guards a secret's record. Every change of a value writes that record, so values need no guards.
-func begin(r *gate.Request, event, name string) *gate.Change {
+// beginChange returns a change that guards a secret's record. Values need no guards of their own, because every change
+// to a value also writes the secret's record.
+func beginChange(r *gate.Request, event, name string) *gate.Change {
 	c := &gate.Change{Event: event, Answer: &kms.Empty{}}
 	c.Guard(r.View.Guard(r.View.IDs().Secret(r.Scope, name)))
 	return c
 }
 
-// findOrMake is find for a change that creates a missing secret.
-func findOrMake(r *gate.Request, c *gate.Change, name string) (*kms.Secret, error) {
+// findOrCreate is like find, but returns a new secret if the name does not exist yet.
+func findOrCreate(r *gate.Request, c *gate.Change, name string) (*kms.Secret, error) {
 	if err := authorize(r, name); err != nil {
 		return nil, err
 	}
@@ -114,8 +122,9 @@ func findOrMake(r *gate.Request, c *gate.Change, name string) (*kms.Secret, erro
 		c.RequireBelow(r, r.View.IDs().SecretsOf(r.Scope.Account), r.MaxKeys(), "The account", "secrets")
 }
 
-// finish writes a secret's record. It comes first among the writes, because changes that meet take turns by their first write.
-func finish(r *gate.Request, c *gate.Change, s *kms.Secret) (*gate.Change, error) {
+// finishChange writes a secret's record. That write is placed first, because conflicting changes are serialized by
+// their first write.
+func finishChange(r *gate.Request, c *gate.Change, s *kms.Secret) (*gate.Change, error) {
 	ids := r.View.IDs()
 	s.Updated = r.LogNow()
 	w, err := r.View.Put(ids.Secret(s.Scope, s.Name), s, ids.SecretsOf(s.Scope.Account))
@@ -123,12 +132,12 @@ func finish(r *gate.Request, c *gate.Change, s *kms.Secret) (*gate.Change, error
 	return c, err
 }
 
-// replay answers a repeated change whose answer is empty.
+// replay responds to a retry of a change that has an empty response.
 func replay(r *gate.Request, _ *gate.Records) (any, error) {
-	return &kms.Empty{}, authorize(r, gate.MemberOf[string](r.Call.Request, "Name"))
+	return &kms.Empty{}, authorize(r, gate.FieldOf[string](r.Call.Request, "Name"))
 }
 
-func entry(r *gate.Request, v kms.SecretVersion) kms.SecretVersionEntry {
+func versionEntry(r *gate.Request, v kms.SecretVersion) kms.SecretVersionEntry {
 	return kms.SecretVersionEntry{Version: v.Version, KeyID: kms.ARN(r.Partition, r.Scope, "key/"+v.KeyID),
 		CreatedAt: kms.Time(v.Created), DeletedAt: kms.When(v.Deleted), Destroyed: v.Destroyed}
 }
@@ -139,11 +148,14 @@ func describe(r *gate.Request, q *kms.SecretRequest) (any, error) {
 		return nil, err
 	}
 	return &kms.SecretAnswer{Name: s.Name, ARN: arnOf(r, s.Name), CreatedAt: kms.Time(s.Created), UpdatedAt: kms.Time(s.Updated),
-		Versions:    paging.Each(s.Versions, func(v kms.SecretVersion) kms.SecretVersionEntry { return entry(r, v) }),
+		Versions: paging.Each(s.Versions, func(v kms.SecretVersion) kms.SecretVersionEntry {
+			return versionEntry(r, v)
+		}),
 		MaxVersions: s.MaxVersions, CASRequired: s.CASRequired, Metadata: s.Metadata}, nil
 }
 
-// list is authorized on the prefix. With a key, a page looks at as many secrets as any other, so it may have fewer names or none.
+// list lists secret names and is authorized against the prefix. A filter by key is applied after the page is cut, so a
+// filtered page may be short or empty.
 func list(r *gate.Request, q *kms.ListSecretsRequest) (any, error) {
 	if err := allow(r, r.Op, q.Prefix); err != nil {
 		return nil, err
@@ -164,15 +176,15 @@ func list(r *gate.Request, q *kms.ListSecretsRequest) (any, error) {
 	}
 	names, next := paging.Cut(p, names, func(name string) string { return name })
 	if q.KeyID != "" {
-		if names, err = underKey(r, names); err != nil {
+		if names, err = filterByKey(r, names); err != nil {
 			return nil, err
 		}
 	}
 	return &kms.ListSecretsAnswer{Names: names, NextMarker: next}, nil
 }
 
-// underKey keeps the names of secrets that have a value under the request's key.
-func underKey(r *gate.Request, names []string) ([]string, error) {
+// filterByKey returns the names of the secrets that have a value encrypted under the request's key.
+func filterByKey(r *gate.Request, names []string) ([]string, error) {
 	k, err := r.UseKey(r.Key, kms.OpDescribeKey.Action, nil)
 	if err != nil {
 		return nil, err
@@ -196,8 +208,10 @@ func checkUpdate(r *gate.Request, q *kms.UpdateSecretRequest) error {
 		size += len(name) + len(note)
 		text = text && name != "" && utf8.ValidString(name) && utf8.ValidString(note)
 	}
-	if len(q.Metadata) > maxNotes || size > maxNoteBytes || !text {
-		return kms.Errorf(kms.CodeValidation, "A secret's metadata has at most %d named entries, with %d bytes of UTF-8 in all.", maxNotes, maxNoteBytes)
+	if len(q.Metadata) > maxMetadataEntries || size > maxMetadataBytes || !text {
+		return kms.Errorf(kms.CodeValidation,
+			"A secret's metadata has at most %d named entries, with %d bytes of UTF-8 in all.", maxMetadataEntries,
+			maxMetadataBytes)
 	}
 	r.NoteMap("metadata", q.Metadata)
 	if q.CASRequired != nil {
@@ -207,13 +221,13 @@ func checkUpdate(r *gate.Request, q *kms.UpdateSecretRequest) error {
 }
 
 func update(r *gate.Request, q *kms.UpdateSecretRequest) (*gate.Change, error) {
-	c := begin(r, "secret.updated", q.Name)
-	s, err := findOrMake(r, c, q.Name)
+	c := beginChange(r, "secret.updated", q.Name)
+	s, err := findOrCreate(r, c, q.Name)
 	if err != nil {
 		return nil, err
 	}
 	keep := gate.OrElse(q.MaxVersions, s.MaxVersions)
-	if keep != 0 && keep != s.MaxVersions { // later writes destroy versions on this caller's word
+	if keep != 0 && keep != s.MaxVersions { // Later writes will destroy versions on this caller's authority.
 		if err := allow(r, kms.OpDestroySecretVersions, q.Name); err != nil {
 			return nil, err
 		}
@@ -225,5 +239,5 @@ func update(r *gate.Request, q *kms.UpdateSecretRequest) (*gate.Change, error) {
 	if q.Metadata != nil {
 		s.Metadata = q.Metadata
 	}
-	return finish(r, c, s)
+	return finishChange(r, c, s)
 }

@@ -14,8 +14,10 @@ import (
 
 func TestSecretsWaitForTheirLevel(t *testing.T) {
 	w := newWorld(t, servicetest.TwoRegions)
-	w.Refused(t, "put", w.In(servicetest.FirstRegion), kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 1), kms.CodeLevelNotTaken)
-	w.Refused(t, "update", w.In(servicetest.FirstRegion), kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/a"}, kms.CodeLevelNotTaken)
+	w.Refused(t, "put", w.In(servicetest.FirstRegion), kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 1),
+		kms.CodeLevelNotTaken)
+	w.Refused(t, "update", w.In(servicetest.FirstRegion), kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/a"},
+		kms.CodeLevelNotTaken)
 }
 
 func TestSecretsKeepEveryVersion(t *testing.T) {
@@ -25,7 +27,8 @@ func TestSecretsKeepEveryVersion(t *testing.T) {
 		do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest(name, "", n))
 	}
 	do.Must(t, kms.OpDeleteSecretVersions, &kms.SecretVersionsRequest{Name: name, Versions: []int{3}})
-	w.Refused(t, "one too many", do, kms.OpPutSecret, servicetest.PutSecretRequest(name, "", 251), kms.CodeLimitExceeded)
+	w.Refused(t, "one too many", do, kms.OpPutSecret, servicetest.PutSecretRequest(name, "", 251),
+		kms.CodeLimitExceeded)
 	do.Must(t, kms.OpDestroySecretVersions, &kms.SecretVersionsRequest{Name: name, Versions: []int{2, 2}})
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest(name, "", 251))
 	do.WantSecret(t, name, 1, 1)
@@ -33,7 +36,8 @@ func TestSecretsKeepEveryVersion(t *testing.T) {
 
 	value := func() []byte {
 		v := w.Catalog.View()
-		body, err := v.Open(v.IDs().SecretValue(kms.Scope{Account: servicetest.AliceID, Region: servicetest.FirstRegion}, name, 1))
+		body, err := v.Open(v.IDs().SecretValue(kms.Scope{Account: servicetest.AliceID,
+			Region: servicetest.FirstRegion}, name, 1))
 		servicetest.Want(t, "open", err, "")
 		return body.(*kms.SecretValue).Ciphertext
 	}
@@ -41,7 +45,8 @@ func TestSecretsKeepEveryVersion(t *testing.T) {
 		t.Errorf("the record has %q", stored)
 	}
 	do.Must(t, kms.OpDestroySecret, &kms.SecretRequest{Name: name})
-	if left := w.Catalog.View().Members(w.Catalog.View().IDs().SecretValuesOf(servicetest.AliceID)); left != 0 || value() != nil {
+	if left := w.Catalog.View().Members(w.Catalog.View().IDs().SecretValuesOf(servicetest.AliceID)); left != 0 ||
+		value() != nil {
 		t.Errorf("%d values are left, and a tombstone with %x", left, value())
 	}
 }
@@ -50,12 +55,16 @@ func TestSecretQuotas(t *testing.T) {
 	w, do := servicetest.NewestWorld(t, servicetest.Options{MaxKeys: 2})
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 1))
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("kv/b", "", 1))
-	w.Refused(t, "a third value", do, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 2), kms.CodeLimitExceeded)
-	w.Refused(t, "a third secret", do, kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/c"}, kms.CodeLimitExceeded)
+	w.Refused(t, "a third value", do, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 2),
+		kms.CodeLimitExceeded)
+	w.Refused(t, "a third secret", do, kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/c"},
+		kms.CodeLimitExceeded)
 	w.Must(t, w.Bob, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 9))
 	do.Must(t, kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/a", MaxVersions: new(1)})
 	do.WantSecret(t, "kv/a", 1, 1)
-	if a := do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 2)).(*kms.PutSecretAnswer); !slices.Equal(a.Destroyed, []int{1}) || !bytes.Contains(w.Lines(), []byte(`"destroyedVersions":["1"]`)) {
+	if a := do.Must(t, kms.OpPutSecret,
+		servicetest.PutSecretRequest("kv/a", "", 2)).(*kms.PutSecretAnswer); !slices.Equal(a.Destroyed, []int{1}) ||
+		!bytes.Contains(w.Lines(), []byte(`"destroyedVersions":["1"]`)) {
 		t.Errorf("the write does not say what it destroyed: %+v", a)
 	}
 }
@@ -64,17 +73,20 @@ func TestSecretRights(t *testing.T) {
 	w, do := servicetest.NewestWorld(t, servicetest.TwoRegions)
 	key := w.CreateKey(w.Alice)
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("db/own", key, 1))
-	db := w.NewUser(t, "db", `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"arn:aws:kv:*:*:secret/db/*",
+	db := w.NewUser(t, "db", `{"Version":"2012-10-17","Statement":{"Effect":"Allow",`+
+		`"Resource":"arn:aws:kv:*:*:secret/db/*",
 		"Action":["kv:GetSecret","kv:PutSecret","kv:UpdateSecret","kv:ListSecrets"]}}`)
-	writer := w.NewUser(t, "writer", `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*","Action":"kv:PutSecret"}}`)
-	keeper := w.NewUser(t, "keeper", `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*","Action":"kms:*"}}`)
+	writer := w.NewUser(t, "writer",
+		`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*","Action":"kv:PutSecret"}}`)
+	keeper := w.NewUser(t, "keeper",
+		`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*","Action":"kms:*"}}`)
 	for _, row := range []struct {
 		who     servicetest.Credentials
 		op      *kms.Operation
 		request any
 		code    kms.Code
 	}{
-		{db, kms.OpPutSecret, servicetest.PutSecretRequest("db/1", "", 1), ""}, // makes the default key
+		{db, kms.OpPutSecret, servicetest.PutSecretRequest("db/1", "", 1), ""}, // creates the default key
 		{db, kms.OpGetSecret, &kms.GetSecretRequest{Name: "db/1"}, ""},
 		{db, kms.OpListSecrets, &kms.ListSecretsRequest{Prefix: "db/"}, ""},
 		{db, kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "db/1", MaxVersions: new(0)}, ""},
@@ -106,7 +118,8 @@ func TestSecretsAndTheirKey(t *testing.T) {
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("db/2", "", 1))
 	key := w.NewKey(t, w.Alice, &kms.CreateKeyRequest{AliasName: "alias/kv/db"}).KeyID
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("db/1", key, 2))
-	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("db/2", "", 2)) // keeps its key, which its readers may use
+	// The secret keeps its key, which its readers may use.
+	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("db/2", "", 2))
 	do.Must(t, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key})
 	do.WantSecret(t, "db/1", 2, 2)
 	do.Must(t, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
@@ -117,18 +130,21 @@ func TestSecretsAndTheirKey(t *testing.T) {
 	second, deletion := &kms.SecretVersionsRequest{Name: "db/1", Versions: []int{2}}, &kms.ScheduleKeyDeletionRequest{KeyID: key}
 	do.Must(t, kms.OpDeleteSecretVersions, second)
 	w.Refused(t, "deletion", do, kms.OpScheduleKeyDeletion, deletion, kms.CodeInvalidState)
-	if a := do.Must(t, kms.OpListSecrets, &kms.ListSecretsRequest{KeyID: key}).(*kms.ListSecretsAnswer); !slices.Equal(a.Names, []string{"db/1"}) {
+	if a := do.Must(t, kms.OpListSecrets, &kms.ListSecretsRequest{KeyID: key}).(*kms.ListSecretsAnswer); !slices.Equal(
+		a.Names, []string{"db/1"}) {
 		t.Errorf("under the key: %v", a.Names)
 	}
 	do.Must(t, kms.OpDestroySecretVersions, second)
 	do.Must(t, kms.OpScheduleKeyDeletion, deletion)
 }
 
-// Each row has another node's change arrive between a decision and its proposal.
+// TestSecretRaces applies another node's change between a decision and its proposal, in each test case.
 func TestSecretRaces(t *testing.T) {
 	w, do := servicetest.NewestWorld(t, servicetest.TwoRegions)
 	other := w.Cluster.Node(servicetest.TwoRegions)
-	own := kms.PolicyDocument(strings.Replace(string(servicetest.DefaultPolicy(servicetest.AliceID)), "key-default-1", "own", 1)) // the default one is guarded with the key
+	// The default policy would be guarded together with the key.
+	own := kms.PolicyDocument(strings.Replace(string(servicetest.DefaultPolicy(servicetest.AliceID)), "key-default-1",
+		"own", 1))
 	a, b := w.CreateKey(w.Alice), w.NewKey(t, w.Alice, &kms.CreateKeyRequest{Policy: own}).KeyID
 	create := servicetest.PutSecretRequest("kv/cas", a, 2)
 	create.CAS = new(0)
@@ -137,10 +153,13 @@ func TestSecretRaces(t *testing.T) {
 		ours, theirs any
 		code         kms.Code
 	}{
-		{kms.OpScheduleKeyDeletion, kms.OpPutSecret, &kms.ScheduleKeyDeletionRequest{KeyID: a}, servicetest.PutSecretRequest("kv/a", a, 1), kms.CodeInvalidState},
-		{kms.OpPutSecret, kms.OpScheduleKeyDeletion, servicetest.PutSecretRequest("kv/b", b, 1), &kms.ScheduleKeyDeletionRequest{KeyID: b}, kms.CodeInvalidState},
+		{kms.OpScheduleKeyDeletion, kms.OpPutSecret, &kms.ScheduleKeyDeletionRequest{KeyID: a},
+			servicetest.PutSecretRequest("kv/a", a, 1), kms.CodeInvalidState},
+		{kms.OpPutSecret, kms.OpScheduleKeyDeletion, servicetest.PutSecretRequest("kv/b", b, 1),
+			&kms.ScheduleKeyDeletionRequest{KeyID: b}, kms.CodeInvalidState},
 		{kms.OpPutSecret, kms.OpPutSecret, create, servicetest.PutSecretRequest("kv/cas", a, 1), kms.CodeInvalidState},
-		{kms.OpPutSecret, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", a, 3), servicetest.PutSecretRequest("kv/a", a, 2), ""},
+		{kms.OpPutSecret, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", a, 3),
+			servicetest.PutSecretRequest("kv/a", a, 2), ""},
 	} {
 		w.Break(servicetest.BeforeFirstProposal(func() {
 			_, err := other.Do(w.Alice, row.between, row.theirs)
@@ -179,11 +198,13 @@ func TestSecretListings(t *testing.T) {
 	}
 }
 
-// A database that is told "there is no such key" may make a new one.
+// TestDamagedSecretIsNotMissing checks that a damaged secret is not reported as missing. A database that is told that
+// its key does not exist may create a new one.
 func TestDamagedSecretIsNotMissing(t *testing.T) {
 	w, do := servicetest.NewestWorld(t, servicetest.TwoRegions)
 	do.Must(t, kms.OpPutSecret, servicetest.PutSecretRequest("kv/a", "", 1))
-	ref := w.Catalog.View().IDs().Secret(kms.Scope{Account: servicetest.AliceID, Region: servicetest.FirstRegion}, "kv/a")
+	ref := w.Catalog.View().IDs().Secret(kms.Scope{Account: servicetest.AliceID, Region: servicetest.FirstRegion},
+		"kv/a")
 	r, _ := w.State().Get(ref.Kind, ref.ID)
 	w.Commit(&fsm.Txn{ID: servicetest.NewTxnID(), Event: "damage", Based: w.Cluster.Now(),
 		Writes: []fsm.Write{{Kind: ref.Kind, ID: ref.ID, Revision: r.Revision + 1, Term: r.Term, Body: r.Body, Scopes: r.Scopes}}})

@@ -22,17 +22,18 @@ import (
 )
 
 const (
-	mountAliasPrefix = kms.AliasPrefix + "kv/"       // with a mount's name: the key of its new secrets
-	defaultAlias     = kms.ManagedAliasPrefix + "kv" // the key of all others
+	// plus a mount name: the alias of the key for that mount's new secrets
+	mountAliasPrefix = kms.AliasPrefix + "kv/"
+	defaultAlias     = kms.ManagedAliasPrefix + "kv" // alias of the key for all other secrets
 )
 
-// Context is the encryption context of a value.
+// Context returns the encryption context for one version of a secret.
 func Context(s *kms.Secret, version int) map[string]string {
 	return map[string]string{"kv:name": s.Name, "kv:version": strconv.Itoa(version)}
 }
 
-// useKey checks that a key can encrypt or decrypt a value now, and that the caller may have it do so. The default key asks for no right
-// beside that to the secret.
+// useKey checks that k can encrypt or decrypt a value now and that the caller may use it for that purpose. The default
+// key requires no permission beyond access to the secret.
 func useKey(r *gate.Request, k *catalog.Key, as *kms.Operation, alias string, context map[string]string) error {
 	r.Resource(k.ARN, gate.TypeKey)
 	if k.Managed != defaultAlias {
@@ -47,8 +48,8 @@ func useKey(r *gate.Request, k *catalog.Key, as *kms.Operation, alias string, co
 	return kms.CheckState(kms.StatesUse, k.StateAt(r.LogNow()), k.ARN)
 }
 
-// keyFor chooses the key of a secret's next version. Naming one takes the right to the secret's settings: a mere writer must not get a value
-// out from under the key that its owner chose.
+// keyFor chooses the key for a secret's next version. Naming a key in the request requires the UpdateSecret permission,
+// so that a caller who may only write cannot move a value away from the key that the owner chose.
 func keyFor(r *gate.Request, c *gate.Change, s *kms.Secret) (*catalog.Key, error) {
 	ids := r.View.IDs()
 	if r.Key != (kms.KeyRef{}) {
@@ -79,31 +80,33 @@ func keyFor(r *gate.Request, c *gate.Change, s *kms.Secret) (*catalog.Key, error
 	return k, err
 }
 
-// takeCAS spells the member's name as requests do.
-func takeCAS(r *gate.Request, m *validate.Field, v reflect.Value) error {
+// parseCAS validates the check-and-set field under the name "cas", as requests spell it.
+func parseCAS(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	named := *m
 	named.Name = "cas"
-	return gate.TakeShape(r, &named, v)
+	return gate.ParseShape(r, &named, v)
 }
 
-// maxDepth is how deeply a value may nest. Answers put it inside objects of their own, and JSON libraries have limits.
+// maxDepth is the maximum JSON nesting depth of a value. Responses nest the value further, and JSON libraries limit the
+// depth.
 const maxDepth = 64
 
 func checkPut(_ *gate.Request, q *kms.PutSecretRequest) error {
 	if v := jsontext.Value(q.Value); v.Kind() != '{' || !v.IsValid() {
 		return kms.Errorf(kms.CodeValidation, `A secret's value is a JSON object with no name twice, such as {"password":"..."}.`)
 	}
-	for d := jsontext.NewDecoder(bytes.NewBuffer(q.Value)); d.StackDepth() <= maxDepth; { // it reads a Buffer in place, and leaves no copy
+	// The decoder reads a bytes.Buffer in place, so it leaves no copy of the secret.
+	for d := jsontext.NewDecoder(bytes.NewBuffer(q.Value)); d.StackDepth() <= maxDepth; {
 		if _, err := d.ReadToken(); err != nil {
-			return nil // the end
+			return nil // end of input
 		}
 	}
 	return kms.Errorf(kms.CodeValidation, "A secret's value is nested at most %d levels deep.", maxDepth)
 }
 
 func put(r *gate.Request, q *kms.PutSecretRequest) (*gate.Change, error) {
-	c := begin(r, "secret.written", q.Name)
-	s, err := findOrMake(r, c, q.Name)
+	c := beginChange(r, "secret.written", q.Name)
+	s, err := findOrCreate(r, c, q.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -127,11 +130,12 @@ func put(r *gate.Request, q *kms.PutSecretRequest) (*gate.Change, error) {
 		return nil, err
 	}
 	s.Versions = append(s.Versions, v)
-	c.Answer = &kms.PutSecretAnswer{Version: entry(r, v), Metadata: s.Metadata, Destroyed: destroyed}
-	return finish(r, c, s)
+	c.Answer = &kms.PutSecretAnswer{Version: versionEntry(r, v), Metadata: s.Metadata, Destroyed: destroyed}
+	return finishChange(r, c, s)
 }
 
-// writeValue encrypts a value and writes its record. The guard keeps it from landing under a key that is to be deleted by then.
+// writeValue encrypts a value and writes its record. It guards the key, so that the write fails if the key is scheduled
+// for deletion in the meantime.
 func writeValue(r *gate.Request, c *gate.Change, s *kms.Secret, version int, k *catalog.Key, value []byte) error {
 	context := Context(s, version)
 	if err := useKey(r, k, kms.OpEncrypt, r.Key.Alias, context); err != nil {
@@ -151,7 +155,8 @@ func writeValue(r *gate.Request, c *gate.Change, s *kms.Secret, version int, k *
 		ids.SecretValuesOf(s.Scope.Account), ids.SecretValuesUnder(k.Scope, k.ID))
 }
 
-// replayPut describes the version that the first request wrote, which need not be the newest any more.
+// replayPut responds to a retried PutSecret with the version that the original request wrote, which may no longer be
+// the newest.
 func replayPut(r *gate.Request, rs *gate.Records) (any, error) {
 	s, err := find(r, r.Call.Request.(*kms.PutSecretRequest).Name)
 	if err != nil {
@@ -165,14 +170,14 @@ func replayPut(r *gate.Request, rs *gate.Records) (any, error) {
 	if v == nil {
 		return nil, errNoVersion(s, written.Version)
 	}
-	return &kms.PutSecretAnswer{Version: entry(r, *v), Metadata: s.Metadata}, nil
+	return &kms.PutSecretAnswer{Version: versionEntry(r, *v), Metadata: s.Metadata}, nil
 }
 
-func putElements(_ *gate.Request, a *kms.PutSecretAnswer) []audit.Pair {
+func putSecretAudit(_ *gate.Request, a *kms.PutSecretAnswer) []audit.Pair {
 	return audit.AppendList([]audit.Pair{audit.Int("version", int64(a.Version.Version))}, "destroyedVersions", paging.Each(a.Destroyed, strconv.Itoa))
 }
 
-func gotElements(_ *gate.Request, a *kms.GetSecretAnswer) []audit.Pair {
+func getSecretAudit(_ *gate.Request, a *kms.GetSecretAnswer) []audit.Pair {
 	return []audit.Pair{audit.Int("version", int64(a.Version.Version))}
 }
 
@@ -187,19 +192,21 @@ func get(r *gate.Request, q *kms.GetSecretRequest) (any, error) {
 	case v == nil:
 		return nil, errNoVersion(s, n)
 	case v.Destroyed:
-		return nil, kms.Errorf(kms.CodeNotFound, "Version %d of %s is destroyed.", n, s.Name).WithCause(&kms.SecretGone{SecretVersionEntry: entry(r, *v)})
+		return nil, kms.Errorf(kms.CodeNotFound, "Version %d of %s is destroyed.", n,
+			s.Name).WithCause(&kms.SecretGone{SecretVersionEntry: versionEntry(r, *v)})
 	case v.Deleted != 0:
 		return nil, kms.Errorf(kms.CodeNotFound, "Version %d of %s is deleted; 'lockstep secret undelete' brings it back.", n, s.Name).
-			WithCause(&kms.SecretGone{SecretVersionEntry: entry(r, *v)})
+			WithCause(&kms.SecretGone{SecretVersionEntry: versionEntry(r, *v)})
 	}
 	value, err := openValue(r, s, v)
 	if err != nil {
 		return nil, err
 	}
-	return &kms.GetSecretAnswer{Value: value, Version: entry(r, *v), Metadata: s.Metadata}, nil
+	return &kms.GetSecretAnswer{Value: value, Version: versionEntry(r, *v), Metadata: s.Metadata}, nil
 }
 
-// openValue decrypts a version. Its error is never CodeNotFound, on which a database may make itself a new key.
+// openValue decrypts a version. It never returns CodeNotFound, because a database might react to that error by
+// generating a new key.
 func openValue(r *gate.Request, s *kms.Secret, v *kms.SecretVersion) ([]byte, error) {
 	k, _, err := r.LookUp(s.Scope, kms.KeyRef{ID: v.KeyID})
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// MaxVersions is how many versions a secret keeps: one transaction can destroy them all.
+// MaxVersions is the maximum number of versions of a secret. It is small enough for one transaction to destroy them
+// all.
 var MaxVersions = validate.Named("SecretVersions").Most
 
 func checkVersions(r *gate.Request, q *kms.SecretVersionsRequest) error {
@@ -22,12 +23,12 @@ func checkVersions(r *gate.Request, q *kms.SecretVersionsRequest) error {
 	return nil
 }
 
-// step changes one version of a secret.
-type step func(*gate.Request, *gate.Change, *kms.Secret, *kms.SecretVersion) error
+// versionFunc changes one version of a secret.
+type versionFunc func(*gate.Request, *gate.Change, *kms.Secret, *kms.SecretVersion) error
 
-// eachVersion makes the change that does a step with the versions of a request. As Vault does, it passes over those that the secret
-// does not have; but it refuses a request that names no others.
-func eachVersion(event string, do step) func(*gate.Request, *kms.SecretVersionsRequest) (*gate.Change, error) {
+// eachVersion returns a handler that applies do to each version that a request names. Like Vault, it skips versions
+// that do not exist, but it rejects a request in which no version exists.
+func eachVersion(event string, do versionFunc) func(*gate.Request, *kms.SecretVersionsRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.SecretVersionsRequest) (*gate.Change, error) {
 		s, err := find(r, q.Name)
 		if err != nil {
@@ -37,7 +38,7 @@ func eachVersion(event string, do step) func(*gate.Request, *kms.SecretVersionsR
 		if len(numbers) == 0 {
 			numbers = []int{s.Current().Version}
 		}
-		c, some := begin(r, event, q.Name), false
+		c, some := beginChange(r, event, q.Name), false
 		for _, n := range numbers {
 			if v := s.Version(n); v != nil {
 				if err := do(r, c, s, v); err != nil {
@@ -49,7 +50,7 @@ func eachVersion(event string, do step) func(*gate.Request, *kms.SecretVersionsR
 		if !some {
 			return nil, errNoVersion(s, numbers[0])
 		}
-		return finish(r, c, s)
+		return finishChange(r, c, s)
 	}
 }
 
@@ -57,12 +58,12 @@ func errNoVersion(s *kms.Secret, n int) error {
 	return kms.Errorf(kms.CodeNotFound, "The secret %s has no version %d.", s.Name, n)
 }
 
-func hide(r *gate.Request, _ *gate.Change, _ *kms.Secret, v *kms.SecretVersion) error {
+func softDeleteVersion(r *gate.Request, _ *gate.Change, _ *kms.Secret, v *kms.SecretVersion) error {
 	v.Deleted = cmp.Or(v.Deleted, r.LogNow())
 	return nil
 }
 
-func show(_ *gate.Request, _ *gate.Change, s *kms.Secret, v *kms.SecretVersion) error {
+func undeleteVersion(_ *gate.Request, _ *gate.Change, s *kms.Secret, v *kms.SecretVersion) error {
 	if v.Destroyed {
 		return kms.Errorf(kms.CodeInvalidState, "Version %d of %s is destroyed and cannot be undeleted.", v.Version, s.Name)
 	}
@@ -70,7 +71,7 @@ func show(_ *gate.Request, _ *gate.Change, s *kms.Secret, v *kms.SecretVersion) 
 	return nil
 }
 
-// destroyValue deletes the record of a version. The tombstone holds nothing of the value.
+// destroyValue deletes the record of a version. The tombstone does not contain the value.
 func destroyValue(r *gate.Request, c *gate.Change, s *kms.Secret, v *kms.SecretVersion) error {
 	if v.Destroyed {
 		return nil
@@ -84,7 +85,7 @@ func destroy(r *gate.Request, q *kms.SecretRequest) (*gate.Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := begin(r, "secret.destroyed", q.Name)
+	c := beginChange(r, "secret.destroyed", q.Name)
 	if err := c.Delete(r, r.View.IDs().Secret(s.Scope, s.Name), &kms.Secret{Schema: 1, Scope: s.Scope, Name: s.Name}); err != nil {
 		return nil, err
 	}
@@ -96,8 +97,8 @@ func destroy(r *gate.Request, q *kms.SecretRequest) (*gate.Change, error) {
 	return c, nil
 }
 
-// makeRoom prepares a secret for its next version. It destroys what the secret's own MaxVersions asks for, and returns which versions
-// those were. Every other limit refuses the write.
+// makeRoom prepares a secret for its next version. It destroys the versions that exceed the secret's own MaxVersions
+// setting and returns their numbers. If any other limit is reached, it rejects the write instead.
 func makeRoom(r *gate.Request, c *gate.Change, s *kms.Secret, next int) (destroyed []int, err error) {
 	for i := range s.Versions {
 		if v := &s.Versions[i]; s.MaxVersions > 0 && v.Version <= next-s.MaxVersions && !v.Destroyed {
@@ -118,5 +119,6 @@ func makeRoom(r *gate.Request, c *gate.Change, s *kms.Secret, next int) (destroy
 	if len(destroyed) > 0 {
 		return destroyed, nil
 	}
-	return nil, c.RequireBelow(r, r.View.IDs().SecretValuesOf(s.Scope.Account), r.MaxKeys(), "The account", "versions of secrets")
+	return nil, c.RequireBelow(r, r.View.IDs().SecretValuesOf(s.Scope.Account), r.MaxKeys(), "The account",
+		"versions of secrets")
 }

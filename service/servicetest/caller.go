@@ -19,10 +19,10 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// doer calls operations as somebody, somewhere.
+// Caller calls operations as a fixed caller in a fixed region.
 type Caller func(op *kms.Operation, request any) (any, error)
 
-// in returns alice in a region; "" is the first one.
+// In returns a doer for alice in a region. "" means the first region.
 func (w *World) In(region string) Caller {
 	return func(op *kms.Operation, request any) (any, error) {
 		call := Call(w.Alice, op, request)
@@ -45,7 +45,7 @@ func (do Caller) Must(t testing.TB, op *kms.Operation, request any) any {
 	return answer
 }
 
-// refused calls an operation that has to fail with a code and without a write.
+// Refused calls an operation and checks that it fails with the given code and writes nothing.
 func (w *World) Refused(t *testing.T, what string, do Caller, op *kms.Operation, request any, code kms.Code) {
 	t.Helper()
 	before := w.State().Index()
@@ -73,10 +73,11 @@ func (do Caller) WantState(t testing.TB, key string, want kms.KeyState) {
 // Encrypt encrypts Message and returns the ciphertext.
 func (do Caller) Encrypt(t testing.TB, key string) []byte {
 	t.Helper()
-	return do.Must(t, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte(Message)}).(*kms.EncryptAnswer).CiphertextBlob
+	return do.Must(t, kms.OpEncrypt,
+		&kms.EncryptRequest{KeyID: key, Plaintext: []byte(Message)}).(*kms.EncryptAnswer).CiphertextBlob
 }
 
-// decrypts fails unless a key opens a ciphertext of message, with the material of an id.
+// Decrypts checks that the key decrypts the ciphertext to message, using the material with the given id.
 func (do Caller) Decrypts(t testing.TB, key string, ciphertext []byte, material string) {
 	t.Helper()
 	a := do.Must(t, kms.OpDecrypt, &kms.DecryptRequest{KeyID: key, CiphertextBlob: ciphertext}).(*kms.DecryptAnswer)
@@ -85,10 +86,11 @@ func (do Caller) Decrypts(t testing.TB, key string, ciphertext []byte, material 
 	}
 }
 
-// materials lists a key's materials, each as state, import state and rotation type, with its id.
+// Materials returns a description of each of a key's materials (state, import state and rotation type), and their ids.
 func (do Caller) Materials(t testing.TB, key string) (all, ids []string) {
 	t.Helper()
-	a := do.Must(t, kms.OpListKeyRotations, &kms.ListKeyRotationsRequest{KeyID: key, IncludeKeyMaterial: "ALL_KEY_MATERIAL"}).(*kms.ListKeyRotationsAnswer)
+	a := do.Must(t, kms.OpListKeyRotations,
+		&kms.ListKeyRotationsRequest{KeyID: key, IncludeKeyMaterial: "ALL_KEY_MATERIAL"}).(*kms.ListKeyRotationsAnswer)
 	for _, e := range a.Rotations {
 		all = append(all, strings.TrimSpace(fmt.Sprint(e.KeyMaterialState, " ", e.ImportState, " ", e.RotationType)))
 		ids = append(ids, e.KeyMaterialID)
@@ -104,10 +106,10 @@ func (do Caller) WantMaterials(t testing.TB, key string, want ...string) {
 	}
 }
 
-// after returns a time after the last command of the log.
+// After returns the time d after the last command in the log.
 func (w *World) After(d time.Duration) *time.Time { return new(kms.Time(w.State().LogTime()).Add(d)) }
 
-// importing is an import with one wrapping key.
+// Import is an import in progress, with its wrapping key.
 type Import struct {
 	do        Caller
 	key       string
@@ -118,11 +120,12 @@ type Import struct {
 // BeginImportWith begins an import with the given wrapping algorithm and wrapping key spec.
 func (do Caller) BeginImportWith(t testing.TB, key string, a kms.WrappingAlgorithm, spec kms.KeySpec) *Import {
 	t.Helper()
-	answer := do.Must(t, kms.OpGetParametersForImport, &kms.GetParametersForImportRequest{KeyID: key, WrappingAlgorithm: a, WrappingKeySpec: spec})
+	answer := do.Must(t, kms.OpGetParametersForImport, &kms.GetParametersForImportRequest{KeyID: key,
+		WrappingAlgorithm: a, WrappingKeySpec: spec})
 	return &Import{do, key, a, answer.(*kms.GetParametersForImportAnswer)}
 }
 
-// begin is the usual ceremony.
+// BeginImport is the usual ceremony.
 func (do Caller) BeginImport(t testing.TB, key string) *Import {
 	t.Helper()
 	return do.BeginImportWith(t, key, kms.WrapRSAESOAEPSHA256, kms.RSA2048)
@@ -162,16 +165,18 @@ func (c *Import) wrap(t testing.TB, plain []byte) []byte {
 }
 
 // Request returns the request that imports plain, after applying the changes to it.
-func (c *Import) Request(t testing.TB, plain []byte, changes ...func(*kms.ImportKeyMaterialRequest)) *kms.ImportKeyMaterialRequest {
+func (c *Import) Request(t testing.TB, plain []byte,
+	changes ...func(*kms.ImportKeyMaterialRequest)) *kms.ImportKeyMaterialRequest {
 	t.Helper()
-	q := &kms.ImportKeyMaterialRequest{KeyID: c.key, ImportToken: c.Answer.ImportToken, EncryptedKeyMaterial: c.wrap(t, plain), ExpirationModel: kms.MaterialDoesNotExpire}
+	q := &kms.ImportKeyMaterialRequest{KeyID: c.key, ImportToken: c.Answer.ImportToken,
+		EncryptedKeyMaterial: c.wrap(t, plain), ExpirationModel: kms.MaterialDoesNotExpire}
 	for _, change := range changes {
 		change(q)
 	}
 	return q
 }
 
-// bring imports material and returns its id.
+// Complete imports material and returns its id.
 func (c *Import) Complete(t testing.TB, plain []byte, changes ...func(*kms.ImportKeyMaterialRequest)) string {
 	t.Helper()
 	return c.do.Must(t, kms.OpImportKeyMaterial, c.Request(t, plain, changes...)).(*kms.KeyMaterialAnswer).KeyMaterialID
@@ -184,7 +189,7 @@ func RandomBytes(size int) []byte {
 	return b
 }
 
-// as returns who calls the first node with an access key.
+// As returns a doer that calls the first node with the given access key.
 func (w *World) As(who Credentials) Caller {
 	return func(op *kms.Operation, request any) (any, error) { return w.Do(who, op, request) }
 }
@@ -209,7 +214,7 @@ func (do Caller) Replicate(t testing.TB, key string, regions ...string) {
 	}
 }
 
-// related fails unless a key describes its relation so.
+// WantRelation checks that a key's multi-Region configuration has the given type, primary region and replica regions.
 func (do Caller) WantRelation(t testing.TB, key, kind, primary string, replicas ...string) {
 	t.Helper()
 	in := func(region string) kms.RegionalKey {
@@ -232,16 +237,17 @@ func (do Caller) WantRelation(t testing.TB, key, kind, primary string, replicas 
 	}
 }
 
-// rotation asks how a key is rotated.
+// Rotation returns a key's rotation status.
 func (do Caller) Rotation(t testing.TB, key string) *kms.KeyRotationStatusAnswer {
 	t.Helper()
 	return do.Must(t, kms.OpGetKeyRotationStatus, &kms.KeyRequest{KeyID: key}).(*kms.KeyRotationStatusAnswer)
 }
 
-// imported wraps material for a key and returns the request that imports it for ever.
+// ImportRequest wraps material for a key and returns the request that imports it without an expiry.
 func ImportRequest(t testing.TB, w *World, key string, plain []byte) *kms.ImportKeyMaterialRequest {
 	t.Helper()
-	p := w.Must(t, w.Alice, kms.OpGetParametersForImport, ParametersRequest(&Subject{Name: key})).(*kms.GetParametersForImportAnswer)
+	p := w.Must(t, w.Alice, kms.OpGetParametersForImport,
+		ParametersRequest(&Subject{Name: key})).(*kms.GetParametersForImportAnswer)
 	public, err := x509.ParsePKIXPublicKey(p.PublicKey)
 	if err != nil {
 		t.Fatal(err)
@@ -261,7 +267,8 @@ func PutSecretRequest(name, key string, n int) *kms.PutSecretRequest {
 // WantSecret fails the test unless a version of the secret has the value with the number n.
 func (do Caller) WantSecret(t *testing.T, name string, version, n int) {
 	t.Helper()
-	if a := do.Must(t, kms.OpGetSecret, &kms.GetSecretRequest{Name: name, Version: version}).(*kms.GetSecretAnswer); !bytes.Equal(a.Value, PutSecretRequest("", "", n).Value) {
+	if a := do.Must(t, kms.OpGetSecret, &kms.GetSecretRequest{Name: name,
+		Version: version}).(*kms.GetSecretAnswer); !bytes.Equal(a.Value, PutSecretRequest("", "", n).Value) {
 		t.Errorf("version %d of %s is %s, not %d", version, name, []byte(a.Value), n)
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// issuingCA is a certificate authority of a test.
+// IssuingCA is a certificate authority for tests.
 type IssuingCA struct {
 	Cert *x509.Certificate
 	key  *ecdsa.PrivateKey
@@ -55,7 +55,7 @@ func (ca *IssuingCA) PEM() string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Cert.Raw}))
 }
 
-// client is a client's certificate, changed as asked.
+// Client issues a client certificate, after applying change to its template.
 func (ca *IssuingCA) Client(t *testing.T, name string, change func(*x509.Certificate)) *x509.Certificate {
 	t.Helper()
 	template := &x509.Certificate{SerialNumber: big.NewInt(0xabc123), Subject: pkix.Name{CommonName: name, OrganizationalUnit: []string{"shop"}}, NotBefore: ca.now.Add(-time.Minute), NotAfter: ca.now.Add(time.Hour),
@@ -66,7 +66,7 @@ func (ca *IssuingCA) Client(t *testing.T, name string, change func(*x509.Certifi
 	return ca.sign(t, template, ca.Cert, ca.key)
 }
 
-// anchorTrust is a trust policy for a trust anchor of alice's, with further conditions.
+// AnchorTrust returns a trust policy for one of alice's trust anchors, with further conditions appended.
 func AnchorTrust(anchor, further string) kms.PolicyDocument {
 	return kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["sts:AssumeRole","sts:TagSession"],"Principal":{"Service":"rolesanywhere.amazonaws.com"},"Condition":{"ArnEquals":{"aws:SourceArn":"arn:aws:rolesanywhere::` +
 		AliceID + `:trust-anchor/` + anchor + `"}` + further + `}}]}`)

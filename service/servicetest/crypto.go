@@ -18,13 +18,13 @@ func (w *World) Encrypt(t *testing.T, who Credentials, key, plaintext string, co
 	return answer.(*kms.EncryptAnswer).CiphertextBlob
 }
 
-// uses tries whether somebody may encrypt with a key.
+// TryEncrypt encrypts with a key as the given caller and returns the error.
 func TryEncrypt(n *Node, who Credentials, key string) error {
 	_, err := n.Do(who, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
 	return err
 }
 
-// digestOf returns the digest that an algorithm takes instead of a message, nil where it takes none.
+// DigestOf returns the digest that an algorithm accepts in place of a message, or nil if it accepts no digest.
 func DigestOf(a kms.SigningAlgorithm, message []byte) []byte {
 	switch name := string(a); {
 	case a == kms.Ed25519SHA512, a == kms.MLDSASHAKE256:
@@ -40,7 +40,7 @@ func DigestOf(a kms.SigningAlgorithm, message []byte) []byte {
 	return d[:]
 }
 
-// underNameOf returns a ciphertext with the id of another key in its header.
+// WithKeyID returns a ciphertext with the id of another key in its header.
 func WithKeyID(t *testing.T, ciphertext []byte, key string) []byte {
 	t.Helper()
 	raw, err := kms.KeyIDBytes(key)
@@ -52,7 +52,7 @@ func WithKeyID(t *testing.T, ciphertext []byte, key string) []byte {
 	return moved
 }
 
-// verdict is one row of a decision table: an operation of alice and the code it ends with.
+// Verdict is one row of a decision table: an operation of alice and the code it ends with.
 //
 // It is an alias, so that go vet accepts rows without field names in other packages.
 type Verdict = struct {
@@ -60,7 +60,7 @@ type Verdict = struct {
 	Op      *kms.Operation
 	Request any
 	Code    kms.Code
-	Message string // part of it
+	Message string // expected substring of the message
 }
 
 // Judge runs each row as a subtest, and checks the code and the message that Alice gets.
@@ -87,7 +87,8 @@ func FlipBit(b []byte, at int) []byte {
 // Decrypts fails the test unless Alice decrypts the ciphertext to the plaintext.
 func (w *World) Decrypts(t testing.TB, ciphertext []byte, plaintext string) {
 	t.Helper()
-	got := w.Must(t, w.Alice, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext}).(*kms.DecryptAnswer).Plaintext
+	got := w.Must(t, w.Alice, kms.OpDecrypt,
+		&kms.DecryptRequest{CiphertextBlob: ciphertext}).(*kms.DecryptAnswer).Plaintext
 	if string(got) != plaintext {
 		t.Fatalf("decrypted %q, want %q", got, plaintext)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// once is the fault that does something before the first proposal from now on.
+// BeforeFirstProposal returns a fault that calls do before the next proposal.
 func BeforeFirstProposal(do func()) Faults {
 	done := false
 	return Faults{BeforePropose: func(*fsm.Txn) {
@@ -20,7 +20,7 @@ func BeforeFirstProposal(do func()) Faults {
 	}}
 }
 
-// spoil replaces a record by one that does not open, in its scopes.
+// Spoil replaces a record with a record that cannot be decrypted, in the same scopes.
 func (w *World) Spoil(t *testing.T, which func(catalog.IDs) fsm.Ref) {
 	t.Helper()
 	b := w.Barrier()
@@ -38,7 +38,7 @@ func (w *World) Spoil(t *testing.T, which func(catalog.IDs) fsm.Ref) {
 	Want(t, "catch up", w.CatchUp(t.Context()), "")
 }
 
-// behind returns a second node that has applied nothing since now, beside the world's.
+// LaggingNode returns a second node that applies no further log entries.
 func (w *World) LaggingNode(t *testing.T) *Node {
 	t.Helper()
 	n := w.Cluster.Node(Options{})
@@ -46,7 +46,7 @@ func (w *World) LaggingNode(t *testing.T) *Node {
 	return n
 }
 
-// touch writes a record again as it is, behind the node's back: another node's change.
+// Touch rewrites a record directly in the log, to simulate a change made by another node.
 func (w *World) Touch(t *testing.T, ref func(catalog.IDs) fsm.Ref, change func(body any)) {
 	t.Helper()
 	b := w.Barrier()
@@ -78,7 +78,7 @@ func (w *World) TouchKey(t *testing.T, key string) {
 	w.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Key(AliceScope, key) }, func(any) {})
 }
 
-// repolicy gives a key of alice's another policy than the default one, which nobody evaluates.
+// SwapKeyPolicy replaces the default policy of one of alice's keys with a custom policy that is never evaluated.
 func (w *World) SwapKeyPolicy(t *testing.T, key string) {
 	t.Helper()
 	b := w.Barrier()
@@ -102,15 +102,17 @@ func (w *World) SwapKeyPolicy(t *testing.T, key string) {
 		t.Errorf("seal %v: %v", ref, err)
 		return
 	}
-	policyWrite, err := catalog.Write(b, ids.Policy(AliceScope, key), revision, &kms.Policy{Schema: 1, Scope: AliceScope, KeyID: key, Document: "{}"})
+	policyWrite, err := catalog.Write(b, ids.Policy(AliceScope, key), revision,
+		&kms.Policy{Schema: 1, Scope: AliceScope, KeyID: key, Document: "{}"})
 	if err != nil {
 		t.Errorf("seal a policy: %v", err)
 		return
 	}
-	w.Commit(&fsm.Txn{ID: NewTxnID(), Event: "test.policy", Based: state.LogTime(), Writes: []fsm.Write{keyWrite, policyWrite}})
+	w.Commit(&fsm.Txn{ID: NewTxnID(), Event: "test.policy", Based: state.LogTime(),
+		Writes: []fsm.Write{keyWrite, policyWrite}})
 }
 
-// restore puts the state of a cluster in the place of itself, as it was saved.
+// Restore replaces a cluster's state with a snapshot that was saved from the same cluster.
 func Restore(t *testing.T, c *Cluster, saved []byte) {
 	t.Helper()
 	put := func(ref fsm.Ref, body []byte) {

@@ -9,7 +9,7 @@ import (
 
 var writeGolden = flag.Bool("write-golden", false, "write the texts in testdata anew")
 
-// Golden holds a text to a file.
+// Golden fails the test if text differs from the contents of file. With -write-golden, it rewrites the file first.
 func Golden(t *testing.T, file, text string) {
 	t.Helper()
 	if *writeGolden {

@@ -22,7 +22,7 @@ import (
 // IAMARN returns the ARN of an IAM resource, such as "user/carl".
 func IAMARN(account, resource string) string { return "arn:aws:iam::" + account + ":" + resource }
 
-// hire makes a user of alice's account with an access key and, unless it is "", an inline policy.
+// NewUser creates a user in alice's account with an access key and, unless document is "", an inline policy.
 func (w *World) NewUser(t testing.TB, name string, document kms.PolicyDocument) Credentials {
 	t.Helper()
 	w.Must(t, w.Alice, kms.OpCreateUser, &kms.CreateUserRequest{Name: name})
@@ -30,28 +30,30 @@ func (w *World) NewUser(t testing.TB, name string, document kms.PolicyDocument) 
 	return w.NewAccessKey(t, name)
 }
 
-// put gives someone of alice's account an inline policy.
+// PutPolicy sets an inline policy on a user, group or role in alice's account.
 func (w *World) PutPolicy(t testing.TB, noun, name string, document kms.PolicyDocument) {
 	t.Helper()
 	if document != "" {
-		w.Must(t, w.Alice, IdentityKindOf(noun).Put, &kms.PutInlinePolicyRequest{Name: name, PolicyName: "p", PolicyDocument: document})
+		w.Must(t, w.Alice, IdentityKindOf(noun).Put, &kms.PutInlinePolicyRequest{Name: name, PolicyName: "p",
+			PolicyDocument: document})
 	}
 }
 
-// accessKey makes an access key of a user of alice's account.
+// NewAccessKey creates an access key for a user in alice's account.
 func (w *World) NewAccessKey(t testing.TB, name string) Credentials {
 	t.Helper()
 	a := w.Must(t, w.Alice, kms.OpCreateAccessKey, &kms.IdentityRequest{Name: name}).(*kms.AccessKeyAnswer)
 	return Credentials{AccessKeyID: a.AccessKey.AccessKeyID, Secret: string(a.SecretAccessKey)}
 }
 
-// publish makes a managed policy of alice's account and returns its ARN.
+// NewPolicy creates a managed policy in alice's account and returns its ARN.
 func (w *World) NewPolicy(t testing.TB, name string, document kms.PolicyDocument) string {
 	t.Helper()
-	return w.Must(t, w.Alice, kms.OpCreatePolicy, &kms.CreatePolicyRequest{Name: name, PolicyDocument: document}).(*kms.PolicyAnswer).Policy.ARN
+	return w.Must(t, w.Alice, kms.OpCreatePolicy, &kms.CreatePolicyRequest{Name: name,
+		PolicyDocument: document}).(*kms.PolicyAnswer).Policy.ARN
 }
 
-// gather makes a group of alice's account with users and an inline policy.
+// NewGroup creates a group in alice's account with the given users and an inline policy.
 func (w *World) NewGroup(t testing.TB, name string, document kms.PolicyDocument, users ...string) {
 	t.Helper()
 	w.Must(t, w.Alice, kms.OpCreateGroup, &kms.CreateGroupRequest{Name: name})
@@ -71,7 +73,7 @@ func IdentityKindOf(noun string) IdentityKind {
 	panic("there is no " + noun)
 }
 
-// creating returns the request that makes one of a kin in alice's account.
+// CreateRequest returns the request that creates an identity of this kind in alice's account.
 func (k IdentityKind) CreateRequest(name, path string) any {
 	switch q := k.made(&Subject{Identity: name, account: AliceID}).(type) {
 	case *kms.CreateUserRequest:
@@ -88,30 +90,35 @@ func (k IdentityKind) CreateRequest(name, path string) any {
 	}
 }
 
-// webTrust is a trust policy for the tokens of an issuer, by the condition on them; ISSUER in it is the issuer's name.
+// WebTrust returns a trust policy that accepts an issuer's tokens under the given condition. ISSUER in the condition is
+// replaced by the issuer's name.
 func WebTrust(account, issuer, condition string) kms.PolicyDocument {
 	name := strings.TrimPrefix(issuer, "https://")
 	return kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"sts:AssumeRoleWithWebIdentity","Principal":{"Federated":"` +
-		IAMARN(account, "oidc-provider/"+name) + `"},"Condition":` + strings.ReplaceAll(condition, "ISSUER", name) + `}]}`)
+		IAMARN(account, "oidc-provider/"+name) + `"},"Condition":` + strings.ReplaceAll(condition, "ISSUER", name) +
+		`}]}`)
 }
 
-// trustIssuer makes alice's account trust an issuer.
+// TrustIssuer makes alice's account trust an issuer.
 func (w *World) TrustIssuer(t testing.TB, issuer *oidctest.Issuer) string {
 	t.Helper()
-	return w.Must(t, w.Alice, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: issuer.URL(), ClientIDList: []string{"lockstep"}, CACertificate: issuer.CA()}).(*kms.OIDCProviderAnswer).Provider.ARN
+	return w.Must(t, w.Alice, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: issuer.URL(),
+		ClientIDList: []string{"lockstep"}, CACertificate: issuer.CA()}).(*kms.OIDCProviderAnswer).Provider.ARN
 }
 
 // Login exchanges a web identity token for a session of one of Alice's roles.
 func (w *World) Login(n *Node, role, token string) (*kms.SessionAnswer, error) {
 	a, err := n.Do(Credentials{}, kms.OpAssumeRoleWithWebIdentity,
-		&kms.AssumeRoleWithWebIdentityRequest{RoleARN: IAMARN(AliceID, "role/"+role), RoleSessionName: "session", WebIdentityToken: kms.SensitiveString(token)})
+		&kms.AssumeRoleWithWebIdentityRequest{RoleARN: IAMARN(AliceID, "role/"+role), RoleSessionName: "session",
+			WebIdentityToken: kms.SensitiveString(token)})
 	if err != nil {
 		return nil, err
 	}
 	return a.(*kms.SessionAnswer), nil
 }
 
-// member makes a user with an access key in the account of owner and, unless it is "", an inline policy.
+// NewUserOf creates a user with an access key in owner's account. Unless document is "", the user gets it as an inline
+// policy.
 func (w *World) NewUserOf(t testing.TB, owner Credentials, name string, document kms.PolicyDocument) Credentials {
 	t.Helper()
 	w.Must(t, owner, kms.OpCreateUser, &kms.CreateUserRequest{Name: name})
@@ -121,21 +128,26 @@ func (w *World) NewUserOf(t testing.TB, owner Credentials, name string, document
 }
 
 // PutInline puts an inline policy with the given operation, unless the document is "".
-func (w *World) PutInline(t testing.TB, owner Credentials, op *kms.Operation, name string, document kms.PolicyDocument) {
+func (w *World) PutInline(t testing.TB, owner Credentials, op *kms.Operation, name string,
+	document kms.PolicyDocument) {
 	t.Helper()
 	if document != "" {
 		w.Must(t, owner, op, &kms.PutInlinePolicyRequest{Name: name, PolicyName: "p", PolicyDocument: document})
 	}
 }
 
-// sessionOptions are those of a world in which sessions are valid: they are issued in log time.
+// SessionOptions configures a world in which sessions are valid. Sessions are issued in log time, so the clock must
+// match it.
 var SessionOptions = Options{Regions: TwoRegions.Regions, Now: func() time.Time { return time.UnixMilli(Epoch) }}
 
-// played makes a role in the account of owner, which everyone of the account may assume, and returns a session of it.
-func (w *World) NewSession(t testing.TB, owner Credentials, name string, document kms.PolicyDocument, limits ...kms.PolicyDocument) Caller {
+// NewSession creates a role in owner's account that any identity of the account may assume, and returns a doer for a
+// session of that role.
+func (w *World) NewSession(t testing.TB, owner Credentials, name string, document kms.PolicyDocument,
+	limits ...kms.PolicyDocument) Caller {
 	t.Helper()
 	account := w.accountOf(owner)
-	w.Must(t, owner, kms.OpCreateRole, &kms.CreateRoleRequest{Name: name, AssumeRolePolicyDocument: Trusting(IAMARN(account, "root"))})
+	w.Must(t, owner, kms.OpCreateRole,
+		&kms.CreateRoleRequest{Name: name, AssumeRolePolicyDocument: Trusting(IAMARN(account, "root"))})
 	w.PutInline(t, owner, kms.OpPutRolePolicy, name, document)
 	actor := w.NewUserOf(t, owner, name+"-actor", Permit("sts:AssumeRole", "*"))
 	q := &kms.AssumeRoleRequest{RoleARN: IAMARN(account, "role/"+name), RoleSessionName: "session"}
@@ -165,7 +177,7 @@ func (w *World) accountOf(who Credentials) string {
 	return Operator
 }
 
-// carl makes a user of alice's account who may do everything, and returns its access key.
+// NewCarl creates the user carl in alice's account, allows him everything, and returns his access key.
 func (w *World) NewCarl(t testing.TB) Credentials {
 	t.Helper()
 	w.Must(t, w.Alice, kms.OpCreateUser, &kms.CreateUserRequest{Name: "carl"})
@@ -176,13 +188,15 @@ func (w *World) NewCarl(t testing.TB) Credentials {
 // SessionToken calls GetSessionToken.
 func (w *World) SessionToken(t testing.TB, who Credentials, seconds *int) *kms.SessionTokenAnswer {
 	t.Helper()
-	return w.Must(t, who, kms.OpGetSessionToken, &kms.GetSessionTokenRequest{DurationSeconds: seconds}).(*kms.SessionTokenAnswer)
+	return w.Must(t, who, kms.OpGetSessionToken,
+		&kms.GetSessionTokenRequest{DurationSeconds: seconds}).(*kms.SessionTokenAnswer)
 }
 
-// roleFor makes a role of alice's account with a trust policy and an inline policy, and returns its ARN.
+// NewRole creates a role in alice's account with a trust policy and an inline policy, and returns its ARN.
 func (w *World) NewRole(t testing.TB, name string, trust, document kms.PolicyDocument) string {
 	t.Helper()
-	w.Must(t, w.Alice, kms.OpCreateRole, &kms.CreateRoleRequest{Name: name, AssumeRolePolicyDocument: trust, MaxSessionDuration: new(43200)})
+	w.Must(t, w.Alice, kms.OpCreateRole, &kms.CreateRoleRequest{Name: name, AssumeRolePolicyDocument: trust,
+		MaxSessionDuration: new(43200)})
 	w.PutPolicy(t, "role/", name, document)
 	return IAMARN(AliceID, "role/"+name)
 }
@@ -196,7 +210,7 @@ func (w *World) Assume(t testing.TB, who Credentials, q *kms.AssumeRoleRequest) 
 	return w.Must(t, who, kms.OpAssumeRole, q).(*kms.SessionAnswer)
 }
 
-// proven does a call with a proof of identity of its own.
+// DoWithProof makes a call that proof authenticates.
 func DoWithProof(n *Node, proof func(*gate.Call), op *kms.Operation, request any) (any, error) {
 	call := Call(Credentials{}, op, request)
 	proof(call)
@@ -212,7 +226,7 @@ func Bearer[T ~string](token T) func(*gate.Call) {
 	return func(c *gate.Call) { c.Auth.Header.Set("Authorization", "Bearer "+string(token)) }
 }
 
-// signedBy signs the call as the AWS SDK for Go does.
+// SignedBy signs the call as the AWS SDK for Go does.
 func SignedBy(t testing.TB, at time.Time, id, secret, token string) func(*gate.Call) {
 	return func(c *gate.Call) {
 		t.Helper()
@@ -223,7 +237,8 @@ func SignedBy(t testing.TB, at time.Time, id, secret, token string) func(*gate.C
 		}
 		q.Header.Set("Content-Type", "application/x-amz-json-1.1")
 		sum := sha256.Sum256([]byte(body))
-		err = v4.NewSigner().SignHTTP(context.Background(), aws.Credentials{AccessKeyID: id, SecretAccessKey: secret, SessionToken: token}, q, hex.EncodeToString(sum[:]), "kms", FirstRegion, at)
+		err = v4.NewSigner().SignHTTP(context.Background(), aws.Credentials{AccessKeyID: id, SecretAccessKey: secret,
+			SessionToken: token}, q, hex.EncodeToString(sum[:]), "kms", FirstRegion, at)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -233,7 +248,7 @@ func SignedBy(t testing.TB, at time.Time, id, secret, token string) func(*gate.C
 	}
 }
 
-// whoAmI is what a session says it is.
+// WhoAmI is what a session says it is.
 func WhoAmI(n *Node, s *kms.SessionAnswer) error {
 	_, err := DoWithProof(n, Bearer(s.SessionToken), kms.OpGetCallerIdentity, &kms.Empty{})
 	return err

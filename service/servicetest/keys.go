@@ -14,7 +14,8 @@ import (
 // Day is the length of a day.
 const Day = 24 * time.Hour
 
-// runDue does what is due, on the first node or those that are named, once they hold the whole log.
+// MustRunDue runs the due work on the given nodes, or on the first node by default, once they have applied the whole
+// log.
 func (w *World) MustRunDue(t testing.TB, nodes ...*Node) {
 	t.Helper()
 	if nodes == nil {
@@ -40,7 +41,7 @@ func RawKeyID(t testing.TB, id string) [16]byte {
 	return raw
 }
 
-// keyOn returns one of alice's keys as a node that has applied everything has it; nil when it is gone.
+// KeyOn returns one of alice's keys from a node that has caught up, or nil if the key is gone.
 func KeyOn(t testing.TB, n *Node, id string) *catalog.Key {
 	t.Helper()
 	if err := n.CatchUp(t.Context()); err != nil {
@@ -56,8 +57,8 @@ func KeyOn(t testing.TB, n *Node, id string) *catalog.Key {
 	return k
 }
 
-// audited returns how many audit records of an event about a key the nodes have written, and how many of them
-// tell of an error.
+// CountAudited returns how many audit records the nodes have written for an event on a key, and how many of those
+// report an error.
 func CountAudited(event, key string, nodes ...*Node) (all, failed int) {
 	for _, n := range nodes {
 		for _, r := range n.Records() {
@@ -72,10 +73,11 @@ func CountAudited(event, key string, nodes ...*Node) (all, failed int) {
 	return all, failed
 }
 
-// scheduleDeletion schedules the deletion of a key after so many days.
+// ScheduleDeletion schedules a key for deletion in window days.
 func (w *World) ScheduleDeletion(t testing.TB, key string, window int) kms.KeyMetadata {
 	t.Helper()
-	return w.Must(t, w.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: new(window)}).(*kms.KeyAnswer).Key
+	return w.Must(t, w.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key,
+		PendingWindowInDays: new(window)}).(*kms.KeyAnswer).Key
 }
 
 // Keys lists up to 1,000 keys of the caller's account.
@@ -100,19 +102,21 @@ func KeyARN(id string) string {
 	return "arn:aws:kms:" + FirstRegion + ":" + AliceID + ":key/" + id
 }
 
-// chores are keys with everything that a scheduler does: one to rotate, one to destroy, and one whose imported
+// Chores has one key for each task of the scheduler: a key to rotate, a key to destroy, and a key whose imported
 // material expires.
 type Chores struct {
 	Rotate, Destroy, expire string
 	left                    []byte // a ciphertext of the key that is rotated
 }
 
-// newChores makes chores that are due 100 days later.
+// NewChores creates keys whose scheduled work is due 100 days later.
 func (w *World) NewChores(t *testing.T) Chores {
 	t.Helper()
-	c := Chores{Rotate: w.CreateKey(w.Alice), Destroy: w.CreateKey(w.Alice), expire: w.NewKey(t, w.Alice, ExternalKey).KeyID}
+	c := Chores{Rotate: w.CreateKey(w.Alice), Destroy: w.CreateKey(w.Alice),
+		expire: w.NewKey(t, w.Alice, ExternalKey).KeyID}
 	c.left = w.Encrypt(t, w.Alice, c.Rotate, Message, nil)
-	w.Must(t, w.Alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: c.Rotate, RotationPeriodInDays: new(90)})
+	w.Must(t, w.Alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: c.Rotate,
+		RotationPeriodInDays: new(90)})
 	q := ImportRequest(t, w, c.expire, make([]byte, 32))
 	q.ExpirationModel, q.ValidTo = kms.MaterialExpires, new(kms.Time(w.State().LogTime()).Add(95*Day))
 	w.Must(t, w.Alice, kms.OpImportKeyMaterial, q)
@@ -120,7 +124,7 @@ func (w *World) NewChores(t *testing.T) Chores {
 	return c
 }
 
-// undone fails when anything was done.
+// WantUndone fails when anything was done.
 func (c Chores) WantUndone(t testing.TB, w *World, nodes ...*Node) {
 	t.Helper()
 	rotate, destroy, expire := KeyOn(t, w.Node, c.Rotate), KeyOn(t, w.Node, c.Destroy), KeyOn(t, w.Node, c.expire)
@@ -139,8 +143,8 @@ func (c Chores) Events() map[string]string {
 	return map[string]string{"RotateKey": c.Rotate, "DeleteKey": c.Destroy, "DeleteExpiredKeyMaterial": c.expire}
 }
 
-// done fails unless each thing was done exactly once, and each has one audit record on one of the nodes.
-// uncertain of them may tell of an outcome that the node did not learn.
+// WantDone fails the test unless each task was done exactly once and has one audit record on one of the nodes. Up to
+// uncertain of the records may report an unknown outcome.
 func (c Chores) WantDone(t testing.TB, w *World, uncertain int, nodes ...*Node) {
 	t.Helper()
 	for _, n := range nodes {
@@ -176,9 +180,11 @@ func (c Chores) WantDone(t testing.TB, w *World, uncertain int, nodes ...*Node) 
 }
 
 // ReachableStates lists the states that NewKeyInState can produce.
-var ReachableStates = []kms.KeyState{kms.StateEnabled, kms.StateDisabled, kms.StatePendingDeletion, kms.StatePendingReplicaDeletion, kms.StatePendingImport}
+var ReachableStates = []kms.KeyState{kms.StateEnabled, kms.StateDisabled, kms.StatePendingDeletion,
+	kms.StatePendingReplicaDeletion, kms.StatePendingImport}
 
-// bring makes a key of the right kind for an operation, with what its request needs, and brings it into a state.
+// NewKeyInState creates a key of the right kind for an operation, prepares what the request needs, and puts the key
+// into the given state.
 func (w *World) NewKeyInState(t *testing.T, op *kms.Operation, state kms.KeyState) *Subject {
 	t.Helper()
 	q := *SymmetricKey
@@ -188,7 +194,7 @@ func (w *World) NewKeyInState(t *testing.T, op *kms.Operation, state kms.KeyStat
 	q.MultiRegion = q.MultiRegion || state == kms.StatePendingReplicaDeletion
 	switch {
 	case op == kms.OpDeleteImportedKeyMaterial:
-		q.Origin = kms.OriginAWSKMS // and imported below, without the ceremony
+		q.Origin = kms.OriginAWSKMS // The key is marked as imported below, without the import steps.
 	case state == kms.StatePendingImport:
 		q.Origin = kms.OriginExternal
 	}
@@ -207,16 +213,20 @@ func (w *World) NewKeyInState(t *testing.T, op *kms.Operation, state kms.KeyStat
 	}
 	prepare := ValidRequests[op].prepare
 	switch {
-	case op == kms.OpCancelKeyDeletion: // its preparation is a state
+	case op == kms.OpCancelKeyDeletion: // Preparing this operation would change the key's state.
 	case state == kms.StatePendingImport && (op == kms.OpDecrypt || op == kms.OpReEncrypt):
 		other := w.CreateKey(w.Alice)
 		s.Ciphertext = WithKeyID(t, w.Encrypt(t, w.Alice, other, Message, nil), s.ID)
-	case state == kms.StatePendingImport && op.Crypto: // refused whatever the request carries
+	case state == kms.StatePendingImport && op.Crypto: // The request is refused whatever it carries.
 	case state == kms.StatePendingImport && op == kms.OpUpdatePrimaryRegion:
 	case state == kms.StatePendingImport && op == kms.OpRevokeGrant, state == kms.StatePendingImport && op == kms.OpRetireGrant:
-		w.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Key(AliceScope, s.ID) }, func(body any) { body.(*kms.Key).State = kms.StateEnabled })
+		w.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Key(AliceScope, s.ID) }, func(body any) {
+			body.(*kms.Key).State = kms.StateEnabled
+		})
 		prepare(t, w, w.Alice, s)
-		w.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Key(AliceScope, s.ID) }, func(body any) { body.(*kms.Key).State = state })
+		w.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Key(AliceScope, s.ID) }, func(body any) {
+			body.(*kms.Key).State = state
+		})
 	case prepare != nil:
 		prepare(t, w, w.Alice, s)
 	}
@@ -224,12 +234,12 @@ func (w *World) NewKeyInState(t *testing.T, op *kms.Operation, state kms.KeyStat
 	case kms.StateDisabled:
 		w.Must(t, w.Alice, kms.OpDisableKey, KeyRequest(s))
 	case kms.StatePendingReplicaDeletion:
-		if op != kms.OpUpdatePrimaryRegion { // which has a replica already
+		if op != kms.OpUpdatePrimaryRegion { // For this operation, the key already has a replica key.
 			PrepareReplica(t, w, w.Alice, s)
 		}
 		w.Must(t, w.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: s.ID})
 	case kms.StatePendingDeletion:
-		if op == kms.OpUpdatePrimaryRegion { // with a replica it would be another state
+		if op == kms.OpUpdatePrimaryRegion { // With a replica key, the state would be PendingReplicaDeletion.
 			w.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Key(AliceScope, s.ID) }, func(body any) {
 				k := body.(*kms.Key)
 				k.State, k.Deletion = state, Epoch+int64(1e12)
@@ -238,13 +248,14 @@ func (w *World) NewKeyInState(t *testing.T, op *kms.Operation, state kms.KeyStat
 		}
 		w.Must(t, w.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: s.ID})
 	}
-	if got := w.Must(t, w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: s.Name}).(*kms.KeyAnswer).Key; got.KeyState != state || got.Enabled != (state == kms.StateEnabled) {
+	got := w.Must(t, w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: s.Name}).(*kms.KeyAnswer).Key
+	if got.KeyState != state || got.Enabled != (state == kms.StateEnabled) {
 		t.Fatalf("the key is %s, enabled: %v, instead of %s", got.KeyState, got.Enabled, state)
 	}
 	return s
 }
 
-// usage asks a node for the last use of a key.
+// LastUsage asks a node for the last use of a key.
 func LastUsage(t testing.TB, n *Node, who Credentials, key string) *kms.KeyLastUsageAnswer {
 	t.Helper()
 	answer, err := n.Do(who, kms.OpGetKeyLastUsage, &kms.KeyRequest{KeyID: key})

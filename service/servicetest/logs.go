@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/trace"
 )
 
-// journal keeps log lines by the request that they are of.
+// LogCapture collects log lines by request id.
 type LogCapture struct {
 	mu sync.Mutex
 	of map[string][]string // guarded by mu

@@ -10,14 +10,14 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// replica is a node's place in the cluster.
+// gateNode implements gate.Node on top of the in-memory log.
 type gateNode struct{ *Node }
 
 var _ gate.Node = gateNode{}
 
-// Propose implements gate.Replica.
+// Propose implements gate.Node.
 func (r gateNode) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
-	f := r.note(func(c *Counts) { c.Proposals++ })
+	f := r.countCall(func(c *Counts) { c.Proposals++ })
 	if f.BeforePropose != nil {
 		f.BeforePropose(t)
 	}
@@ -36,7 +36,7 @@ func (r gateNode) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) 
 	if err != nil {
 		return fsm.Outcome{}, err
 	}
-	sent, err := fsm.DecodeTxn(wire) // as it arrives at another node
+	sent, err := fsm.DecodeTxn(wire) // Round-trip the transaction as if it were sent to another node.
 	if err != nil {
 		return fsm.Outcome{}, err
 	}
@@ -49,31 +49,32 @@ func (r gateNode) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) 
 	return outcome, r.CatchUp(ctx)
 }
 
-// Confirm implements gate.Replica.
+// Confirm implements gate.Node.
 func (r gateNode) Confirm(ctx context.Context) error {
-	f := r.note(func(c *Counts) { c.Confirmations++ })
+	f := r.countCall(func(c *Counts) { c.Confirmations++ })
 	if f.Confirm != nil {
 		if err := f.Confirm(); err != nil {
 			return err
 		}
 	}
-	if err := r.CatchUp(ctx); !r.Catalog.Sealed() { // a sealed node confirms its records
+	if err := r.CatchUp(ctx); !r.Catalog.Sealed() { // A sealed node confirms only its stored records.
 		return err
 	}
 	return nil
 }
 
-// Lease implements gate.Replica.
+// Lease implements gate.Node.
 func (r gateNode) Lease() error {
-	if f := r.note(func(c *Counts) { c.Leases++ }); f.Lease != nil {
+	if f := r.countCall(func(c *Counts) { c.Leases++ }); f.Lease != nil {
 		return f.Lease()
 	}
 	return nil
 }
 
-// AwaitAll implements gate.Replica: every node that keeps up and is not sealed has opened the index.
+// AwaitAll implements gate.Node. It waits until every unsealed node that is not lagging has the index in its
+// catalog.
 func (r gateNode) AwaitAll(ctx context.Context, index uint64) ([]string, error) {
-	if f := r.note(func(c *Counts) { c.Awaits++ }); f.AwaitAll != nil {
+	if f := r.countCall(func(c *Counts) { c.Awaits++ }); f.AwaitAll != nil {
 		return f.AwaitAll(ctx, index)
 	}
 	r.cluster.mu.Lock()
@@ -92,32 +93,32 @@ func (r gateNode) AwaitAll(ctx context.Context, index uint64) ([]string, error) 
 	return nil, nil
 }
 
-// Clock implements gate.Replica.
+// Clock implements gate.Node.
 func (r gateNode) Clock() int64 {
 	r.cluster.mu.Lock()
 	defer r.cluster.mu.Unlock()
 	return r.cluster.now
 }
 
-// Seen implements gate.Replica. The time that a test moves on has really passed.
+// Seen implements gate.Node. Time that a test adds with Advance counts as having really passed.
 func (r gateNode) Seen(v *fsm.View) fsm.Clock { return v.Clock() }
 
-// Due implements gate.Replica.
+// Due implements gate.Node.
 func (r gateNode) Due(t int64) bool {
-	if f := r.note(func(*Counts) {}); f.Due != nil {
+	if f := r.countCall(func(*Counts) {}); f.Due != nil {
 		return f.Due(t)
 	}
 	return t <= r.Clock()
 }
 
-// members is the membership as a node sees it.
-type members struct{ *Node }
+// fakeCluster implements gate.Cluster from the point of view of one test node.
+type fakeCluster struct{ *Node }
 
-var _ gate.Cluster = members{}
+var _ gate.Cluster = fakeCluster{}
 
 // Members implements gate.Cluster.
-func (m members) Members(context.Context) ([]kms.Member, error) {
-	f := m.note(func(c *Counts) { c.Acts++ })
+func (m fakeCluster) Members(context.Context) ([]kms.Member, error) {
+	f := m.countCall(func(c *Counts) { c.Acts++ })
 	alone := f.Alone != nil && f.Alone()
 	m.cluster.mu.Lock()
 	defer m.cluster.mu.Unlock()
@@ -127,67 +128,70 @@ func (m members) Members(context.Context) ([]kms.Member, error) {
 			all = append(all, kms.Member{ID: n.Name, Name: n.Name, Voter: true})
 			continue
 		}
-		all = append(all, kms.Member{ID: n.Name, Name: n.Name, Voter: true, Leader: i == 0, Sealed: n.Catalog.Sealed(), Healthy: !n.broken().Unwell,
+		all = append(all, kms.Member{ID: n.Name, Name: n.Name, Voter: true, Leader: i == 0, Sealed: n.Catalog.Sealed(),
+			Healthy:      !n.currentFaults().Unwell,
 			AppliedIndex: n.FSM.View().Index(), Version: "test"})
 	}
 	return all, nil
 }
 
 // AllowMember implements gate.Cluster.
-func (m members) AllowMember(context.Context, string) (uint64, error) {
-	m.note(func(c *Counts) { c.Acts++ })
+func (m fakeCluster) AllowMember(context.Context, string) (uint64, error) {
+	m.countCall(func(c *Counts) { c.Acts++ })
 	return m.cluster.State().Index(), nil
 }
 
 // AllowKey implements gate.Cluster.
-func (m members) AllowKey(ctx context.Context, name, _ string) (uint64, error) {
+func (m fakeCluster) AllowKey(ctx context.Context, name, _ string) (uint64, error) {
 	return m.AllowMember(ctx, name)
 }
 
 // RemoveMember implements gate.Cluster.
-func (m members) RemoveMember(context.Context, string) (uint64, error) {
-	m.note(func(c *Counts) { c.Acts++ })
+func (m fakeCluster) RemoveMember(context.Context, string) (uint64, error) {
+	m.countCall(func(c *Counts) { c.Acts++ })
 	return m.cluster.State().Index(), nil
 }
 
 // SetVote implements gate.Cluster.
-func (m members) SetVote(ctx context.Context, name string, _ bool) (uint64, error) {
+func (m fakeCluster) SetVote(ctx context.Context, name string, _ bool) (uint64, error) {
 	return m.AllowMember(ctx, name)
 }
 
 // TransferLeadership implements gate.Cluster.
-func (m members) TransferLeadership(_ context.Context, name string) (string, error) {
-	m.note(func(c *Counts) { c.Acts++ })
+func (m fakeCluster) TransferLeadership(_ context.Context, name string) (string, error) {
+	m.countCall(func(c *Counts) { c.Acts++ })
 	return name, nil
 }
 
 // Level implements gate.Cluster.
-func (m members) Level(context.Context) *kms.LevelAnswer {
-	m.note(func(c *Counts) { c.Acts++ })
+func (m fakeCluster) Level(context.Context) *kms.LevelAnswer {
+	m.countCall(func(c *Counts) { c.Acts++ })
 	return &kms.LevelAnswer{Taken: m.cluster.State().Level()}
 }
 
 // TakeLevel implements gate.Cluster.
-func (m members) TakeLevel(ctx context.Context) (uint64, error) { return m.AllowMember(ctx, "") }
+func (m fakeCluster) TakeLevel(ctx context.Context) (uint64, error) { return m.AllowMember(ctx, "") }
 
 // HoldLevel implements gate.Cluster.
-func (m members) HoldLevel(ctx context.Context, _ bool) (uint64, error) {
+func (m fakeCluster) HoldLevel(ctx context.Context, _ bool) (uint64, error) {
 	return m.AllowMember(ctx, "")
 }
 
 // SaveSnapshot implements gate.Cluster.
-func (m members) SaveSnapshot() *ceremony.SnapshotAnswer {
-	m.note(func(c *Counts) { c.Acts++ })
+func (m fakeCluster) SaveSnapshot() *ceremony.SnapshotAnswer {
+	m.countCall(func(c *Counts) { c.Acts++ })
 	return &ceremony.SnapshotAnswer{Content: m.FSM.View().WriteSnapshot}
 }
 
 // OpenPrevious implements gate.Cluster.
-func (m members) OpenPrevious(string) (*ceremony.SnapshotAnswer, error) { return m.SaveSnapshot(), nil }
+func (m fakeCluster) OpenPrevious(string) (*ceremony.SnapshotAnswer, error) {
+	return m.SaveSnapshot(), nil
+}
 
 // ReadStaged implements gate.Cluster. Without Faults.ReadStaged, the backup is the node's own state.
-func (m members) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
+func (m fakeCluster) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
 	read func(*catalog.View) (bool, error)) (uint64, error) {
-	if instead := m.broken().ReadStaged; instead != nil {
+	if instead := m.currentFaults().ReadStaged; instead != nil {
 		return instead(ctx, q, read)
 	}
 	if _, err := read(m.Catalog.View()); err != nil {
@@ -197,26 +201,27 @@ func (m members) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotReques
 }
 
 // StageSnapshot implements gate.Cluster.
-func (m members) StageSnapshot(ctx context.Context, _ *ceremony.StageSnapshotRequest) (uint64, error) {
+func (m fakeCluster) StageSnapshot(ctx context.Context, _ *ceremony.StageSnapshotRequest) (uint64, error) {
 	return m.AllowMember(ctx, "")
 }
 
 // RestoreSnapshot implements gate.Cluster.
-func (m members) RestoreSnapshot(ctx context.Context, _ *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, uint64, error) {
+func (m fakeCluster) RestoreSnapshot(ctx context.Context, _ *ceremony.RestoreSnapshotRequest) (
+	*ceremony.RestoreSnapshotAnswer, uint64, error) {
 	index, err := m.AllowMember(ctx, "")
 	return &ceremony.RestoreSnapshotAnswer{}, index, err
 }
 
-// Copies implements gate.Cluster. A node of a test keeps nothing, unless it is told.
-func (m members) Copies() ceremony.Copies {
-	c := m.broken().Copies
+// Copies implements gate.Cluster. A test node reports no copies unless Faults.Copies is set.
+func (m fakeCluster) Copies() ceremony.Copies {
+	c := m.currentFaults().Copies
 	c.Node = m.Name
 	return c
 }
 
 // Ask implements gate.Cluster.
-func (m members) Ask(ctx context.Context, question []byte) (answers [][]byte, silent int) {
-	f := m.broken()
+func (m fakeCluster) Ask(ctx context.Context, question []byte) (answers [][]byte, silent int) {
+	f := m.currentFaults()
 	alone := f.Alone != nil && f.Alone()
 	m.cluster.mu.Lock()
 	nodes := append([]*Node(nil), m.cluster.nodes...)
@@ -225,7 +230,7 @@ func (m members) Ask(ctx context.Context, question []byte) (answers [][]byte, si
 		if n == m.Node {
 			continue
 		}
-		if alone || n.broken().Deaf {
+		if alone || n.currentFaults().Deaf {
 			silent++
 			continue
 		}
@@ -239,8 +244,8 @@ func (m members) Ask(ctx context.Context, question []byte) (answers [][]byte, si
 }
 
 // Seal implements gate.Cluster.
-func (m members) Seal(_ context.Context, cluster bool) (kms.SealAnswer, error) {
-	m.note(func(c *Counts) { c.Acts++ })
+func (m fakeCluster) Seal(_ context.Context, cluster bool) (kms.SealAnswer, error) {
+	m.countCall(func(c *Counts) { c.Acts++ })
 	m.cluster.mu.Lock()
 	nodes := append([]*Node(nil), m.cluster.nodes...)
 	m.cluster.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// rule is a statement of an identity policy. Actions and resources are separated by blanks; a condition is the text of
-// the Condition element.
+// Statement returns a statement of an identity policy. Actions and resources are separated by spaces, and condition is
+// the text of the Condition element.
 func Statement(effect, actions, resources string, condition ...string) string {
 	list := func(all string) string { return `["` + strings.Join(strings.Fields(all), `","`) + `"]` }
 	text := `{"Effect":"` + effect + `","Action":` + list(actions) + `,"Resource":` + list(resources)
@@ -55,8 +55,8 @@ func (w *World) Grants(t testing.TB, q *kms.ListGrantsRequest) (ids []string) {
 	}
 }
 
-// lets is a statement of a key policy, bars one that denies. Principals and actions are separated by blanks; a condition
-// is the text of the Condition element.
+// AllowTo returns an Allow statement for a key policy, and bars returns a Deny statement. Principals and actions are
+// separated by spaces, and condition is the text of the Condition element.
 func AllowTo(principals, actions string, condition ...string) string {
 	return KeyStatement("Allow", principals, actions, condition)
 }
@@ -76,7 +76,7 @@ func KeyStatement(effect, principals, actions string, condition []string) string
 	return text + "}"
 }
 
-// delegating is a key policy that gives alice's account everything, beside other statements.
+// Delegating returns a key policy that allows alice's account everything, followed by the given statements.
 func Delegating(statements ...string) kms.PolicyDocument {
 	return Policy(append([]string{AllowTo(AliceRoot, "kms:*")}, statements...)...)
 }
@@ -84,34 +84,36 @@ func Delegating(statements ...string) kms.PolicyDocument {
 // PutKeyPolicy replaces the policy of one of Alice's keys, without the lockout check.
 func (w *World) PutKeyPolicy(t testing.TB, key string, document kms.PolicyDocument) {
 	t.Helper()
-	w.Must(t, w.Alice, kms.OpPutKeyPolicy, &kms.PutKeyPolicyRequest{KeyID: key, Policy: document, BypassPolicyLockoutSafetyCheck: true})
+	w.Must(t, w.Alice, kms.OpPutKeyPolicy, &kms.PutKeyPolicyRequest{KeyID: key, Policy: document,
+		BypassPolicyLockoutSafetyCheck: true})
 }
 
 // AllowAll is an identity policy that allows everything.
-const AllowAll kms.PolicyDocument = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"}]}`
+const AllowAll kms.PolicyDocument = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*",` +
+	`"Resource":"*"}]}`
 
 // Trusting returns a trust policy that lets a principal assume the role and tag the session.
 func Trusting(arn string) kms.PolicyDocument {
 	return kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["sts:AssumeRole","sts:TagSession"],"Principal":{"AWS":"` + arn + `"}}]}`)
 }
 
-// The most policies that a user can have by groups, and the greatest length of one.
+// These are the limits on the policies that a user can have through groups, and on the length of a policy.
 const (
 	mostGroups    = 10
 	MaxAttached   = 9 // and one place for what a test adds
 	greatestOfOne = 6144
 )
 
-// Values that are compared with an encryption context: such as take long, and ordinary ones.
+// These values are compared with an encryption context. One is slow to match, and the other is ordinary.
 const (
 	HostileValue  = "*${kms:EncryptionContext:d}b*"
 	OrdinaryValue = "shop-%04d"
 )
 
-// longContext makes the hostile value match almost, at every place.
+// LongContext makes HostileValue almost match at every position.
 var LongContext = map[string]string{"x": strings.Repeat("a", 5400), "d": strings.Repeat("a", 2700)}
 
-// fullPolicy returns a policy of the greatest length that allows to encrypt where the context has one of many values.
+// FullPolicy returns a policy of maximum length that allows encryption if the context has one of many values.
 func FullPolicy(value string) kms.PolicyDocument {
 	var values []string
 	for size := 200; ; {
@@ -127,14 +129,15 @@ func FullPolicy(value string) kms.PolicyDocument {
 	return Permit("kms:Encrypt", "*", `{"StringLike":{"kms:EncryptionContext:x":["`+strings.Join(values, `","`)+`"]}}`)
 }
 
-// burden puts a user into as many groups as one can be in, each with as many policies.
+// FillGroups adds a user to the maximum number of groups, each with the maximum number of policies.
 func (w *World) FillGroups(t testing.TB, name string, document kms.PolicyDocument) {
 	t.Helper()
 	for g := range mostGroups {
 		group := fmt.Sprintf("%s-%d", name, g)
 		w.NewGroup(t, group, "", name)
 		for p := range MaxAttached {
-			w.Must(t, w.Alice, kms.OpAttachGroupPolicy, &kms.AttachPolicyRequest{Name: group, PolicyARN: w.NewPolicy(t, fmt.Sprintf("%s-%d", group, p), document)})
+			w.Must(t, w.Alice, kms.OpAttachGroupPolicy, &kms.AttachPolicyRequest{Name: group,
+				PolicyARN: w.NewPolicy(t, fmt.Sprintf("%s-%d", group, p), document)})
 		}
 	}
 }

@@ -15,31 +15,31 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// topic is what a right request of an operation is about.
+// Subject holds the objects that a valid request for an operation refers to.
 type Subject struct {
-	ID, Name                   string // of the key: name is how the request spells it
-	Alias                      string // of the key
+	ID, Name                   string // the key's id, and the name by which the request refers to the key
+	Alias                      string // the key's alias
 	Ciphertext, Signature, MAC []byte // of message
-	public                     []byte // another's, of the key's curve
-	Token, Wrapped             []byte // of an import
+	public                     []byte // another party's public key on the key's curve
+	Token, Wrapped             []byte // import token and wrapped material
 	GrantID, grantToken        string
 
-	account   string // of who makes it
+	account   string // the caller's account
 	Identity  string // what is made beside the key is called
-	accessKey string // of the user of that name
+	accessKey string // access key of the user named n
 	webToken  string
 
-	share kms.SensitiveString // of the cluster
+	share kms.SensitiveString // a key share of the cluster
 }
 
-// right is how a right request of an operation is made.
+// ValidRequest describes how to build a valid request for an operation.
 type ValidRequest struct {
-	key     *kms.CreateKeyRequest // that the operation acts on; nil: a symmetric one
+	key     *kms.CreateKeyRequest // the key that the operation acts on; nil means a symmetric key
 	prepare func(t *testing.T, w *World, who Credentials, s *Subject)
 	Request func(s *Subject) any
 }
 
-// Keys of every kind, none of RSA: making one takes long.
+// Keys of every kind except RSA, which takes too long to generate.
 var (
 	SymmetricKey = &kms.CreateKeyRequest{}
 	SigningKey   = &kms.CreateKeyRequest{KeySpec: kms.ECCNISTP256, KeyUsage: kms.SignVerify}
@@ -66,13 +66,14 @@ func encapsulateRequest(s *Subject) any {
 
 // ParametersRequest returns a request for the parameters of an import into the subject's key.
 func ParametersRequest(s *Subject) any {
-	return &kms.GetParametersForImportRequest{KeyID: s.Name, WrappingAlgorithm: kms.WrapRSAESOAEPSHA256, WrappingKeySpec: kms.RSA2048}
+	return &kms.GetParametersForImportRequest{KeyID: s.Name, WrappingAlgorithm: kms.WrapRSAESOAEPSHA256,
+		WrappingKeySpec: kms.RSA2048}
 }
 
 // KeyRequest returns a request that only names the subject's key.
 func KeyRequest(s *Subject) any { return &kms.KeyRequest{KeyID: s.Name} }
 
-// rights has every operation of the table.
+// ValidRequests has every operation of the table.
 var ValidRequests = merge(keyRights, IdentityRequests())
 
 func merge(a, b map[*kms.Operation]ValidRequest) map[*kms.Operation]ValidRequest {
@@ -99,15 +100,19 @@ var keyRights = map[*kms.Operation]ValidRequest{
 	kms.OpScheduleKeyDeletion: {Request: func(s *Subject) any {
 		return &kms.ScheduleKeyDeletionRequest{KeyID: s.Name, PendingWindowInDays: new(7)}
 	}},
-	kms.OpCancelKeyDeletion:    {prepare: pendingDeletion, Request: KeyRequest},
-	kms.OpUpdateKeyDescription: {Request: func(s *Subject) any { return &kms.UpdateKeyDescriptionRequest{KeyID: s.Name, Description: "new"} }},
+	kms.OpCancelKeyDeletion: {prepare: pendingDeletion, Request: KeyRequest},
+	kms.OpUpdateKeyDescription: {Request: func(s *Subject) any {
+		return &kms.UpdateKeyDescriptionRequest{KeyID: s.Name, Description: "new"}
+	}},
 	kms.OpPutKeyPolicy: {Request: func(s *Subject) any {
 		return &kms.PutKeyPolicyRequest{KeyID: s.Name, Policy: DefaultPolicy(Operator)}
 	}},
 	kms.OpTagResource: {Request: func(s *Subject) any {
 		return &kms.TagResourceRequest{KeyID: s.Name, Tags: map[string]string{"a": "b"}}
 	}},
-	kms.OpUntagResource: {Request: func(s *Subject) any { return &kms.UntagResourceRequest{KeyID: s.Name, TagKeys: []string{"a"}} }},
+	kms.OpUntagResource: {Request: func(s *Subject) any {
+		return &kms.UntagResourceRequest{KeyID: s.Name, TagKeys: []string{"a"}}
+	}},
 
 	kms.OpEnableKeyRotation:  {Request: func(s *Subject) any { return &kms.EnableKeyRotationRequest{KeyID: s.Name} }},
 	kms.OpDisableKeyRotation: {Request: KeyRequest},
@@ -115,9 +120,12 @@ var keyRights = map[*kms.Operation]ValidRequest{
 
 	kms.OpGetParametersForImport: {key: ExternalKey, Request: ParametersRequest},
 	kms.OpImportKeyMaterial: {key: ExternalKey, prepare: PrepareImport, Request: func(s *Subject) any {
-		return &kms.ImportKeyMaterialRequest{KeyID: s.Name, ImportToken: s.Token, EncryptedKeyMaterial: s.Wrapped, ExpirationModel: kms.MaterialDoesNotExpire}
+		return &kms.ImportKeyMaterialRequest{KeyID: s.Name, ImportToken: s.Token, EncryptedKeyMaterial: s.Wrapped,
+			ExpirationModel: kms.MaterialDoesNotExpire}
 	}},
-	kms.OpDeleteImportedKeyMaterial: {key: ExternalKey, Request: func(s *Subject) any { return &kms.DeleteImportedKeyMaterialRequest{KeyID: s.Name} }},
+	kms.OpDeleteImportedKeyMaterial: {key: ExternalKey, Request: func(s *Subject) any {
+		return &kms.DeleteImportedKeyMaterialRequest{KeyID: s.Name}
+	}},
 	kms.OpReplicateKey: {key: RegionalKey, Request: func(s *Subject) any {
 		return &kms.ReplicateKeyRequest{KeyID: s.Name, ReplicaRegion: SecondRegion}
 	}},
@@ -125,17 +133,25 @@ var keyRights = map[*kms.Operation]ValidRequest{
 		return &kms.UpdatePrimaryRegionRequest{KeyID: s.Name, PrimaryRegion: SecondRegion}
 	}},
 
-	kms.OpCreateGrant:  {Request: func(s *Subject) any { return GrantRequest(s.Name) }},
-	kms.OpRevokeGrant:  {prepare: PrepareGrant, Request: func(s *Subject) any { return &kms.RevokeGrantRequest{KeyID: s.Name, GrantID: s.GrantID} }},
-	kms.OpRetireGrant:  {prepare: PrepareGrant, Request: func(s *Subject) any { return &kms.RetireGrantRequest{KeyID: s.Name, GrantID: s.GrantID} }},
+	kms.OpCreateGrant: {Request: func(s *Subject) any { return GrantRequest(s.Name) }},
+	kms.OpRevokeGrant: {prepare: PrepareGrant, Request: func(s *Subject) any {
+		return &kms.RevokeGrantRequest{KeyID: s.Name, GrantID: s.GrantID}
+	}},
+	kms.OpRetireGrant: {prepare: PrepareGrant, Request: func(s *Subject) any {
+		return &kms.RetireGrantRequest{KeyID: s.Name, GrantID: s.GrantID}
+	}},
 	kms.OpGetResources: {Request: func(*Subject) any { return &kms.GetResourcesRequest{} }},
 	kms.OpSearchKeys:   {Request: func(*Subject) any { return &kms.SearchKeysRequest{} }},
 	kms.OpListRetirableGrants: {Request: func(*Subject) any {
 		return &kms.ListRetirableGrantsRequest{RetiringPrincipal: "arn:aws:iam::" + AliceID + ":root"}
 	}},
 
-	kms.OpEncrypt: {Request: func(s *Subject) any { return &kms.EncryptRequest{KeyID: s.Name, Plaintext: []byte(Message)} }},
-	kms.OpDecrypt: {prepare: encrypted, Request: func(s *Subject) any { return &kms.DecryptRequest{CiphertextBlob: s.Ciphertext} }},
+	kms.OpEncrypt: {Request: func(s *Subject) any {
+		return &kms.EncryptRequest{KeyID: s.Name, Plaintext: []byte(Message)}
+	}},
+	kms.OpDecrypt: {prepare: encrypted, Request: func(s *Subject) any {
+		return &kms.DecryptRequest{CiphertextBlob: s.Ciphertext}
+	}},
 	kms.OpReEncrypt: {prepare: encrypted, Request: func(s *Subject) any {
 		return &kms.ReEncryptRequest{KeyID: s.Name, CiphertextBlob: s.Ciphertext}
 	}},
@@ -153,49 +169,73 @@ var keyRights = map[*kms.Operation]ValidRequest{
 	}},
 	kms.OpSign: {key: SigningKey, Request: SignRequest},
 	kms.OpVerify: {key: SigningKey, prepare: signed, Request: func(s *Subject) any {
-		return &kms.VerifyRequest{KeyID: s.Name, Message: []byte(Message), Signature: s.Signature, SigningAlgorithm: kms.ECDSASHA256}
+		return &kms.VerifyRequest{KeyID: s.Name, Message: []byte(Message), Signature: s.Signature,
+			SigningAlgorithm: kms.ECDSASHA256}
 	}},
 	kms.OpGenerateMac: {key: MACKey, Request: MACRequest},
 	kms.OpVerifyMac: {key: MACKey, prepare: maced, Request: func(s *Subject) any {
 		return &kms.VerifyMacRequest{KeyID: s.Name, Message: []byte(Message), Mac: s.MAC, MacAlgorithm: kms.HMACSHA256}
 	}},
-	kms.OpGetPublicKey: {key: SigningKey, Request: func(s *Subject) any { return &kms.GetPublicKeyRequest{KeyID: s.Name} }},
+	kms.OpGetPublicKey: {key: SigningKey, Request: func(s *Subject) any {
+		return &kms.GetPublicKeyRequest{KeyID: s.Name}
+	}},
 	kms.OpDeriveSharedSecret: {key: AgreementKey, prepare: withPublic, Request: func(s *Subject) any {
 		return &kms.DeriveSharedSecretRequest{KeyID: s.Name, PublicKey: s.public, KeyAgreementAlgorithm: kms.ECDH}
 	}},
 	kms.OpEncapsulate: {key: KEMKey, Request: encapsulateRequest},
 	kms.OpDecapsulate: {key: KEMKey, prepare: encapsulated, Request: func(s *Subject) any {
-		return &kms.DecapsulateRequest{KeyID: s.Name, SharedSecretCiphertextBlob: s.Ciphertext, EncapsulationAlgorithm: kms.MLKEM}
+		return &kms.DecapsulateRequest{KeyID: s.Name, SharedSecretCiphertextBlob: s.Ciphertext,
+			EncapsulationAlgorithm: kms.MLKEM}
 	}},
 	kms.OpGenerateRandom: {Request: func(*Subject) any { return &kms.GenerateRandomRequest{NumberOfBytes: new(16)} }},
 
-	kms.OpCreateAlias: {Request: func(s *Subject) any { return &kms.CreateAliasRequest{AliasName: "alias/new", TargetKeyID: s.Name} }},
-	kms.OpUpdateAlias: {Request: func(s *Subject) any { return &kms.UpdateAliasRequest{AliasName: s.Alias, TargetKeyID: s.Name} }},
+	kms.OpCreateAlias: {Request: func(s *Subject) any {
+		return &kms.CreateAliasRequest{AliasName: "alias/new", TargetKeyID: s.Name}
+	}},
+	kms.OpUpdateAlias: {Request: func(s *Subject) any {
+		return &kms.UpdateAliasRequest{AliasName: s.Alias, TargetKeyID: s.Name}
+	}},
 	kms.OpDeleteAlias: {Request: func(s *Subject) any { return &kms.DeleteAliasRequest{AliasName: s.Alias} }},
 	kms.OpListAliases: {Request: func(s *Subject) any { return &kms.ListAliasesRequest{KeyID: s.Name} }},
 
-	kms.OpPutSecret:              {prepare: atNewestLevel, Request: putSecret},
-	kms.OpGetSecret:              {prepare: withSecret, Request: func(s *Subject) any { return &kms.GetSecretRequest{Name: "kv/" + s.Identity} }},
-	kms.OpListSecrets:            {prepare: withSecret, Request: func(s *Subject) any { return &kms.ListSecretsRequest{KeyID: s.Name} }},
-	kms.OpUpdateSecret:           {prepare: withSecret, Request: func(s *Subject) any { return &kms.UpdateSecretRequest{Name: "kv/" + s.Identity, MaxVersions: new(3)} }},
+	kms.OpPutSecret: {prepare: atNewestLevel, Request: putSecret},
+	kms.OpGetSecret: {prepare: withSecret, Request: func(s *Subject) any {
+		return &kms.GetSecretRequest{Name: "kv/" + s.Identity}
+	}},
+	kms.OpListSecrets: {prepare: withSecret, Request: func(s *Subject) any {
+		return &kms.ListSecretsRequest{KeyID: s.Name}
+	}},
+	kms.OpUpdateSecret: {prepare: withSecret, Request: func(s *Subject) any {
+		return &kms.UpdateSecretRequest{Name: "kv/" + s.Identity, MaxVersions: new(3)}
+	}},
 	kms.OpDescribeSecret:         {prepare: withSecret, Request: bySecret},
 	kms.OpDestroySecret:          {prepare: withSecret, Request: bySecret},
 	kms.OpDeleteSecretVersions:   {prepare: withSecret, Request: byVersion},
 	kms.OpUndeleteSecretVersions: {prepare: withSecret, Request: byVersion},
 	kms.OpDestroySecretVersions:  {prepare: withSecret, Request: byVersion},
 
-	kms.OpCreateCustomKeyStore:     {Request: func(*Subject) any { return CreateStoreRequest() }},
-	kms.OpUpdateCustomKeyStore:     {Request: func(*Subject) any { return UpdateStoreRequest() }},
-	kms.OpDeleteCustomKeyStore:     {Request: func(*Subject) any { return &kms.CustomKeyStoreRequest{CustomKeyStoreID: "cks-1"} }},
-	kms.OpConnectCustomKeyStore:    {Request: func(*Subject) any { return &kms.CustomKeyStoreRequest{CustomKeyStoreID: "cks-1"} }},
-	kms.OpDisconnectCustomKeyStore: {Request: func(*Subject) any { return &kms.CustomKeyStoreRequest{CustomKeyStoreID: "cks-1"} }},
-	kms.OpDescribeCustomKeyStores:  {Request: func(*Subject) any { return &kms.DescribeCustomKeyStoresRequest{} }},
+	kms.OpCreateCustomKeyStore: {Request: func(*Subject) any { return CreateStoreRequest() }},
+	kms.OpUpdateCustomKeyStore: {Request: func(*Subject) any { return UpdateStoreRequest() }},
+	kms.OpDeleteCustomKeyStore: {Request: func(*Subject) any {
+		return &kms.CustomKeyStoreRequest{CustomKeyStoreID: "cks-1"}
+	}},
+	kms.OpConnectCustomKeyStore: {Request: func(*Subject) any {
+		return &kms.CustomKeyStoreRequest{CustomKeyStoreID: "cks-1"}
+	}},
+	kms.OpDisconnectCustomKeyStore: {Request: func(*Subject) any {
+		return &kms.CustomKeyStoreRequest{CustomKeyStoreID: "cks-1"}
+	}},
+	kms.OpDescribeCustomKeyStores: {Request: func(*Subject) any { return &kms.DescribeCustomKeyStoresRequest{} }},
 
 	kms.OpGetCallerIdentity: {Request: func(*Subject) any { return &kms.Empty{} }},
-	kms.OpCreateAccount:     {Request: func(*Subject) any { return &kms.CreateAccountRequest{AccountID: "333333333333", Name: "n"} }},
-	kms.OpListAccounts:      {Request: func(*Subject) any { return &kms.ListRequest{} }},
-	kms.OpDisableAccount:    {Request: func(*Subject) any { return &kms.AccountRequest{AccountID: BobID} }},
-	kms.OpGetSetting:        {Request: func(*Subject) any { return &kms.SettingRequest{Name: kms.SettingRevocationBound} }},
+	kms.OpCreateAccount: {Request: func(*Subject) any {
+		return &kms.CreateAccountRequest{AccountID: "333333333333", Name: "n"}
+	}},
+	kms.OpListAccounts:   {Request: func(*Subject) any { return &kms.ListRequest{} }},
+	kms.OpDisableAccount: {Request: func(*Subject) any { return &kms.AccountRequest{AccountID: BobID} }},
+	kms.OpGetSetting: {Request: func(*Subject) any {
+		return &kms.SettingRequest{Name: kms.SettingRevocationBound}
+	}},
 	kms.OpPutSetting: {Request: func(*Subject) any {
 		return &kms.PutSettingRequest{Name: kms.SettingRevocationBound, Value: "30s"}
 	}},
@@ -204,12 +244,18 @@ var keyRights = map[*kms.Operation]ValidRequest{
 	kms.OpReadMembers:        {Request: func(*Subject) any { return &kms.Empty{} }},
 	kms.OpAllowMember:        {Request: func(*Subject) any { return &kms.AllowMemberRequest{Name: "node-9"} }},
 	kms.OpRemoveMember:       {Request: func(*Subject) any { return &kms.RemoveMemberRequest{Name: "node-9"} }},
-	kms.OpPromoteMember:      {prepare: atNewestLevel, Request: func(*Subject) any { return &kms.MemberRequest{Name: "node-9"} }},
-	kms.OpDemoteMember:       {prepare: atNewestLevel, Request: func(*Subject) any { return &kms.MemberRequest{Name: "node-9"} }},
-	kms.OpTransferLeadership: {prepare: atNewestLevel, Request: func(*Subject) any { return &kms.TransferLeadershipRequest{Name: "node-9"} }},
-	kms.OpGetLevel:           {Request: func(*Subject) any { return &kms.Empty{} }},
-	kms.OpTakeLevel:          {Request: func(*Subject) any { return &kms.Empty{} }},
-	kms.OpHoldLevel:          {Request: func(*Subject) any { return &kms.HoldLevelRequest{} }},
+	kms.OpPromoteMember: {prepare: atNewestLevel, Request: func(*Subject) any {
+		return &kms.MemberRequest{Name: "node-9"}
+	}},
+	kms.OpDemoteMember: {prepare: atNewestLevel, Request: func(*Subject) any {
+		return &kms.MemberRequest{Name: "node-9"}
+	}},
+	kms.OpTransferLeadership: {prepare: atNewestLevel, Request: func(*Subject) any {
+		return &kms.TransferLeadershipRequest{Name: "node-9"}
+	}},
+	kms.OpGetLevel:  {Request: func(*Subject) any { return &kms.Empty{} }},
+	kms.OpTakeLevel: {Request: func(*Subject) any { return &kms.Empty{} }},
+	kms.OpHoldLevel: {Request: func(*Subject) any { return &kms.HoldLevelRequest{} }},
 	kms.OpRekey: {Request: func(*Subject) any {
 		return &ceremony.RekeyRequest{Shares: 5, Threshold: 3, KeyShares: []kms.SensitiveString{"lockstep1qqq"}}
 	}},
@@ -251,29 +297,32 @@ var keyRights = map[*kms.Operation]ValidRequest{
 	kms.OpSeal:            {Request: func(*Subject) any { return &kms.SealRequest{} }},
 }
 
-// unserved are the operations that refuse whoever may call them.
+// Unserved lists the operations that fail as unsupported for every authorized caller.
 var Unserved = []*kms.Operation{kms.OpCreateCustomKeyStore, kms.OpUpdateCustomKeyStore, kms.OpDeleteCustomKeyStore,
 	kms.OpConnectCustomKeyStore, kms.OpDisconnectCustomKeyStore}
 
-// verdictOn is how a right request of an operation ends.
+// ExpectedCode returns the code with which a valid request for an operation ends.
 func ExpectedCode(op *kms.Operation) kms.Code {
 	switch {
 	case slices.Contains(Unserved, op):
 		return kms.CodeUnsupported
-	case op == kms.OpRekey, op == kms.OpAddAutoUnseal: // the worlds of these tests begin at the first level
+	case op == kms.OpRekey, op == kms.OpAddAutoUnseal: // The worlds of these tests start at the first format level.
 		return kms.CodeLevelNotTaken
-	case op == kms.OpRekeyProve, op == kms.OpRekeyFinish, op == kms.OpRekeyCancel, op == kms.OpRemoveAutoUnseal: // of one that is not there
+	case op == kms.OpRekeyProve, op == kms.OpRekeyFinish, op == kms.OpRekeyCancel, op == kms.OpRemoveAutoUnseal:
+		// There is no pending rekey or auto-unseal key.
 		return kms.CodeNotFound
 	}
 	return ""
 }
 
-// requests returns a request of every operation that is right for the owner of key and alias, as far as one
-// key can be of the right kind for all.
+// Requests returns a request for every operation that is valid for the owner of key and alias, as far as a single key
+// can suit all operations.
 func Requests(key, alias string, ciphertext []byte) map[*kms.Operation]any {
 	all := map[*kms.Operation]any{}
 	for op, r := range ValidRequests {
-		all[op] = r.Request(&Subject{Name: key, Alias: alias, account: AliceID, Identity: "n", accessKey: "AKIAAAAAAAAAAAAAAAAA", webToken: "a.b.c", Ciphertext: ciphertext, Signature: []byte("s"), MAC: []byte("m"), public: []byte("p"),
+		all[op] = r.Request(&Subject{Name: key, Alias: alias, account: AliceID, Identity: "n",
+			accessKey: "AKIAAAAAAAAAAAAAAAAA", webToken: "a.b.c", Ciphertext: ciphertext, Signature: []byte("s"),
+			MAC: []byte("m"), public: []byte("p"),
 			Token: []byte("t"), Wrapped: []byte("w"), GrantID: "g"})
 	}
 	return all
@@ -282,7 +331,8 @@ func Requests(key, alias string, ciphertext []byte) map[*kms.Operation]any {
 // NoValidRequest is the format of the failure for an operation that ValidRequests lacks.
 const NoValidRequest = "the tests have no request of %s: give it a row in servicetest.ValidRequests"
 
-// topic makes a key of the right kind for an operation, with an alias and what else its request needs.
+// NewSubject creates a key of the right kind for an operation, with an alias and everything else that the request
+// needs.
 func (w *World) NewSubject(t *testing.T, who Credentials, op *kms.Operation, alias string) *Subject {
 	t.Helper()
 	r, ok := ValidRequests[op]
@@ -293,7 +343,8 @@ func (w *World) NewSubject(t *testing.T, who Credentials, op *kms.Operation, ali
 	if q == nil {
 		q = SymmetricKey
 	}
-	s := &Subject{Alias: alias, account: w.accountOf(who), Identity: strings.NewReplacer("alias/", "", "/", "-").Replace(alias)}
+	s := &Subject{Alias: alias, account: w.accountOf(who), Identity: strings.NewReplacer("alias/", "", "/",
+		"-").Replace(alias)}
 	s.ID = w.NewKey(t, who, q).KeyID
 	s.Name = s.ID
 	w.Must(t, who, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: alias, TargetKeyID: s.ID})
@@ -305,8 +356,9 @@ func (w *World) NewSubject(t *testing.T, who Credentials, op *kms.Operation, ali
 
 // GrantRequest returns a request that lets Bob's account describe the key.
 func GrantRequest(key string) *kms.CreateGrantRequest {
-	return &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: "arn:aws:iam::" + BobID + ":root", RetiringPrincipal: "arn:aws:iam::" + AliceID + ":root",
-		Operations: []kms.GrantOperation{"DescribeKey"}}
+	return &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: "arn:aws:iam::" + BobID + ":root",
+		RetiringPrincipal: "arn:aws:iam::" + AliceID + ":root",
+		Operations:        []kms.GrantOperation{"DescribeKey"}}
 }
 
 func pendingDeletion(t *testing.T, w *World, who Credentials, s *Subject) {
@@ -337,15 +389,17 @@ func maced(t *testing.T, w *World, who Credentials, s *Subject) {
 }
 
 func encapsulated(t *testing.T, w *World, who Credentials, s *Subject) {
-	s.Ciphertext = w.Must(t, who, kms.OpEncapsulate, encapsulateRequest(s)).(*kms.EncapsulateAnswer).SharedSecretCiphertextBlob
+	s.Ciphertext = w.Must(t, who, kms.OpEncapsulate,
+		encapsulateRequest(s)).(*kms.EncapsulateAnswer).SharedSecretCiphertextBlob
 }
 
 func withPublic(t *testing.T, w *World, who Credentials, s *Subject) {
 	other := w.NewKey(t, who, AgreementKey).KeyID
-	s.public = w.Must(t, who, kms.OpGetPublicKey, &kms.GetPublicKeyRequest{KeyID: other}).(*kms.GetPublicKeyAnswer).PublicKey
+	s.public = w.Must(t, who, kms.OpGetPublicKey,
+		&kms.GetPublicKeyRequest{KeyID: other}).(*kms.GetPublicKeyAnswer).PublicKey
 }
 
-// wrap gets a token and encrypts random symmetric material for it.
+// PrepareImport gets an import token and wraps random symmetric material for it.
 func PrepareImport(t *testing.T, w *World, who Credentials, s *Subject) {
 	p := w.Must(t, who, kms.OpGetParametersForImport, ParametersRequest(s)).(*kms.GetParametersForImportAnswer)
 	public, err := x509.ParsePKIXPublicKey(p.PublicKey)
@@ -376,25 +430,27 @@ func withSecret(t *testing.T, w *World, who Credentials, s *Subject) {
 	w.Must(t, who, kms.OpPutSecret, putSecret(s))
 }
 
-// The secrets of a right request.
+// These are the secrets in a valid request.
 const (
 	HSMPassword  = "kmsPswd-of-hsm"
 	XKSAccessKey = "ABCDEFGHIJKLMNOPQRST234567"
 	XKSSecret    = "0123456789abcdefghijklmnopqrstuvwxyzABCDEF+/="
 )
 
-// createStore returns a request in which every member is given, and right by itself.
+// CreateStoreRequest returns a request in which every field is set and is valid on its own.
 func CreateStoreRequest() *kms.CreateCustomKeyStoreRequest {
 	return &kms.CreateCustomKeyStoreRequest{
 		CustomKeyStoreName: "näme", CustomKeyStoreType: "EXTERNAL_KEY_STORE",
-		CloudHsmClusterID: "cluster-a23b4cdefgh", TrustAnchorCertificate: "-----BEGIN CERTIFICATE-----", KeyStorePassword: HSMPassword,
+		CloudHsmClusterID: "cluster-a23b4cdefgh", TrustAnchorCertificate: "-----BEGIN CERTIFICATE-----",
+		KeyStorePassword:    HSMPassword,
 		XksProxyUriEndpoint: "https://xks.example", XksProxyUriPath: "/pre/fix/kms/xks/v1", XksProxyConnectivity: "VPC_ENDPOINT_SERVICE",
 		XksProxyVpcEndpointServiceName: "com.amazonaws.vpce.us-east-1.vpce-svc-0e0f", XksProxyVpcEndpointServiceOwner: "111122223333",
-		XksProxyAuthenticationCredential: &kms.XksProxyAuthenticationCredential{AccessKeyID: XKSAccessKey, RawSecretAccessKey: XKSSecret},
+		XksProxyAuthenticationCredential: &kms.XksProxyAuthenticationCredential{AccessKeyID: XKSAccessKey,
+			RawSecretAccessKey: XKSSecret},
 	}
 }
 
-// updateStore returns the same of a change.
+// UpdateStoreRequest is like CreateStoreRequest, for an update request.
 func UpdateStoreRequest() *kms.UpdateCustomKeyStoreRequest {
 	q := CreateStoreRequest()
 	return &kms.UpdateCustomKeyStoreRequest{

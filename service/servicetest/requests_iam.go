@@ -20,7 +20,9 @@ import (
 // An issuer of web identities, and a key set that signs no token.
 const (
 	IssuerURL  = "https://issuer.example.com"
-	UnusedKeys = `{"keys":[{"kty":"EC","crv":"P-256","kid":"a","x":"f83OJ3D2xF1Bg8vub9tLe1gHMzV76e8Tus9uPHvRVEU","y":"x_FEzRu9m36HLN_tue659LNpXW6pCyStikYjKIWI5a0"}]}`
+	UnusedKeys = `{"keys":[{"kty":"EC","crv":"P-256","kid":"a",` +
+		`"x":"f83OJ3D2xF1Bg8vub9tLe1gHMzV76e8Tus9uPHvRVEU",` +
+		`"y":"x_FEzRu9m36HLN_tue659LNpXW6pCyStikYjKIWI5a0"}]}`
 )
 
 func (s *Subject) arn(resource string) string {
@@ -29,7 +31,7 @@ func (s *Subject) arn(resource string) string {
 
 func (s *Subject) policyARN() string { return s.arn("policy/") }
 
-// kin are the operations on one type of identity.
+// IdentityKind holds the operations on one type of identity.
 type IdentityKind struct {
 	Noun                                                                                       string
 	Create, Remove, Attach, Detach, attached, Put, Get, Drop, list, bound, unbound, Tag, Untag *kms.Operation
@@ -49,16 +51,18 @@ var IdentityKinds = []IdentityKind{
 	{"role/", kms.OpCreateRole, kms.OpDeleteRole, kms.OpAttachRolePolicy, kms.OpDetachRolePolicy, kms.OpListAttachedRolePolicies, kms.OpPutRolePolicy, kms.OpGetRolePolicy,
 		kms.OpDeleteRolePolicy, kms.OpListRolePolicies, kms.OpPutRolePermissionsBoundary, kms.OpDeleteRolePermissionsBoundary, kms.OpTagRole, kms.OpUntagRole,
 		func(s *Subject) any {
-			return &kms.CreateRoleRequest{Name: s.Identity, AssumeRolePolicyDocument: Trusting("arn:aws:iam::" + s.account + ":root")}
+			return &kms.CreateRoleRequest{Name: s.Identity,
+				AssumeRolePolicyDocument: Trusting("arn:aws:iam::" + s.account + ":root")}
 		}},
 }
 
-// identityRights has every operation on identities, policies, providers and sessions.
+// IdentityRequests returns valid requests for every operation on identities, policies, providers and sessions.
 func IdentityRequests() map[*kms.Operation]ValidRequest {
 	byName := func(s *Subject) any { return &kms.IdentityRequest{Name: s.Identity} }
 	list := func(*Subject) any { return &kms.ListRequest{} }
 	empty := func(*Subject) any { return &kms.Empty{} }
-	prepared := func(steps ...func(t *testing.T, w *World, who Credentials, s *Subject)) func(*testing.T, *World, Credentials, *Subject) {
+	prepared := func(steps ...func(t *testing.T, w *World, who Credentials, s *Subject)) func(*testing.T, *World,
+		Credentials, *Subject) {
 		return func(t *testing.T, w *World, who Credentials, s *Subject) {
 			for _, step := range steps {
 				step(t, w, who, s)
@@ -92,8 +96,12 @@ func IdentityRequests() map[*kms.Operation]ValidRequest {
 		all[k.Detach] = ValidRequest{prepare: prepared(exists, policy, do(k.Attach, attach)), Request: attach}
 		all[k.attached] = ValidRequest{prepare: exists, Request: byName}
 		all[k.Put] = ValidRequest{prepare: exists, Request: inline}
-		all[k.Get] = ValidRequest{prepare: prepared(exists, do(k.Put, inline)), Request: func(s *Subject) any { return &kms.GetInlinePolicyRequest{Name: s.Identity, PolicyName: "p"} }}
-		all[k.Drop] = ValidRequest{prepare: prepared(exists, do(k.Put, inline)), Request: func(s *Subject) any { return &kms.DeleteInlinePolicyRequest{Name: s.Identity, PolicyName: "p"} }}
+		all[k.Get] = ValidRequest{prepare: prepared(exists, do(k.Put, inline)), Request: func(s *Subject) any {
+			return &kms.GetInlinePolicyRequest{Name: s.Identity, PolicyName: "p"}
+		}}
+		all[k.Drop] = ValidRequest{prepare: prepared(exists, do(k.Put, inline)), Request: func(s *Subject) any {
+			return &kms.DeleteInlinePolicyRequest{Name: s.Identity, PolicyName: "p"}
+		}}
 		all[k.list] = ValidRequest{prepare: exists, Request: byName}
 		if k.bound != nil {
 			all[k.bound] = ValidRequest{prepare: prepared(exists, policy), Request: bound}
@@ -101,19 +109,24 @@ func IdentityRequests() map[*kms.Operation]ValidRequest {
 			all[k.Tag] = ValidRequest{prepare: exists, Request: func(s *Subject) any {
 				return &kms.TagIdentityRequest{Name: s.Identity, Tags: map[string]string{"a": "b"}}
 			}}
-			all[k.Untag] = ValidRequest{prepare: exists, Request: func(s *Subject) any { return &kms.UntagIdentityRequest{Name: s.Identity, TagKeys: []string{"k"}} }}
+			all[k.Untag] = ValidRequest{prepare: exists, Request: func(s *Subject) any {
+				return &kms.UntagIdentityRequest{Name: s.Identity, TagKeys: []string{"k"}}
+			}}
 		}
 	}
-	user, group, role := do(kms.OpCreateUser, IdentityKinds[0].made), do(kms.OpCreateGroup, IdentityKinds[1].made), do(kms.OpCreateRole, IdentityKinds[2].made)
+	user, group, role := do(kms.OpCreateUser, IdentityKinds[0].made), do(kms.OpCreateGroup, IdentityKinds[1].made),
+		do(kms.OpCreateRole, IdentityKinds[2].made)
 	member := func(s *Subject) any { return &kms.GroupMemberRequest{Name: s.Identity, UserName: s.Identity} }
 	accessKey := func(t *testing.T, w *World, who Credentials, s *Subject) {
 		s.accessKey = w.Must(t, who, kms.OpCreateAccessKey, byName(s)).(*kms.AccessKeyAnswer).AccessKey.AccessKeyID
 	}
 	issuer := func(s *Subject) any {
-		return &kms.CreateOIDCProviderRequest{URL: IssuerURL + "/" + s.Identity, ClientIDList: []string{"a", "b"}, JWKS: UnusedKeys}
+		return &kms.CreateOIDCProviderRequest{URL: IssuerURL + "/" + s.Identity, ClientIDList: []string{"a", "b"},
+			JWKS: UnusedKeys}
 	}
 	byIssuer := func(s *Subject) any {
-		return &kms.ProviderRequest{Provider: "arn:aws:iam::" + s.account + ":oidc-provider/" + IssuerURL[len("https://"):] + "/" + s.Identity}
+		return &kms.ProviderRequest{Provider: "arn:aws:iam::" + s.account + ":oidc-provider/" +
+			IssuerURL[len("https://"):] + "/" + s.Identity}
 	}
 	issuerName := func(s *Subject) string { return IssuerURL[len("https://"):] + "/" + s.Identity }
 	clientID := func(id string) func(s *Subject) any {
@@ -122,44 +135,61 @@ func IdentityRequests() map[*kms.Operation]ValidRequest {
 		}
 	}
 	anchor := func(s *Subject) any {
-		return &kms.CreateTrustAnchorRequest{Name: s.Identity, Certificate: Authority, Mappings: []kms.CertificateMapping{{Role: "r", CommonName: "c"}}}
+		return &kms.CreateTrustAnchorRequest{Name: s.Identity, Certificate: Authority,
+			Mappings: []kms.CertificateMapping{{Role: "r", CommonName: "c"}}}
 	}
 	accountAlias := func(s *Subject) string { return "named-" + strings.ToLower(s.Identity) }
 	named := func(s *Subject) any { return &kms.AccountAliasRequest{AccountAlias: accountAlias(s)} }
 	byAnchor := func(s *Subject) any { return &kms.ProviderRequest{Provider: s.Identity} }
 	maps.Copy(all, map[*kms.Operation]ValidRequest{
-		kms.OpGetUser:             {prepare: user, Request: byName},
-		kms.OpListUsers:           {Request: list},
-		kms.OpGetGroup:            {prepare: group, Request: func(s *Subject) any { return &kms.IdentityListRequest{Name: s.Identity} }},
+		kms.OpGetUser:   {prepare: user, Request: byName},
+		kms.OpListUsers: {Request: list},
+		kms.OpGetGroup: {prepare: group, Request: func(s *Subject) any {
+			return &kms.IdentityListRequest{Name: s.Identity}
+		}},
 		kms.OpListGroups:          {Request: list},
 		kms.OpAddUserToGroup:      {prepare: prepared(user, group), Request: member},
 		kms.OpRemoveUserFromGroup: {prepare: prepared(user, group, do(kms.OpAddUserToGroup, member)), Request: member},
 		kms.OpListGroupsForUser:   {prepare: user, Request: byName},
 		kms.OpGetRole:             {prepare: role, Request: byName},
 		kms.OpListRoles:           {Request: list},
-		kms.OpUpdateRole:          {prepare: role, Request: func(s *Subject) any { return &kms.UpdateRoleRequest{Name: s.Identity, Description: new("d")} }},
-		kms.OpUpdateAssumeRolePolicy: {prepare: role, Request: func(s *Subject) any {
-			return &kms.UpdateAssumeRolePolicyRequest{Name: s.Identity, PolicyDocument: Trusting("arn:aws:iam::" + s.account + ":root")}
+		kms.OpUpdateRole: {prepare: role, Request: func(s *Subject) any {
+			return &kms.UpdateRoleRequest{Name: s.Identity, Description: new("d")}
 		}},
-		kms.OpRevokeSessions: {prepare: role, Request: func(s *Subject) any { return &kms.RevokeSessionsRequest{Name: s.Identity} }},
+		kms.OpUpdateAssumeRolePolicy: {prepare: role, Request: func(s *Subject) any {
+			return &kms.UpdateAssumeRolePolicyRequest{Name: s.Identity,
+				PolicyDocument: Trusting("arn:aws:iam::" + s.account + ":root")}
+		}},
+		kms.OpRevokeSessions: {prepare: role, Request: func(s *Subject) any {
+			return &kms.RevokeSessionsRequest{Name: s.Identity}
+		}},
 
 		kms.OpCreateAccessKey: {prepare: user, Request: byName},
 		kms.OpListAccessKeys:  {prepare: user, Request: byName},
 		kms.OpUpdateAccessKey: {prepare: prepared(user, accessKey), Request: func(s *Subject) any {
-			return &kms.UpdateAccessKeyRequest{Name: s.Identity, AccessKeyID: s.accessKey, Status: kms.AccessKeyInactive}
+			return &kms.UpdateAccessKeyRequest{Name: s.Identity, AccessKeyID: s.accessKey,
+				Status: kms.AccessKeyInactive}
 		}},
-		kms.OpDeleteAccessKey:      {prepare: prepared(user, accessKey), Request: func(s *Subject) any { return &kms.DeleteAccessKeyRequest{Name: s.Identity, AccessKeyID: s.accessKey} }},
-		kms.OpGetAccessKeyLastUsed: {prepare: prepared(user, accessKey), Request: func(s *Subject) any { return &kms.AccessKeyRequest{AccessKeyID: s.accessKey} }},
+		kms.OpDeleteAccessKey: {prepare: prepared(user, accessKey), Request: func(s *Subject) any {
+			return &kms.DeleteAccessKeyRequest{Name: s.Identity, AccessKeyID: s.accessKey}
+		}},
+		kms.OpGetAccessKeyLastUsed: {prepare: prepared(user, accessKey), Request: func(s *Subject) any {
+			return &kms.AccessKeyRequest{AccessKeyID: s.accessKey}
+		}},
 
-		kms.OpCreatePolicy:            {Request: newPolicy},
-		kms.OpGetPolicy:               {prepare: policy, Request: byPolicy},
-		kms.OpListPolicies:            {Request: list},
-		kms.OpDeletePolicy:            {prepare: policy, Request: byPolicy},
-		kms.OpCreatePolicyVersion:     {prepare: policy, Request: version},
-		kms.OpGetPolicyVersion:        {prepare: policy, Request: func(s *Subject) any { return &kms.GetPolicyVersionRequest{PolicyARN: s.policyARN()} }},
-		kms.OpListPolicyVersions:      {prepare: policy, Request: byPolicy},
-		kms.OpSetDefaultPolicyVersion: {prepare: prepared(policy, do(kms.OpCreatePolicyVersion, version)), Request: second},
-		kms.OpDeletePolicyVersion:     {prepare: prepared(policy, do(kms.OpCreatePolicyVersion, version)), Request: second},
+		kms.OpCreatePolicy:        {Request: newPolicy},
+		kms.OpGetPolicy:           {prepare: policy, Request: byPolicy},
+		kms.OpListPolicies:        {Request: list},
+		kms.OpDeletePolicy:        {prepare: policy, Request: byPolicy},
+		kms.OpCreatePolicyVersion: {prepare: policy, Request: version},
+		kms.OpGetPolicyVersion: {prepare: policy, Request: func(s *Subject) any {
+			return &kms.GetPolicyVersionRequest{PolicyARN: s.policyARN()}
+		}},
+		kms.OpListPolicyVersions: {prepare: policy, Request: byPolicy},
+		kms.OpSetDefaultPolicyVersion: {prepare: prepared(policy, do(kms.OpCreatePolicyVersion, version)),
+			Request: second},
+		kms.OpDeletePolicyVersion: {prepare: prepared(policy, do(kms.OpCreatePolicyVersion, version)),
+			Request: second},
 
 		kms.OpTagPolicy: {prepare: policy, Request: func(s *Subject) any {
 			return &kms.TagPolicyRequest{PolicyARN: s.policyARN(), Tags: map[string]string{"a": "b"}}
@@ -203,9 +233,12 @@ func IdentityRequests() map[*kms.Operation]ValidRequest {
 			Request: func(s *Subject) any { return &kms.DeleteAccountAliasRequest{AccountAlias: accountAlias(s)} }},
 
 		kms.OpSimulatePrincipalPolicy: {Request: func(s *Subject) any {
-			return &kms.SimulateRequest{PrincipalARN: "arn:aws:iam::" + s.account + ":root", Action: "kms:Encrypt", Resource: s.Name}
+			return &kms.SimulateRequest{PrincipalARN: "arn:aws:iam::" + s.account + ":root", Action: "kms:Encrypt",
+				Resource: s.Name}
 		}},
-		kms.OpWhoCan: {Request: func(s *Subject) any { return &kms.WhoCanRequest{KeyID: s.Name, Action: "kms:Encrypt"} }},
+		kms.OpWhoCan: {Request: func(s *Subject) any {
+			return &kms.WhoCanRequest{KeyID: s.Name, Action: "kms:Encrypt"}
+		}},
 		kms.OpAssumeRole: {prepare: role, Request: func(s *Subject) any {
 			return &kms.AssumeRoleRequest{RoleARN: s.arn("role/"), RoleSessionName: "session"}
 		}},
@@ -216,18 +249,20 @@ func IdentityRequests() map[*kms.Operation]ValidRequest {
 	return all
 }
 
-// webRole makes a role that trusts a token of an issuer that really answers.
+// webRole creates a role that trusts the tokens of a running test issuer.
 func webRole(t *testing.T, w *World, who Credentials, s *Subject) {
 	issuer := oidctest.New(t)
 	name := strings.TrimPrefix(strings.TrimPrefix(issuer.URL(), "https://"), "http://")
-	w.Must(t, who, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: issuer.URL(), ClientIDList: []string{"lockstep"}, CACertificate: issuer.CA()})
-	w.Must(t, who, kms.OpCreateRole, &kms.CreateRoleRequest{Name: s.Identity, AssumeRolePolicyDocument: kms.PolicyDocument(
-		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"sts:AssumeRoleWithWebIdentity","Principal":{"Federated":"arn:aws:iam::` + s.account + `:oidc-provider/` + name + `"},
+	w.Must(t, who, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: issuer.URL(),
+		ClientIDList: []string{"lockstep"}, CACertificate: issuer.CA()})
+	w.Must(t, who, kms.OpCreateRole,
+		&kms.CreateRoleRequest{Name: s.Identity, AssumeRolePolicyDocument: kms.PolicyDocument(
+			`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"sts:AssumeRoleWithWebIdentity","Principal":{"Federated":"arn:aws:iam::` + s.account + `:oidc-provider/` + name + `"},
 		"Condition":{"StringEquals":{"` + name + `:aud":"lockstep","` + name + `:sub":"system:serviceaccount:shop:orders"}}}]}`)})
 	s.webToken = issuer.Token(map[string]any{"aud": "lockstep", "sub": "system:serviceaccount:shop:orders"})
 }
 
-// authority is the certificate of a certificate authority, in PEM. It is immutable.
+// Authority is the certificate of a certificate authority, in PEM. It is immutable.
 var Authority = newAuthority()
 
 func newAuthority() string {

@@ -46,13 +46,14 @@ import (
 	"github.com/lockstep-kms/lockstep/service/iam"
 )
 
-// Operator is the account that a Cluster begins with.
+// Operator is the id of a new Cluster's operator account.
 const Operator = "000000000000"
 
-// Epoch is log time when a Cluster begins, in ms. It is in 2095, so that what expires by log time is still valid by the machine's clock.
+// Epoch is the log time of a new Cluster, in milliseconds. It lies in the year 2095, so that anything that expires by
+// log time is still valid by the machine's clock.
 const Epoch int64 = 3_960_000_000_000
 
-// Credentials are an access key.
+// Credentials is an access key id and its secret.
 type Credentials struct{ AccessKeyID, Secret string }
 
 // Header returns the Authorization header of Basic authentication.
@@ -64,16 +65,16 @@ func (c Credentials) Header() http.Header {
 	return h
 }
 
-// Cluster is a log and the nodes that apply it.
+// Cluster is a shared log and the nodes that apply it.
 type Cluster struct {
 	t     testing.TB
-	Root  Credentials // of the operator account
+	Root  Credentials // access key of the operator account's root
 	seal  seal.Config
 	share secret.Bytes
 
 	mu    sync.Mutex
 	log   []*raft.Log // guarded by mu
-	state *fsm.FSM    // guarded by mu: the leader's, which has applied all of log
+	state *fsm.FSM    // guarded by mu: the leader's state, with the whole log applied
 	now   int64       // guarded by mu: log time
 	nodes []*Node     // guarded by mu
 }
@@ -107,7 +108,7 @@ func NewTxnID() (id fsm.TxnID) {
 	return id
 }
 
-// Barrier returns a barrier of the cluster, which the caller wipes.
+// Barrier returns a new unsealed barrier for the cluster. The caller must wipe it.
 func (c *Cluster) Barrier() *seal.Barrier {
 	c.t.Helper()
 	_, b, err := seal.NewUnsealer(0, true).Submit(c.seal, string(c.share), "")
@@ -117,10 +118,10 @@ func (c *Cluster) Barrier() *seal.Barrier {
 	return b
 }
 
-// KeyShare is the one that unseals the nodes of a new cluster.
+// KeyShare returns the single key share that unseals the nodes of a new cluster.
 func (c *Cluster) KeyShare() kms.SensitiveString { return kms.SensitiveString(c.share) }
 
-// Commit appends one command to the log, as the leader does. Nodes apply it in their own time.
+// Commit appends the transactions to the log as one command, as the leader does. Lagging nodes apply the command later.
 func (c *Cluster) Commit(txns ...*fsm.Txn) []fsm.Outcome {
 	c.t.Helper()
 	c.mu.Lock()
@@ -141,7 +142,7 @@ func (c *Cluster) Commit(txns ...*fsm.Txn) []fsm.Outcome {
 	return outcomes
 }
 
-// DropTombstones drops those that are old enough.
+// DropTombstones drops the tombstones that are old enough.
 func (c *Cluster) DropTombstones() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -149,7 +150,7 @@ func (c *Cluster) DropTombstones() {
 	c.append(fsm.EncodeDropTombstones(c.now))
 }
 
-// append appends a command to the log, and returns what became of it. The caller holds mu.
+// append appends a command to the log and returns the result of applying it. The caller must hold mu.
 func (c *Cluster) append(data []byte) any {
 	l := &raft.Log{Index: uint64(len(c.log)) + 1, Type: raft.LogCommand, Data: data}
 	c.log = append(c.log, l)
@@ -162,7 +163,7 @@ func (c *Cluster) append(data []byte) any {
 	return answer
 }
 
-// TakeLevel has the cluster take the next level; see package level.
+// TakeLevel moves the cluster to the next format level; see package level.
 func (c *Cluster) TakeLevel() {
 	c.t.Helper()
 	id := fsm.LevelID(c.State().Level() + 1)
@@ -171,7 +172,7 @@ func (c *Cluster) TakeLevel() {
 	}
 }
 
-// Advance moves log time.
+// Advance moves log time forward by d.
 func (c *Cluster) Advance(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -185,41 +186,46 @@ func (c *Cluster) Now() int64 {
 	return c.now
 }
 
-// State returns the state that the leader has.
+// State returns the leader's state.
 func (c *Cluster) State() *fsm.View {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.state.View()
 }
 
-// Faults are what can be wrong with a node. Each func may be nil and is called for every use.
+// Faults describes the faults to inject into a node. Each func may be nil; otherwise it is called on every use.
 type Faults struct {
-	// ReadStaged opens the backup of a merge.
+	// ReadStaged replaces the reading of the staged backup during a merge.
 	ReadStaged func(context.Context, *ceremony.MergeSnapshotRequest, func(*catalog.View) (bool, error)) (uint64, error)
 
-	BeforePropose func(*fsm.Txn)       // before the leader sees a transaction
-	Propose       func(*fsm.Txn) error // fails instead of proposing
-	AfterPropose  func(*fsm.Txn) error // fails after the transaction was applied
-	Memory        bool                 // there is no leader: proposals are answered from this node's memory or not at all
-	Confirm       func() error
-	Lease         func() error
-	Due           func(t int64) bool // instead of: log time has come
-	Audit         func(line []byte) error
-	Deaf          bool                                                      // other members' questions do not reach it
-	Copies        ceremony.Copies                                           // that the node says it keeps
-	Unwell        bool                                                      // members say so of it
-	Alone         func() bool                                               // it reaches no other member and knows of none that is well
-	AwaitAll      func(ctx context.Context, index uint64) ([]string, error) // instead of answering that all have it
+	BeforePropose func(*fsm.Txn)       // runs before the leader sees a transaction
+	Propose       func(*fsm.Txn) error // An error fails the proposal before it is applied.
+	AfterPropose  func(*fsm.Txn) error // An error fails the proposal after it is applied.
+	// Memory simulates having no leader: a proposal succeeds only if this node remembers its outcome.
+	Memory  bool
+	Confirm func() error
+	Lease   func() error
+	Due     func(t int64) bool // replaces the check that log time has reached t
+	Audit   func(line []byte) error
+	// The node does not respond to other members' questions.
+	Deaf   bool
+	Copies ceremony.Copies // the copies that the node reports
+	// The member list reports the node as unhealthy.
+	Unwell bool
+	// If Alone returns true, the node reaches no other member and sees none as healthy.
+	Alone func() bool
+	// replaces the wait for all nodes to reach an index
+	AwaitAll func(ctx context.Context, index uint64) ([]string, error)
 }
 
-// Counts are what a node was asked.
+// Counts holds the number of calls of each kind that the service has made to a node.
 type Counts struct {
 	Proposals, Confirmations, Leases, Awaits int
 
-	Acts int // of the cluster: members listed, allowed and removed, nodes sealed
+	Acts int // cluster operations, such as listing, allowing, removing and sealing members
 }
 
-// Node is one node: a state machine, its catalog and the service.
+// Node is one test node, with its state machine, catalog and service.
 type Node struct {
 	*service.Service
 	Name    string
@@ -236,24 +242,24 @@ type Node struct {
 	lines  [][]byte // guarded by mu: audit records
 }
 
-// Options change what a node is made of.
+// Options configures a test node.
 type Options struct {
 	MaxKeys uint64
 	Regions []string
-	Sealed  bool // begin sealed
+	Sealed  bool // start the node sealed
 	Logger  *slog.Logger
-	Sink    audit.Sink       // instead of keeping the records in memory
-	Now     func() time.Time // the node's own clock, instead of the machine's
-	Backoff *limit.Backoff   // nil: none
-	Quota   *limit.Quota     // nil: none
+	Sink    audit.Sink       // replaces the sink that keeps audit records in memory
+	Now     func() time.Time // replaces the machine's clock
+	Backoff *limit.Backoff   // optional
+	Quota   *limit.Quota     // optional
 
-	Observer gate.Observer // nil: nobody
-	Trail    gate.Trail    // instead of one that finds the records kept in memory
+	Observer gate.Observer // optional
+	Trail    gate.Trail    // replaces the trail that searches the in-memory records
 
-	Provider provider.Provider // that unseals without people; nil: none
+	Provider provider.Provider // optional auto-unseal provider
 }
 
-// Node starts a node that has applied the log so far, unsealed unless the options say otherwise.
+// Node starts a node that has applied the whole log. The node is unsealed unless o.Sealed is set.
 func (c *Cluster) Node(o Options) *Node {
 	c.t.Helper()
 	c.mu.Lock()
@@ -262,7 +268,7 @@ func (c *Cluster) Node(o Options) *Node {
 	n.apply(uint64(len(c.log)))
 	c.mu.Unlock()
 	n.Catalog = catalog.New(n.FSM, "aws", o.Logger)
-	n.Catalog.KeysLost(func(error) { n.Catalog.Seal() })
+	n.Catalog.OnKeysLost(func(error) { n.Catalog.Seal() })
 	if o.Sink == nil {
 		o.Sink = sink{n}
 	}
@@ -274,8 +280,10 @@ func (c *Cluster) Node(o Options) *Node {
 	if o.Trail == nil {
 		o.Trail = &trail{node: n}
 	}
-	n.Service = service.New(gate.Config{Watch: wellWatch(n.Name),
-		Catalog: n.Catalog, Node: gateNode{n}, Cluster: members{n}, Authenticator: auth.NewAuthenticator(auth.Options{Now: o.Now, Regions: []string{"us-east-1", "eu-west-1"}, OperatorAccount: Operator, Certificates: true}), Audit: n.Log,
+	n.Service = service.New(gate.Config{Watch: healthyWatch(n.Name),
+		Catalog: n.Catalog, Node: gateNode{n}, Cluster: fakeCluster{n},
+		Authenticator: auth.NewAuthenticator(auth.Options{Now: o.Now, Regions: []string{"us-east-1", "eu-west-1"},
+			OperatorAccount: Operator, Certificates: true}), Audit: n.Log,
 		Regions: o.Regions, NodeName: n.Name, MaxKeys: o.MaxKeys, Logger: o.Logger, Now: o.Now,
 		Backoff: o.Backoff, Quota: o.Quota, OIDC: oidc.New(oidc.Config{Now: o.Now, AllowLoopbackHTTP: true}), LoopbackIssuers: true,
 		Observer: o.Observer, Trail: o.Trail, Provider: o.Provider,
@@ -287,7 +295,7 @@ func (c *Cluster) Node(o Options) *Node {
 	return n
 }
 
-// Unseal opens the catalog.
+// Unseal unseals the node's catalog.
 func (n *Node) Unseal() {
 	n.cluster.t.Helper()
 	if err := n.Catalog.Unseal(context.Background(), n.cluster.Barrier()); err != nil {
@@ -295,7 +303,8 @@ func (n *Node) Unseal() {
 	}
 }
 
-// UnsealWith opens the catalog with a threshold of the key shares that the node's state asks for.
+// UnsealWith unseals the node's catalog with the given key shares. They must reach the threshold of the seal
+// configuration in the node's state.
 func (n *Node) UnsealWith(shares ...kms.SensitiveString) error {
 	r, _ := n.FSM.View().Get(fsm.KindSealConfig, catalog.SealConfigID)
 	config, err := seal.DecodeConfig(r.Body)
@@ -313,15 +322,15 @@ func (n *Node) UnsealWith(shares ...kms.SensitiveString) error {
 	return n.Catalog.Unseal(context.Background(), b)
 }
 
-// apply brings the node's state machine to index. The caller holds cluster.mu.
+// apply applies the log to the node's state machine up to index. The caller must hold cluster.mu.
 func (n *Node) apply(index uint64) {
 	if from := n.FSM.View().Index(); from < index {
 		n.FSM.ApplyBatch(n.cluster.log[from:index])
 	}
 }
 
-// Lag makes the node apply nothing by itself until it is called with false; a proposal or a
-// confirmation still makes it catch up.
+// Lag(true) stops the node from applying new log entries until Lag(false) is called. A proposal or a confirmation still
+// makes the node catch up.
 func (n *Node) Lag(lag bool) {
 	c := n.cluster
 	c.mu.Lock()
@@ -342,20 +351,20 @@ func (n *Node) CatchUp(ctx context.Context) error {
 	return n.Catalog.WaitOpened(ctx, index)
 }
 
-// Break sets what is wrong with the node from now on.
+// Break replaces the faults that are injected into the node.
 func (n *Node) Break(f Faults) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.faults = f
 }
 
-func (n *Node) broken() Faults {
+func (n *Node) currentFaults() Faults {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.faults
 }
 
-// Counts returns what the node was asked so far.
+// Counts returns the node's call counts so far.
 func (n *Node) Counts() Counts {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -389,7 +398,7 @@ func (n *Node) Lines() []byte {
 	return bytes.Join(n.lines, []byte("\n"))
 }
 
-// Call returns a call as a door would make it. The zero Credentials present no identity.
+// Call returns a call as a door would build it. Zero Credentials make an anonymous call.
 func Call(who Credentials, op *kms.Operation, request any) *gate.Call {
 	return &gate.Call{
 		Operation: op, Request: request, Door: "test",
@@ -398,7 +407,7 @@ func Call(who Credentials, op *kms.Operation, request any) *gate.Call {
 	}
 }
 
-// Do calls an operation and returns its answer.
+// Do calls an operation and returns its response.
 func (n *Node) Do(who Credentials, op *kms.Operation, request any) (any, error) {
 	result, err := n.Service.Do(context.Background(), Call(who, op, request))
 	if err != nil {
@@ -407,7 +416,7 @@ func (n *Node) Do(who Credentials, op *kms.Operation, request any) (any, error) 
 	return result.Answer, nil
 }
 
-// CreateKey makes a key and returns its id.
+// CreateKey creates a key and returns its id.
 func (n *Node) CreateKey(who Credentials) string {
 	n.cluster.t.Helper()
 	answer, err := n.Do(who, kms.OpCreateKey, &kms.CreateKeyRequest{})
@@ -417,7 +426,7 @@ func (n *Node) CreateKey(who Credentials) string {
 	return answer.(*kms.KeyAnswer).Key.KeyID
 }
 
-// CreateAccount makes a tenant and returns its root's access key.
+// CreateAccount creates a tenant account and returns its root's access key.
 func (n *Node) CreateAccount(id string) Credentials {
 	n.cluster.t.Helper()
 	answer, err := n.Do(n.cluster.Root, kms.OpCreateAccount, &kms.CreateAccountRequest{AccountID: id})
@@ -428,30 +437,31 @@ func (n *Node) CreateAccount(id string) Credentials {
 	return Credentials{a.AccessKeyID, string(a.SecretAccessKey)}
 }
 
-// note counts a use and returns the faults.
-func (n *Node) note(count func(*Counts)) Faults {
+// countCall updates the node's call counts and returns the current faults.
+func (n *Node) countCall(count func(*Counts)) Faults {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	count(&n.counts)
 	return n.faults
 }
 
-// sink keeps audit records in memory, but what the audit trail says of itself at the start and about records that it lacks or could not take.
+// sink keeps audit records in memory. It skips the trail's own status records, such as those about starting, stopping
+// and missed or dropped records.
 type sink struct{ node *Node }
 
 func (s sink) Name() string { return "memory" }
 
 func (s sink) Write(b *audit.Batch) error {
 	for line := range bytes.Lines(b.Lines) {
-		if err := s.take(bytes.TrimSuffix(line, []byte("\n"))); err != nil {
+		if err := s.writeLine(bytes.TrimSuffix(line, []byte("\n"))); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s sink) take(line []byte) error {
-	f := s.node.note(func(*Counts) {})
+func (s sink) writeLine(line []byte) error {
+	f := s.node.countCall(func(*Counts) {})
 	if f.Audit != nil {
 		if err := f.Audit(line); err != nil {
 			return err
@@ -459,24 +469,25 @@ func (s sink) take(line []byte) error {
 	}
 	s.node.mu.Lock()
 	defer s.node.mu.Unlock()
-	if !itself.Match(line) {
+	if !trailStatusRecord.Match(line) {
 		s.node.lines = append(s.node.lines, bytes.Clone(line))
 	}
 	return nil
 }
 
-var itself = regexp.MustCompile(`"eventSource":"lockstep","eventName":"Audit(Started|Stopped|RecordsMissed|RecordsDropped|Resumed)"`)
+var trailStatusRecord = regexp.MustCompile(
+	`"eventSource":"lockstep","eventName":"Audit(Started|Stopped|RecordsMissed|RecordsDropped|Resumed)"`)
 
 func (s sink) Close() error { return nil }
 
-// trail finds the records that a node keeps in memory: it writes them to a file first.
+// trail searches the audit records that a node keeps in memory. It first writes them to a file, which the index reads.
 type trail struct {
 	node *Node
 
 	mu      sync.Mutex
 	index   *index.Index // guarded by mu; nil before the first search
 	path    string       // guarded by mu
-	written int          // guarded by mu: records in the file
+	written int          // guarded by mu: number of records in the file
 }
 
 // Search implements service.Trail.
@@ -505,11 +516,11 @@ func (t *trail) Search(ctx context.Context, q index.Query) (index.Page, error) {
 	return t.index.Search(ctx, q)
 }
 
-// ErrFault is an error for faults that need one.
+// ErrFault is a generic error for injected faults to return.
 var ErrFault = errors.New("servicetest: a fault was asked for")
 
-// wellWatch is that of a node that is well.
-func wellWatch(name string) *status.Watch {
+// healthyWatch returns a status.Watch that reports a healthy node.
+func healthyWatch(name string) *status.Watch {
 	health := wire.HealthAnswer{Name: name, Initialized: true, CanServeCrypto: true, CanWrite: true}
 	return status.NewWatch(func() wire.HealthAnswer { return health }, func() []*dto.MetricFamily { return nil }, time.Now)
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// want fails unless err has the code; "" means success.
+// Want fails the test unless err has the code. An empty code means success.
 func Want(t *testing.T, what string, err error, code kms.Code) {
 	t.Helper()
 	if got := kms.CodeOf(err); got != code {
@@ -22,7 +22,7 @@ func Want(t *testing.T, what string, err error, code kms.Code) {
 	}
 }
 
-// world is a cluster of one node with two tenants.
+// World is a cluster of one node with two tenants.
 type World struct {
 	*Cluster
 	*Node
@@ -43,14 +43,14 @@ func NewWorld(t testing.TB, o Options) *World {
 	return &World{c, n, n.CreateAccount(AliceID), n.CreateAccount(BobID)}
 }
 
-// shows reports whether a text shows a secret in an encoding that somebody could have used.
+// Shows reports whether text contains secret in any plausible encoding.
 func Shows(text []byte, secret string) bool {
 	if len(secret) < 8 {
-		return false // would be found by chance
+		return false // Such a short secret could match by chance.
 	}
 	forms := []string{secret, hex.EncodeToString([]byte(secret)), strings.ToUpper(hex.EncodeToString([]byte(secret)))}
 	for _, e := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
-		for shift := range 3 { // wherever it stands in what was encoded
+		for shift := range 3 { // Try every base64 alignment of the secret.
 			whole := e.EncodeToString(append(make([]byte, shift), secret...))
 			whole = whole[:len(whole)-len(whole)%4]
 			if shift > 0 {
@@ -76,14 +76,14 @@ const (
 // TwoRegions are the options of a node that serves both regions.
 var TwoRegions = Options{Regions: []string{FirstRegion, SecondRegion}}
 
-// atNewestLevel is for operations that wait for a level.
+// atNewestLevel prepares the world for operations that need the newest format level.
 func atNewestLevel(_ *testing.T, w *World, _ Credentials, _ *Subject) {
 	for w.State().Level() < fsm.NewestLevel {
 		w.TakeLevel()
 	}
 }
 
-// must calls an operation that has to succeed.
+// Must calls an operation that has to succeed.
 func (w *World) Must(t testing.TB, who Credentials, op *kms.Operation, request any) any {
 	t.Helper()
 	answer, err := w.Do(who, op, request)
@@ -93,13 +93,13 @@ func (w *World) Must(t testing.TB, who Credentials, op *kms.Operation, request a
 	return answer
 }
 
-// make creates a key.
+// NewKey creates a key.
 func (w *World) NewKey(t testing.TB, who Credentials, q *kms.CreateKeyRequest) kms.KeyMetadata {
 	t.Helper()
 	return w.Must(t, who, kms.OpCreateKey, q).(*kms.KeyAnswer).Key
 }
 
-// pair is two nodes of a cluster: what one makes the other uses.
+// Pair is a two-node cluster. Tests create objects on one node and use them on the other.
 type Pair struct {
 	*World
 	Second *Node
@@ -112,7 +112,7 @@ func NewPair(t *testing.T) *Pair {
 	return &Pair{w, w.Cluster.Node(TwoRegions)}
 }
 
-// on calls an operation of alice on the second node.
+// On calls an operation as alice on the second node.
 func (p *Pair) On(t testing.TB, op *kms.Operation, request any) any {
 	t.Helper()
 	answer, err := p.Second.Do(p.Alice, op, request)
@@ -138,7 +138,7 @@ func NewestWorld(t *testing.T, o Options) (*World, Caller) {
 	return w, w.In(FirstRegion)
 }
 
-// clock is a node's clock that a test moves. It begins at log time.
+// Clock is a fake node clock that a test advances. It starts at the log time.
 type Clock struct{ Millis atomic.Int64 }
 
 // NewClock returns a clock that stands at Epoch.

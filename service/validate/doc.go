@@ -1,11 +1,13 @@
-// Package validate says what values requests may have. A member's tag `is` names the shape of its values. The table shapes has the limits of
-// each shape, and they are nowhere else. Enumerations need no tag: their types list the values.
+// Package validate checks the values in requests. The `is` tag of a field names a shape, which is a set of constraints.
+// The table shapes is the only place that defines the limits of each shape. Enumeration types need no tag, because
+// their values are known from the type.
 //
 //	Description string `is:"noted,Description"`
 //
-// A tag may also have "required", for a member that must be given. Two more words are for the service, whose messages are those of package
-// kms: "noted" for members that audit records show, and "later" for members that it checks after the others.
+// A tag may also contain "required", for a field that must be given. Two more options apply to the service, whose
+// messages are defined in package kms: "noted" marks fields that appear in audit records, and "later" marks fields that
+// are checked after the others.
 //
-// The doors for AWS's clients answer all Findings at once, in the words of AWS's services. The service refuses the first one, without
-// the value.
+// The AWS doors report all Findings at once, in the wording of AWS's services. The service reports only the first
+// violation, and leaves out the value.
 package validate

@@ -9,24 +9,28 @@ import (
 	"unicode/utf8"
 )
 
-// Member is one member of a message, as its tag says. Immutable.
+// Field describes one field of a message, as declared by its tag. A Field is immutable.
 type Field struct {
-	Index    []int  // of the field
-	Sent     string // its name in a request: KeyId
-	Name     string // its name in a refusal: keyId
-	Is       string // the name of its shape
-	Shape    *Shape // nil: any
-	Each     *Shape // of the members of a list; nil: any
+	Index    []int  // index path for reflect.Value.FieldByIndex
+	Sent     string // name in requests, such as KeyId
+	Name     string // name in error messages, such as keyId
+	Is       string // name of the field's shape
+	Shape    *Shape // nil allows any value
+	Each     *Shape // shape of a list's elements; nil allows any value
 	Required bool
-	Noted    bool    // the service's audit record shows it
-	Later    bool    // it is checked after the others
-	Members  []Field // of a structure, or of each in a list of them
+	Noted    bool    // the field appears in the service's audit record
+	Later    bool    // the field is checked after the others
+	Members  []Field // fields of a struct, or of each struct in a list
 }
 
-// MembersOf reads the tags of a type of message, `is:"[required,][noted,][later,][SHAPE]"`, in the order in which its members are
-// checked. An embedded structure, or one tagged "inline", is no member itself. spelled names a member as requests do. A shape
-// that is not in the table is for the caller to judge, who knows it; else it is a mistake, on which MembersOf panics.
-func MembersOf(t reflect.Type, spelled func(*reflect.StructField) string, knows func(shape string) bool) (all []Field) {
+// FieldsOf parses the tags of message type t, `is:"[required,][noted,][later,][SHAPE]"`, and returns the fields in the
+// order in which they are checked. An embedded struct, or a struct tagged "inline", is replaced by its own fields.
+// wireName returns the name of a field in requests.
+//
+// A shape that is not in the table must be one that the caller checks itself, as reported by isCustomShape. Otherwise
+// the tag is wrong, and FieldsOf panics.
+func FieldsOf(t reflect.Type, wireName func(*reflect.StructField) string, isCustomShape func(shape string) bool) (
+	all []Field) {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		if !f.IsExported() && !f.Anonymous {
@@ -34,13 +38,13 @@ func MembersOf(t reflect.Type, spelled func(*reflect.StructField) string, knows 
 		}
 		is := f.Tag.Get("is")
 		if f.Anonymous || is == "inline" {
-			for _, m := range MembersOf(f.Type, spelled, knows) {
+			for _, m := range FieldsOf(f.Type, wireName, isCustomShape) {
 				m.Index = append([]int{i}, m.Index...)
 				all = append(all, m)
 			}
 			continue
 		}
-		m := Field{Index: []int{i}, Sent: spelled(&f)}
+		m := Field{Index: []int{i}, Sent: wireName(&f)}
 		first, n := utf8.DecodeRuneInString(m.Sent)
 		m.Name = string(unicode.ToLower(first)) + m.Sent[n:]
 		for word := range strings.SplitSeq(is, ",") {
@@ -57,7 +61,7 @@ func MembersOf(t reflect.Type, spelled func(*reflect.StructField) string, knows 
 		}
 		if m.Shape = shapes[m.Is]; m.Shape != nil && m.Shape.Each != "" {
 			m.Each = Named(m.Shape.Each)
-		} else if m.Shape == nil && m.Is != "" && (knows == nil || !knows(m.Is)) {
+		} else if m.Shape == nil && m.Is != "" && (isCustomShape == nil || !isCustomShape(m.Is)) {
 			panic("check: " + t.String() + "." + f.Name + " is no " + m.Is)
 		}
 		of, list := f.Type, false
@@ -71,9 +75,9 @@ func MembersOf(t reflect.Type, spelled func(*reflect.StructField) string, knows 
 		case words != nil && !list && m.Shape == nil:
 			m.Shape = words
 		case of.Kind() == reflect.Struct:
-			m.Members = MembersOf(of, spelled, knows)
+			m.Members = FieldsOf(of, wireName, isCustomShape)
 			if list && m.Shape == nil {
-				m.Shape = structures
+				m.Shape = structListShape
 			}
 		}
 		all = append(all, m)
@@ -90,8 +94,9 @@ func MembersOf(t reflect.Type, spelled func(*reflect.StructField) string, knows 
 	return all
 }
 
-// Refuse returns the first thing that is wrong with a value of a message of the service, without showing it, and nil when nothing is.
-// What is empty was not given. prefix comes before the member's name.
+// Refuse checks v, a field value in a message of the service. It returns an error for the first violation, without the
+// value, or nil if v is valid. An empty value counts as not given. prefix is prepended to the field's name in the
+// error.
 func (m *Field) Refuse(prefix string, v reflect.Value) error {
 	if v.IsZero() && !m.Required {
 		return nil
@@ -132,9 +137,9 @@ func (m *Field) Refuse(prefix string, v reflect.Value) error {
 	return nil
 }
 
-// Members checks the members of a structure. sent reports whether one was sent whose text is empty; nil: none was. Of pointers,
-// blobs, lists and maps nil says that.
-func (f *Findings) Members(prefix string, v reflect.Value, members []Field, sent func(*Field) bool) {
+// Fields checks the fields of the struct v. sent reports whether an empty string field was present in the request. If
+// sent is nil, empty strings count as absent. Pointers, blobs, lists and maps are absent if they are nil.
+func (f *Findings) Fields(prefix string, v reflect.Value, members []Field, sent func(*Field) bool) {
 	for i := range members {
 		m := &members[i]
 		field := v.FieldByIndex(m.Index)
@@ -146,12 +151,12 @@ func (f *Findings) Members(prefix string, v reflect.Value, members []Field, sent
 			}
 			continue
 		}
-		f.value(prefix+m.Name, field, m)
+		f.checkValue(prefix+m.Name, field, m)
 	}
 }
 
-// value checks one value that is there.
-func (f *Findings) value(at string, v reflect.Value, m *Field) {
+// checkValue checks a value that is present in the request.
+func (f *Findings) checkValue(at string, v reflect.Value, m *Field) {
 	switch v.Kind() {
 	case reflect.String:
 		f.Text(at, v.String(), m.Shape)
@@ -159,17 +164,17 @@ func (f *Findings) value(at string, v reflect.Value, m *Field) {
 		f.Number(at, int(v.Int()), m.Shape)
 	case reflect.Struct:
 		if m.Members != nil {
-			f.Members(at+".", v, m.Members, nil)
+			f.Fields(at+".", v, m.Members, nil)
 		}
 	case reflect.Slice:
 		if !f.Length(at, v.Len(), m.Shape) {
 			return
 		}
 		for i := 0; i < v.Len() && m.Members != nil && !f.Full(); i++ {
-			f.Members(at+"."+strconv.Itoa(i+1)+".member.", v.Index(i), m.Members, nil)
+			f.Fields(at+"."+strconv.Itoa(i+1)+".member.", v.Index(i), m.Members, nil)
 		}
 		for i := 0; i < v.Len() && m.Each != nil; i++ {
-			if !f.each(at, v.Index(i).String(), m.Each) {
+			if !f.checkElement(at, v.Index(i).String(), m.Each) {
 				return
 			}
 		}

@@ -19,7 +19,7 @@ type inner struct {
 type message struct {
 	Description string            `is:"later,noted,Description"`
 	Name        string            `is:"required,UserName"`
-	Spec        kms.KeySpec       // by its type
+	Spec        kms.KeySpec       // shape comes from the type
 	Tokens      []string          `is:"GrantTokens"`
 	Count       *int              `is:"NumberOfBytes"`
 	Tags        map[string]string `is:"required"`
@@ -33,7 +33,7 @@ func named(f *reflect.StructField) string { return f.Name }
 
 func TestMembersOf(t *testing.T) {
 	var names []string
-	for _, m := range MembersOf(reflect.TypeFor[message](), named, nil) {
+	for _, m := range FieldsOf(reflect.TypeFor[message](), named, nil) {
 		names = append(names, m.Name)
 		if m.Noted != (m.Name == "description") || m.Required != slices.Contains([]string{"name", "tags", "region"}, m.Name) {
 			t.Errorf("%+v", m)
@@ -48,7 +48,9 @@ func TestUnknownShapes(t *testing.T) {
 	type unknown struct {
 		A string `is:"required,Nonsense"`
 	}
-	if m := MembersOf(reflect.TypeFor[unknown](), named, func(shape string) bool { return shape == "Nonsense" }); m[0].Is != "Nonsense" {
+	if m := FieldsOf(reflect.TypeFor[unknown](), named, func(shape string) bool {
+		return shape == "Nonsense"
+	}); m[0].Is != "Nonsense" {
 		t.Errorf("%+v", m)
 	}
 	defer func() {
@@ -56,10 +58,10 @@ func TestUnknownShapes(t *testing.T) {
 			t.Error("a shape that nobody knows is taken")
 		}
 	}()
-	MembersOf(reflect.TypeFor[unknown](), named, nil)
+	FieldsOf(reflect.TypeFor[unknown](), named, nil)
 }
 
-// A limit that no member has limits nothing.
+// Every shape must be used by some field. An unused limit would have no effect.
 func TestEveryShapeIsOfAMember(t *testing.T) {
 	of, taken := regexp.MustCompile(`(?:is:"|,|Each: +"|Named\(")(\w+)"`), map[string]bool{}
 	for _, pattern := range []string{"../../kms/*.go", "../../kms/*/*.go", "../*/*.go", "../../api/*/*.go"} {
@@ -84,20 +86,21 @@ func TestEveryShapeIsOfAMember(t *testing.T) {
 	}
 }
 
-// The service tells the first thing that is wrong, without the value.
+// The service reports the first problem and never includes the value.
 func TestRefuse(t *testing.T) {
 	const must = "validation: 1 validation error detected: Value at '%' failed to satisfy constraint: Member must "
 	number := func(n int) *int { return &n }
 	tags := map[string]string{"k": "v"}
 	for want, m := range map[string]message{
 		"": {Name: "a", Tags: tags, inner: inner{"eu-west-1"}},
-		"name have length greater than or equal to 1":                                                      {},
-		"name satisfy regular expression pattern: [\\w+=,.@-]+":                                            {Name: "ä b"},
-		"spec satisfy enum value set: [" + strings.Join(Words(reflect.TypeFor[kms.KeySpec]()), ", ") + "]": {Name: "a", Spec: "DES"},
-		"tokens have length less than or equal to 10":                                                      {Name: "a", Tokens: make([]string, 11)},
-		"tokens have length greater than or equal to 1":                                                    {Name: "a", Tokens: []string{"t", ""}},
-		"count have value less than or equal to 1024":                                                      {Name: "a", Count: number(1025)},
-		"count have value greater than or equal to 1":                                                      {Name: "a", Count: number(0)},
+		"name have length greater than or equal to 1":           {},
+		"name satisfy regular expression pattern: [\\w+=,.@-]+": {Name: "ä b"},
+		"spec satisfy enum value set: [" + strings.Join(EnumValues(reflect.TypeFor[kms.KeySpec]()), ", ") +
+			"]": {Name: "a", Spec: "DES"},
+		"tokens have length less than or equal to 10":   {Name: "a", Tokens: make([]string, 11)},
+		"tokens have length greater than or equal to 1": {Name: "a", Tokens: []string{"t", ""}},
+		"count have value less than or equal to 1024":   {Name: "a", Count: number(1025)},
+		"count have value greater than or equal to 1":   {Name: "a", Count: number(0)},
 		"tags not be null":                                    {Name: "a"},
 		"An account id has 12 digits.":                        {Name: "a", Tags: tags, Account: "1"},
 		"inner.region have length greater than or equal to 1": {Name: "a", Tags: tags, Inner: &inner{}},
@@ -105,7 +108,7 @@ func TestRefuse(t *testing.T) {
 		"The member description is not valid UTF-8.":          {Name: "a", Tags: tags, Description: "\xff", inner: inner{"eu-west-1"}},
 	} {
 		var err error
-		members := MembersOf(reflect.TypeFor[message](), named, nil)
+		members := FieldsOf(reflect.TypeFor[message](), named, nil)
 		for i := 0; i < len(members) && err == nil; i++ {
 			err = members[i].Refuse("", reflect.ValueOf(m).FieldByIndex(members[i].Index))
 		}

@@ -14,21 +14,22 @@ import (
 // maxFindings caps the findings reported, because the request that causes them may be unauthenticated.
 const maxFindings = 20
 
-// maxShown is how many bytes of a value are told, at least: AWS echoes them whole, and only policies and the like are longer.
+// maxShown is the number of bytes after which a value is truncated in an error message. AWS echoes values in full, and
+// only policies and similar documents are longer than this.
 const maxShown = 8 << 10
 
-// Findings collects what is wrong with a request, in AWS's words: the first twenty. Members are named as in
-// "tags.1.member.tagKey".
+// Findings collects the first twenty validation errors of a request, in AWS's wording. Fields are named as in
+// "tags.1.member.tagKeyPattern".
 type Findings struct {
-	Bare bool // values are not shown
+	Bare bool // leave the values out of the messages
 
 	all []string
 }
 
-// Full reports whether nothing more is collected.
+// Full reports whether f has reached maxFindings and ignores further findings.
 func (f *Findings) Full() bool { return len(f.all) == maxFindings }
 
-// Err returns all findings in one error, nil when there are none.
+// Err returns all findings as one error, or nil if there are none.
 func (f *Findings) Err() error {
 	if len(f.all) == 0 {
 		return nil
@@ -40,76 +41,81 @@ func (f *Findings) Err() error {
 	return kms.Errorf(kms.CodeValidation, "%d validation error%s detected: %s", len(f.all), plural, strings.Join(f.all, "; "))
 }
 
-// add records that a member violates the constraint must, unless must is empty. value is the text to show, with a leading space, or "".
+// add records that a field violates the constraint must, unless must is empty. value is the text to show, with a
+// leading space, or "".
 func (f *Findings) add(value, member, must string) {
 	if must != "" && !f.Full() {
 		f.all = append(f.all, "Value"+value+" at '"+member+"' failed to satisfy constraint: Member must "+must)
 	}
 }
 
-// Refusal says what one member must and does not, as the service does: without the value.
+// Refusal returns the error for a field that violates the constraint must. Like all errors of the service, it leaves
+// out the value.
 func Refusal(member, must string) error {
 	f := Findings{}
 	f.add("", member, must)
 	return f.Err()
 }
 
-// Missing notes that a member was not given.
+// Missing records that a required field was not given.
 func (f *Findings) Missing(member string) { f.add(" null", member, "not be null") }
 
-// Text checks a text.
+// Text checks the length and content of a string against s.
 func (f *Findings) Text(member, text string, s *Shape) {
-	if length, content := s.length(text), s.content(text); length+content != "" {
-		value := f.shown(text, s)
+	if length, content := s.lengthViolation(text), s.contentViolation(text); length+content != "" {
+		value := f.formatValue(text, s)
 		f.add(value, member, length)
 		f.add(value, member, content)
 	}
 }
 
-// Length checks the length of a blob or list and reports whether it is right.
+// Length checks the length of a blob or list and reports whether it is valid.
 func (f *Findings) Length(member string, n int, s *Shape) bool {
-	must := s.bounds("length", n)
+	must := s.boundsViolation("length", n)
 	f.add("", member, must)
 	return must == ""
 }
 
-// Number checks a number.
+// Number checks that n is within the bounds of s.
 func (f *Findings) Number(member string, n int, s *Shape) {
-	if must := s.bounds("value", n); must != "" {
-		f.add(f.shown(strconv.Itoa(n), s), member, must)
+	if must := s.boundsViolation("value", n); must != "" {
+		f.add(f.formatValue(strconv.Itoa(n), s), member, must)
 	}
 }
 
-// each checks a text of a list for services that name the list alone, and reports whether it is right.
-func (f *Findings) each(list, text string, s *Shape) bool {
-	content := s.content(text)
-	if s.length(text)+content == "" {
+// checkElement checks a string in a list and reports whether it is valid. As in AWS's messages, the finding names only
+// the list, not the element.
+func (f *Findings) checkElement(list, text string, s *Shape) bool {
+	content := s.contentViolation(text)
+	if s.lengthViolation(text)+content == "" {
 		return true
 	}
-	must := []string{s.most("length"), s.least("length")}
+	must := []string{s.maxConstraint("length"), s.minConstraint("length")}
 	switch {
 	case s.Words != nil:
 		must = []string{content}
 	case s.Pattern != nil:
 		must = append(must, "satisfy regular expression pattern: "+s.Pattern.model)
 	}
-	f.add(f.shown("["+text+"]", s), list, "satisfy constraint: [Member must "+strings.Join(must, ", Member must ")+"]")
+	f.add(f.formatValue("["+text+"]", s), list, "satisfy constraint: [Member must "+strings.Join(must,
+		", Member must ")+"]")
 	return false
 }
 
-// shown is a value for a message.
-func (f *Findings) shown(text string, s *Shape) string {
+// formatValue quotes a value for an error message. It returns "" if the value must be hidden.
+func (f *Findings) formatValue(text string, s *Shape) string {
 	if f.Bare || s.Secret {
 		return ""
 	}
 	return " '" + kms.PrintableTo(text, maxShown) + "'"
 }
 
-// Refuse returns the first thing that is wrong with a text, in the words of the service, and nil when nothing is.
+// Refuse returns an error for the first constraint that text violates, in the service's wording, or nil if text is
+// valid.
 func (s *Shape) Refuse(member, text string) error {
-	must := s.length(text)
+	must := s.lengthViolation(text)
 	if must == "" {
-		must = s.content(text)
+		must = s.contentViolation(text)
 	}
 	if must == "" && !utf8.ValidString(text) {
 		return kms.Errorf(kms.CodeInvalidRequest, "The member %s is not valid UTF-8.", member)
@@ -117,11 +123,15 @@ func (s *Shape) Refuse(member, text string) error {
 	return s.refusal(member, must)
 }
 
-// Number is Refuse of a number.
-func (s *Shape) Number(member string, n int) error { return s.refusal(member, s.bounds("value", n)) }
+// Number is like Refuse, but checks a number.
+func (s *Shape) Number(member string, n int) error {
+	return s.refusal(member, s.boundsViolation("value", n))
+}
 
-// Length is Refuse of the length alone: of a blob, list or map.
-func (s *Shape) Length(member string, n int) error { return s.refusal(member, s.bounds("length", n)) }
+// Length is like Refuse, but checks only the length of a blob, list or map.
+func (s *Shape) Length(member string, n int) error {
+	return s.refusal(member, s.boundsViolation("length", n))
+}
 
 func (s *Shape) refusal(member, must string) error {
 	switch {
@@ -133,19 +143,19 @@ func (s *Shape) refusal(member, must string) error {
 	return Refusal(member, cmp.Or(s.Says, must))
 }
 
-// length returns what the length of a text must and does not, "" for nothing.
-func (s *Shape) length(text string) string {
+// lengthViolation returns the length constraint that text violates, or "" if there is none.
+func (s *Shape) lengthViolation(text string) string {
 	if s == nil || s.Words != nil {
 		return ""
 	}
 	if s.Bytes {
-		return s.bounds("length", len(text))
+		return s.boundsViolation("length", len(text))
 	}
-	return s.bounds("length", utf8.RuneCountInString(text))
+	return s.boundsViolation("length", utf8.RuneCountInString(text))
 }
 
-// content returns what a text must and does not, whatever its length, "" for nothing.
-func (s *Shape) content(text string) string {
+// contentViolation returns the constraint, other than length, that text violates, or "" if there is none.
+func (s *Shape) contentViolation(text string) string {
 	switch {
 	case s == nil:
 	case s.Never:
@@ -158,24 +168,24 @@ func (s *Shape) content(text string) string {
 	return ""
 }
 
-// bounds returns what a length or value must and is not, "" for nothing.
-func (s *Shape) bounds(of string, n int) string {
+// boundsViolation returns the bound that n violates, or "" if there is none. quantity is "length" or "value".
+func (s *Shape) boundsViolation(quantity string, n int) string {
 	switch {
 	case s == nil:
 	case n < s.Least:
-		return s.least(of)
+		return s.minConstraint(quantity)
 	case s.Most > 0 && n > s.Most:
-		return s.most(of)
+		return s.maxConstraint(quantity)
 	}
 	return ""
 }
 
-func (s *Shape) least(of string) string {
-	return fmt.Sprintf("have %s greater than or equal to %d", of, s.Least)
+func (s *Shape) minConstraint(quantity string) string {
+	return fmt.Sprintf("have %s greater than or equal to %d", quantity, s.Least)
 }
-func (s *Shape) most(of string) string {
-	return fmt.Sprintf("have %s less than or equal to %d", of, s.Most)
+func (s *Shape) maxConstraint(quantity string) string {
+	return fmt.Sprintf("have %s less than or equal to %d", quantity, s.Most)
 }
 
-// AccountID refuses what is no id of an account.
+// AccountID returns an error if id is not a valid account id.
 func AccountID(id string) error { return Named("Account").Refuse("accountId", id) }

@@ -32,9 +32,12 @@ func TestFindings(t *testing.T) {
 		{func(f *Findings) { f.Number("m", 4, hidden) }, "Value at 'm'" + is + "Member must have value less than or equal to 3"},
 		{func(f *Findings) { f.Length("m", 2, name) }, ""},
 		{func(f *Findings) { f.Length("m", 4, name) }, "Value at 'm'" + is + length + "less than or equal to 3"},
-		{func(f *Findings) { f.each("m", "aa", name) }, ""},
-		{func(f *Findings) { f.each("m", "a", name) }, "Value '[a]' at 'm'" + is + "Member must satisfy constraint: [" + length + "less than or equal to 3, " + length + "greater than or equal to 2, Member must satisfy regular expression pattern: [a-zé]+]"},
-		{func(f *Findings) { f.each("m", "x", word) }, "Value '[x]' at 'm'" + is + "Member must satisfy constraint: [Member must satisfy enum value set: [One, Two]]"},
+		{func(f *Findings) { f.checkElement("m", "aa", name) }, ""},
+		{func(f *Findings) { f.checkElement("m", "a", name) }, "Value '[a]' at 'm'" + is +
+			"Member must satisfy constraint: [" + length + "less than or equal to 3, " + length +
+			"greater than or equal to 2, Member must satisfy regular expression pattern: [a-zé]+]"},
+		{func(f *Findings) { f.checkElement("m", "x", word) }, "Value '[x]' at 'm'" + is +
+			"Member must satisfy constraint: [Member must satisfy enum value set: [One, Two]]"},
 		{func(f *Findings) { f.Bare = true; f.Text("m", "a", name); f.Number("m", 1, name) }, "Value at 'm'" + is + length + "greater than or equal to 2; Value at 'm'" + is + "Member must have value greater than or equal to 2"},
 		{func(f *Findings) { f.Bare = true; f.Text("m", "", &Shape{Never: true}) }, "Value at 'm'" + is + "Member must not be given"},
 		{func(f *Findings) { f.Missing("m") }, "Value null at 'm'" + is + "Member must not be null"},
@@ -71,7 +74,7 @@ func TestFindingsAreBounded(t *testing.T) {
 	}
 }
 
-// The models write code points as Java does, those beyond the basic plane with five digits or six.
+// The AWS models write code points in Java's syntax, with five or six digits beyond the Basic Multilingual Plane.
 func TestPatterns(t *testing.T) {
 	p := pattern(`[\u0009\u0020-\u007E\uE000-\uFFFD\u10000-\u10FFFF]+`)
 	for s, want := range map[string]bool{"a\tz": true, "\U0001F600\U0010FFFF": true, "\uE000": true, "": false, "\n": false, "a\n": false, "\u00e9": false} {
@@ -81,7 +84,8 @@ func TestPatterns(t *testing.T) {
 	}
 }
 
-// What nobody reads is as long as its bytes: a token of strangers takes no more room than it may.
+// The length of an opaque value is measured in bytes, so that a token from an unauthenticated caller cannot exceed its
+// size limit.
 func TestLengthsInBytes(t *testing.T) {
 	for _, name := range []string{"Token", "GrantToken", "Filter"} {
 		s := Named(name)

@@ -9,29 +9,30 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// Shape is what there is to say of a value. Lengths of text are in characters, of blobs in bytes, of lists in members; of
-// numbers it is the value.
+// Shape is a set of constraints on a value. Least and Most bound the characters of a string, the bytes of a blob, the
+// elements of a list, or the value of a number.
 type Shape struct {
-	Least, Most int // Most 0: any number
+	Least, Most int // a Most of 0 means no upper limit
 	Pattern     *Pattern
-	Words       []string // nil: any
-	Each        string   // the shape of a list's members; "": any
-	Secret      bool     // the value is not shown
-	Never       bool     // no value is right
-	Bytes       bool     // the length of a text is in bytes, not in characters: nobody reads it
+	Words       []string // allowed values; nil allows any value
+	Each        string   // name of the shape of a list's elements; "" allows any value
+	Secret      bool     // the value is left out of error messages
+	Never       bool     // no value is allowed
+	Bytes       bool     // String length is counted in bytes, not characters, for text that is not meant for people.
 
-	// Says is what the service says that a member must, instead of AWS's words one by one; with a Code it is the whole message.
+	// Says, if set, is the constraint that the service reports instead of AWS's separate constraints. If Code is also
+	// set, Says is the whole error message.
 	Says string
 	Code kms.Code
 }
 
-// Pattern is a regular expression of a service model, which a whole value has to match.
+// Pattern is a regular expression from an AWS service model. The whole value must match it.
 type Pattern struct {
 	model      string
 	expression *regexp.Regexp
 }
 
-// codePoint is how the models, unlike package regexp, write a code point.
+// codePoint matches the \uXXXX escapes of the service models, which package regexp does not support.
 var codePoint = regexp.MustCompile(`\\u([0-9A-F]{4,6})`)
 
 func pattern(model string) *Pattern {
@@ -40,7 +41,8 @@ func pattern(model string) *Pattern {
 
 func (p *Pattern) matches(text string) bool { return p == nil || p.expression.MatchString(text) }
 
-// Named returns a shape. It panics when there is none of the name, which only a mistake in a tag can bring about.
+// Named returns the shape with the given name. It panics if there is no such shape, which only a mistake in a tag can
+// cause.
 func Named(name string) *Shape {
 	s, ok := shapes[name]
 	if !ok {
@@ -50,37 +52,37 @@ func Named(name string) *Shape {
 }
 
 var (
-	document = pattern(`[\u0009\u000A\u000D\u0020-\u00FF]+`)
-	name     = pattern(`[\w+=,.@-]+`)
-	session  = pattern(`[\w+=,.@-]*`)
-	arn      = pattern(`[\u0009\u000A\u000D\u0020-\u007E\u0085\u00A0-\uD7FF\uE000-\uFFFD\u10000-\u10FFFF]+`)
-	tagKey   = pattern(`[\p{L}\p{Z}\p{N}_.:/=+\-@]+`)
-	keyName  = pattern(`^[a-zA-Z0-9:/_-]+$`)
+	documentPattern = pattern(`[\u0009\u000A\u000D\u0020-\u00FF]+`)
+	namePattern     = pattern(`[\w+=,.@-]+`)
+	sessionPattern  = pattern(`[\w+=,.@-]*`)
+	arnPattern      = pattern(`[\u0009\u000A\u000D\u0020-\u007E\u0085\u00A0-\uD7FF\uE000-\uFFFD\u10000-\u10FFFF]+`)
+	tagKeyPattern   = pattern(`[\p{L}\p{Z}\p{N}_.:/=+\-@]+`)
+	keyNamePattern  = pattern(`^[a-zA-Z0-9:/_-]+$`)
 )
 
-// accountAlias is written without the look-ahead of the model, which package regexp lacks.
+// accountAlias matches without the model's look-ahead, which package regexp does not support.
 var accountAlias = &Pattern{`^[a-z0-9]([a-z0-9]|-(?!-)){1,61}[a-z0-9]$`, regexp.MustCompile(`\A[a-z0-9](-?[a-z0-9])*\z`)}
 
 const constraintText = "Keys and values of a grant constraint have at most 384 characters, keys at least one."
 
-// shapes are those of AWS's service models, by the names that tags have for them. Where a model takes more than the service does
-// (page sizes, the waiting period), it is what the API reference says.
+// shapes maps the names used in tags to the constraints of AWS's service models. Where a model allows more than the AWS
+// service does (page sizes, the waiting period), the limits come from the API reference.
 var shapes = map[string]*Shape{
 	"Nothing": {Never: true},
-	"Policy":  {Least: 1, Most: 131072, Pattern: document},
+	"Policy":  {Least: 1, Most: 131072, Pattern: documentPattern},
 	"Note":    {Most: 1000},
 
-	// Key shares: a set has at most 32, of 99 characters each.
+	// A set has at most 32 key shares, of 99 characters each.
 	"KeyShares": {Least: 1, Most: 32, Each: "KeyShare"},
 	"KeyShare":  {Least: 1, Most: 256, Secret: true},
 
-	// Public keys of their holders: a post-quantum one of age has 1,959 characters.
+	// Recipients are the public keys of the share holders. A post-quantum age key has 1,959 characters.
 	"Recipients":   {Least: 1, Most: 32, Each: "RecipientKey"},
 	"RecipientKey": {Least: 1, Most: 4096},
 
-	"Items": {Least: 1, Most: 500}, // of a batch
+	"Items": {Least: 1, Most: 500}, // items of a batch
 
-	// Names of providers' keys that unseal.
+	// The name of a provider's auto-unseal key.
 	"AutoUnsealKey": {Least: 1, Most: 1024},
 
 	// Secrets.
@@ -91,15 +93,15 @@ var shapes = map[string]*Shape{
 	"SecretVersions": {Most: 250},
 	"Delimiter":      {Words: []string{"/"}},
 
-	// Keys that are moved from Vault.
+	// Keys migrated from Vault.
 	"VaultVersion": {Least: 1, Most: 1 << 30},
 	"VaultCipher":  {Words: []string{kms.VaultAES128, kms.VaultAES256, kms.VaultChaCha, kms.VaultXChaCha}},
 	"VaultKDF":     {Words: []string{kms.VaultHKDF, kms.VaultCounterKDF}},
 
 	// AWS KMS, and the tagging API.
 	"Key":       {Least: 1, Most: 2048},
-	"KeyID":     {Least: 1, Most: 2048}, // no alias
-	"Alias":     {Least: 1, Most: 256, Pattern: keyName},
+	"KeyID":     {Least: 1, Most: 2048}, // does not accept an alias
+	"Alias":     {Least: 1, Most: 256, Pattern: keyNamePattern},
 	"Plaintext": {Least: 1, Most: 4096, Secret: true},
 	"Message":   {Least: 1, Most: 4096, Secret: true},
 	"Signed": {Least: 1, Most: 4096, Secret: true,
@@ -111,7 +113,7 @@ var shapes = map[string]*Shape{
 	"Description":   {Most: 8192},
 	"Search":        {Most: 256},
 	"Principal":     {Least: 1, Most: 256, Pattern: pattern(`^[\w+=,.@:/-]+$`)},
-	"GrantName": {Least: 1, Most: 256, Pattern: keyName,
+	"GrantName": {Least: 1, Most: 256, Pattern: keyNamePattern,
 		Says: "satisfy regular expression pattern: ^[a-zA-Z0-9:/_-]+$ and have length less than or equal to 256"},
 	"GrantID":       {Least: 1, Most: 128},
 	"GrantTokens":   {Most: 10, Each: "GrantToken"},
@@ -134,14 +136,14 @@ var shapes = map[string]*Shape{
 	"MaterialNote": {Most: 256, Pattern: pattern(`^[a-zA-Z0-9:/_\s.-]*$`),
 		Says: `satisfy regular expression pattern: ^[a-zA-Z0-9:/_\s.-]+$ and have length less than or equal to 256`},
 	"Region":          {Least: 1, Most: 32, Pattern: pattern(`^([a-z]+-){2,3}\d+$`)},
-	"KeyPairSpec":     words(kms.DataKeyPairSpecs),
-	"WrappingKeySpec": words(kms.WrappingKeySpecs),
+	"KeyPairSpec":     enumShape(kms.DataKeyPairSpecs),
+	"WrappingKeySpec": enumShape(kms.WrappingKeySpecs),
 	"Materials":       {Words: []string{"ALL_KEY_MATERIAL", "ROTATIONS_ONLY"}},
 	"DryRunModifiers": {Each: "DryRunModifier"},
 	"DryRunModifier":  {Words: []string{"IGNORE_CIPHERTEXT"}},
 	"RecipientCipher": {Words: []string{"RSAES_OAEP_SHA_256"}},
 
-	// Its key stores outside the cluster.
+	// AWS KMS custom key stores, which are outside the cluster.
 	"StoreID":       {Least: 1, Most: 64},
 	"StoreName":     {Least: 1, Most: 256},
 	"HsmCluster":    {Least: 19, Most: 24, Pattern: pattern(`cluster-[2-7a-zA-Z]{11,16}`)},
@@ -156,19 +158,19 @@ var shapes = map[string]*Shape{
 	"XksSecret":     {Least: 43, Most: 64, Pattern: pattern(`^[a-zA-Z0-9\/+=]+$`), Secret: true},
 
 	// IAM.
-	"UserName":         {Least: 1, Most: 64, Pattern: name},
+	"UserName":         {Least: 1, Most: 64, Pattern: namePattern},
 	"AccountAlias":     {Least: 3, Most: 63, Pattern: accountAlias},
-	"GroupName":        {Least: 1, Most: 128, Pattern: name},
-	"RoleName":         {Least: 1, Most: 64, Pattern: name},
-	"PolicyName":       {Least: 1, Most: 128, Pattern: name},
+	"GroupName":        {Least: 1, Most: 128, Pattern: namePattern},
+	"RoleName":         {Least: 1, Most: 64, Pattern: namePattern},
+	"PolicyName":       {Least: 1, Most: 128, Pattern: namePattern},
 	"Path":             {Least: 1, Most: 512, Pattern: pattern(`(\u002F)|(\u002F[\u0021-\u007E]+\u002F)`)},
 	"PathPrefix":       {Least: 1, Most: 512, Pattern: pattern(`\u002F[\u0021-\u007F]*`)},
-	"ARN":              {Least: 20, Most: 2048, Pattern: arn},
+	"ARN":              {Least: 20, Most: 2048, Pattern: arnPattern},
 	"RoleDescription":  {Most: 1000, Pattern: pattern(`[\u0009\u000A\u000D\u0020-\u007E\u00A1-\u00FF]*`)},
 	"RoleDuration":     {Least: 3600, Most: 43200},
 	"Tags":             {Most: 50},
 	"IdentityTagKeys":  {Most: 50, Each: "IdentityTagKey"},
-	"IdentityTagKey":   {Least: 1, Most: 128, Pattern: tagKey},
+	"IdentityTagKey":   {Least: 1, Most: 128, Pattern: tagKeyPattern},
 	"IdentityTagValue": {Most: 256, Pattern: pattern(`[\p{L}\p{Z}\p{N}_.:/=+\-@]*`)},
 	"IdentityMarker":   {Least: 1, Most: 320, Pattern: pattern(`[\u0020-\u00FF]+`)},
 	"AccessKeyID":      {Least: 16, Most: 128, Pattern: pattern(`[\w]+`)},
@@ -193,29 +195,31 @@ var shapes = map[string]*Shape{
 		"date", "dateList"}},
 
 	// STS.
-	"SessionName": {Least: 2, Most: 64, Pattern: session, Says: `satisfy regular expression pattern: [\w+=,.@-]* and have 2 to 64 characters`},
+	"SessionName": {Least: 2, Most: 64, Pattern: sessionPattern,
+		Says: `satisfy regular expression pattern: [\w+=,.@-]* and have 2 to 64 characters`},
 	"ExternalID": {Least: 2, Most: 1224, Pattern: pattern(`[\w+=,.@:\/-]*`),
 		Says: `satisfy regular expression pattern: [\w+=,.@:\/-]* and have 2 to 1224 characters`},
 	"SessionDuration":  {Least: 900, Most: 43200},
 	"OwnDuration":      {Least: 900, Most: 129600},
 	"SessionPolicies":  {Most: 10},
-	"SessionPolicy":    {Least: 1, Pattern: document},
-	"WebSessionPolicy": {Least: 1, Most: 2048, Pattern: document},
+	"SessionPolicy":    {Least: 1, Pattern: documentPattern},
+	"WebSessionPolicy": {Least: 1, Most: 2048, Pattern: documentPattern},
 	"WebIdentityToken": {Least: 4, Most: 20000},
 
-	// What the service says by itself.
-	"Account":          {Pattern: pattern(`[0-9]{12}`), Code: kms.CodeValidation, Says: "An account id has 12 digits."},
-	"AccountName":      {Most: 256},
-	"AccessKey":        {Pattern: pattern(`[a-zA-Z0-9]{20}`), Says: "have 20 letters and digits"},
-	"PolicyAction":     {Most: 128, Pattern: pattern(`[a-zA-Z0-9]+:[a-zA-Z0-9:]+`), Says: "be a policy action such as kms:Encrypt"},
-	"Token":            {Least: 1, Most: 20000, Bytes: true},
-	"Reference":        {Least: 1, Most: 2048, Bytes: true},
-	"AnchorName":       {Least: 1, Most: 128, Pattern: name},
-	"ThumbprintList":   {Most: 5, Each: "Digest"},
-	"Digest":           {Pattern: pattern(`[0-9a-fA-F]{40}`), Says: "have 40 hexadecimal digits"},
-	"Grant":            {Pattern: pattern(`[0-9a-f]{64}`), Code: kms.CodeInvalidGrantID, Says: "A grant id has 64 lower-case hexadecimal digits."},
-	"GrantOperations":  {Least: 1, Most: len(kms.GrantOperations)},
-	"StoreText":        {Most: 256}, // what exactly AWS KMS takes is for the door of its clients to say: what is right is refused all the same
+	// Shapes that Lockstep's own service defines.
+	"Account":         {Pattern: pattern(`[0-9]{12}`), Code: kms.CodeValidation, Says: "An account id has 12 digits."},
+	"AccountName":     {Most: 256},
+	"AccessKey":       {Pattern: pattern(`[a-zA-Z0-9]{20}`), Says: "have 20 letters and digits"},
+	"PolicyAction":    {Most: 128, Pattern: pattern(`[a-zA-Z0-9]+:[a-zA-Z0-9:]+`), Says: "be a policy action such as kms:Encrypt"},
+	"Token":           {Least: 1, Most: 20000, Bytes: true},
+	"Reference":       {Least: 1, Most: 2048, Bytes: true},
+	"AnchorName":      {Least: 1, Most: 128, Pattern: namePattern},
+	"ThumbprintList":  {Most: 5, Each: "Digest"},
+	"Digest":          {Pattern: pattern(`[0-9a-fA-F]{40}`), Says: "have 40 hexadecimal digits"},
+	"Grant":           {Pattern: pattern(`[0-9a-f]{64}`), Code: kms.CodeInvalidGrantID, Says: "A grant id has 64 lower-case hexadecimal digits."},
+	"GrantOperations": {Least: 1, Most: len(kms.GrantOperations)},
+	// The AWS door checks the exact AWS KMS constraints. The service refuses even valid values.
+	"StoreText":        {Most: 256},
 	"TagFilters":       {Most: 50},
 	"FilterValues":     {Most: 20},
 	"ResourceTypes":    {Most: 100},
@@ -233,56 +237,60 @@ var shapes = map[string]*Shape{
 	"StageID": {Pattern: pattern(`[0-9a-f]{32}`), Code: kms.CodeValidation,
 		Says: "A stage is named by 32 hexadecimal digits in lower case."},
 	"HeldList": {Pattern: pattern(`[0-9a-f]{32}`), Code: kms.CodeValidation,
-		Says: "What a release may destroy is named by the list of an earlier answer: 32 hexadecimal digits."},
+		Says: "To confirm what a release may destroy, give the list id from an earlier response: 32 hexadecimal " +
+			"digits."},
 	"MergedNames":   {Most: 1000, Each: "MergedName"},
 	"MergedName":    {Least: 1, Most: 2048},
 	"PreviousState": {Least: 1, Most: 255},
 	"RevivedList": {Pattern: pattern(`[0-9a-f]{32}`), Code: kms.CodeValidation,
-		Says: "What a restore may bring back is named by the list of an earlier answer: 32 hexadecimal digits in lower case."},
+		Says: "To confirm what a restore may bring back, give the list id from an earlier response: 32 hexadecimal " +
+			"digits in lower case."},
 	"KeyFingerprint": {Pattern: pattern(`SHA256:[0-9a-fA-F]{64}`), Code: kms.CodeValidation,
 		Says: "The fingerprint of a certificate's key is SHA256: and 64 hexadecimal digits, as the refused node and its status name it."},
 }
 
-// structures is for lists of structures, of which no model says how long they may be. AWS KMS takes none as long.
-var structures = &Shape{Most: 200}
+// structListShape limits lists of structs for which no model gives a maximum length. AWS KMS accepts no list this long.
+var structListShape = &Shape{Most: 200}
 
-// enumerations are the words that the types of package kms have. What this release refuses is among them: AWS's clients know it.
+// enumerations maps the enumeration types of package kms to their allowed values. It includes values that this release
+// refuses, because AWS clients know them.
 var enumerations = map[reflect.Type]*Shape{
-	reflect.TypeFor[kms.KeySpec]():           words(kms.KeySpecs),
-	reflect.TypeFor[kms.KeyUsage]():          words(kms.KeyUsages),
-	reflect.TypeFor[kms.KeyState]():          words(kms.KeyStates),
-	reflect.TypeFor[ceremony.KeyringState](): words([]ceremony.KeyringState{ceremony.KeyringPresent, ceremony.KeyringReplaced, ceremony.KeyringGone}),
-	reflect.TypeFor[ceremony.CopyKind](): words([]ceremony.CopyKind{ceremony.CopyLog, ceremony.CopySnapshots,
+	reflect.TypeFor[kms.KeySpec]():  enumShape(kms.KeySpecs),
+	reflect.TypeFor[kms.KeyUsage](): enumShape(kms.KeyUsages),
+	reflect.TypeFor[kms.KeyState](): enumShape(kms.KeyStates),
+	reflect.TypeFor[ceremony.KeyringState](): enumShape([]ceremony.KeyringState{ceremony.KeyringPresent,
+		ceremony.KeyringReplaced, ceremony.KeyringGone}),
+	reflect.TypeFor[ceremony.CopyKind](): enumShape([]ceremony.CopyKind{ceremony.CopyLog, ceremony.CopySnapshots,
 		ceremony.CopyBackups,
 		ceremony.CopyPreviousState}),
-	reflect.TypeFor[ceremony.AutoUnseal]():        words(ceremony.AutoUnsealStates),
-	reflect.TypeFor[kms.KeyManager]():             words([]kms.KeyManager{kms.ManagerCustomer, kms.ManagerAWS}),
-	reflect.TypeFor[kms.Origin]():                 words(kms.Origins),
-	reflect.TypeFor[kms.DataKeySpec]():            words(kms.DataKeySpecs),
-	reflect.TypeFor[kms.MessageType]():            words(kms.MessageTypes),
-	reflect.TypeFor[kms.SignatureFormat]():        words(kms.SignatureFormats),
-	reflect.TypeFor[kms.EncryptionAlgorithm]():    words(kms.EncryptionAlgorithms),
-	reflect.TypeFor[kms.SigningAlgorithm]():       words(kms.SigningAlgorithms),
-	reflect.TypeFor[kms.MacAlgorithm]():           words(kms.MacAlgorithms),
-	reflect.TypeFor[kms.KeyAgreementAlgorithm]():  words(kms.KeyAgreementAlgorithms),
-	reflect.TypeFor[kms.EncapsulationAlgorithm](): words(kms.EncapsulationAlgorithms),
-	reflect.TypeFor[kms.WrappingAlgorithm]():      words(kms.WrappingAlgorithms),
-	reflect.TypeFor[kms.ExpirationModel]():        words(kms.ExpirationModels),
-	reflect.TypeFor[kms.ImportType]():             words(kms.ImportTypes),
-	reflect.TypeFor[kms.RotationType]():           words(kms.RotationTypes),
-	reflect.TypeFor[kms.GrantOperation]():         words(kms.GrantOperations),
-	reflect.TypeFor[kms.AccessKeyStatus]():        words(kms.AccessKeyStatuses),
-	reflect.TypeFor[kms.CustomKeyStoreType]():     words(kms.CustomKeyStoreTypes),
-	reflect.TypeFor[kms.XksProxyConnectivity]():   words(kms.XksProxyConnectivities),
-	reflect.TypeFor[kms.ConnectionState]():        words(kms.ConnectionStates),
+	reflect.TypeFor[ceremony.AutoUnseal]():        enumShape(ceremony.AutoUnsealStates),
+	reflect.TypeFor[kms.KeyManager]():             enumShape([]kms.KeyManager{kms.ManagerCustomer, kms.ManagerAWS}),
+	reflect.TypeFor[kms.Origin]():                 enumShape(kms.Origins),
+	reflect.TypeFor[kms.DataKeySpec]():            enumShape(kms.DataKeySpecs),
+	reflect.TypeFor[kms.MessageType]():            enumShape(kms.MessageTypes),
+	reflect.TypeFor[kms.SignatureFormat]():        enumShape(kms.SignatureFormats),
+	reflect.TypeFor[kms.EncryptionAlgorithm]():    enumShape(kms.EncryptionAlgorithms),
+	reflect.TypeFor[kms.SigningAlgorithm]():       enumShape(kms.SigningAlgorithms),
+	reflect.TypeFor[kms.MacAlgorithm]():           enumShape(kms.MacAlgorithms),
+	reflect.TypeFor[kms.KeyAgreementAlgorithm]():  enumShape(kms.KeyAgreementAlgorithms),
+	reflect.TypeFor[kms.EncapsulationAlgorithm](): enumShape(kms.EncapsulationAlgorithms),
+	reflect.TypeFor[kms.WrappingAlgorithm]():      enumShape(kms.WrappingAlgorithms),
+	reflect.TypeFor[kms.ExpirationModel]():        enumShape(kms.ExpirationModels),
+	reflect.TypeFor[kms.ImportType]():             enumShape(kms.ImportTypes),
+	reflect.TypeFor[kms.RotationType]():           enumShape(kms.RotationTypes),
+	reflect.TypeFor[kms.GrantOperation]():         enumShape(kms.GrantOperations),
+	reflect.TypeFor[kms.AccessKeyStatus]():        enumShape(kms.AccessKeyStatuses),
+	reflect.TypeFor[kms.CustomKeyStoreType]():     enumShape(kms.CustomKeyStoreTypes),
+	reflect.TypeFor[kms.XksProxyConnectivity]():   enumShape(kms.XksProxyConnectivities),
+	reflect.TypeFor[kms.ConnectionState]():        enumShape(kms.ConnectionStates),
 
-	reflect.TypeFor[kms.Lock](): words([]kms.Lock{kms.LockNow, kms.LockLater, kms.LockConditional}),
-	reflect.TypeFor[ceremony.Kind](): words([]ceremony.Kind{ceremony.KindRekey, ceremony.KindRekeyFinish,
+	reflect.TypeFor[kms.Lock](): enumShape([]kms.Lock{kms.LockNow, kms.LockLater, kms.LockConditional}),
+	reflect.TypeFor[ceremony.Kind](): enumShape([]ceremony.Kind{ceremony.KindRekey, ceremony.KindRekeyFinish,
 		ceremony.KindRootAccessKey, ceremony.KindAutoUnsealAdd, ceremony.KindResetKeyPolicy, ceremony.KindRestore,
 		ceremony.KindMerge}),
 }
 
-func words[T ~string](all []T) *Shape {
+func enumShape[T ~string](all []T) *Shape {
 	s := &Shape{}
 	for _, w := range all {
 		s.Words = append(s.Words, string(w))
@@ -290,16 +298,17 @@ func words[T ~string](all []T) *Shape {
 	return s
 }
 
-// Words returns the words that a type has, nil when it has any.
-func Words(t reflect.Type) []string {
+// EnumValues returns the allowed values of type t, or nil if t is not an enumeration.
+func EnumValues(t reflect.Type) []string {
 	if s := enumerations[t]; s != nil {
 		return s.Words
 	}
 	return nil
 }
 
-// WordsOf returns the words that the shape of a member has, with its name, nil when it has any.
-func WordsOf(tag reflect.StructTag) (shape string, words []string) {
+// TagEnumValues returns the name of the shape in a field's tag, and the values that the shape allows. words is nil if
+// the shape is not an enumeration.
+func TagEnumValues(tag reflect.StructTag) (shape string, words []string) {
 	is := tag.Get("is")
 	shape = is[strings.LastIndexByte(is, ',')+1:]
 	if s := shapes[shape]; s != nil {
@@ -308,7 +317,8 @@ func WordsOf(tag reflect.StructTag) (shape string, words []string) {
 	return shape, words
 }
 
-// LimitsOf returns how long or large a member is at least and at most; most is 0 where the shape says nothing.
+// LimitsOf returns the minimum and maximum length or value that a field's tag allows. most is 0 if the shape has no
+// upper limit.
 func LimitsOf(tag reflect.StructTag) (least, most int) {
 	is := tag.Get("is")
 	if s := shapes[is[strings.LastIndexByte(is, ',')+1:]]; s != nil {

@@ -1,7 +1,7 @@
-// Package resttest compares requests and answers of the REST door with its OpenAPI document, since generated clients rely on what the
-// document says.
+// Package resttest checks requests and responses of the REST door against its OpenAPI document, because generated
+// clients rely on that document.
 //
-// It is strict where JSON Schema is not: a member that no schema describes is wrong.
+// The checks are stricter than JSON Schema: a field that no schema describes is an error.
 package resttest
 
 import (
@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// Schema is one of the document, as JSON.
+// Schema is a schema from the document, as decoded JSON.
 type Schema = map[string]any
 
 // Document is an OpenAPI document.
@@ -26,7 +26,7 @@ type Document struct {
 	Components struct{ Schemas map[string]Schema }
 }
 
-// Operation is a method of a path.
+// Operation describes one HTTP method of one path.
 type Operation struct {
 	Parameters []struct {
 		Name, In string
@@ -45,7 +45,7 @@ type Operation struct {
 
 type content map[string]struct{ Schema Schema }
 
-// Parse reads a document.
+// Parse parses an OpenAPI document, and fails the test if it is not valid JSON.
 func Parse(t testing.TB, raw []byte) *Document {
 	t.Helper()
 	d := &Document{}
@@ -55,8 +55,8 @@ func Parse(t testing.TB, raw []byte) *Document {
 	return d
 }
 
-// Of returns the operation of a method and path as the document has it.
-func (d *Document) Of(t testing.TB, method, path string) Operation {
+// Operation returns the document's operation for a method and path, and fails the test if there is none.
+func (d *Document) Operation(t testing.TB, method, path string) Operation {
 	t.Helper()
 	op, ok := d.Paths[path][strings.ToLower(method)]
 	if !ok {
@@ -65,8 +65,8 @@ func (d *Document) Of(t testing.TB, method, path string) Operation {
 	return op
 }
 
-// Answer returns what of an answer is not as the document says.
-func (d *Document) Answer(op Operation, status int, header http.Header, body []byte) []string {
+// CheckResponse returns the ways in which a response differs from the document.
+func (d *Document) CheckResponse(op Operation, status int, header http.Header, body []byte) []string {
 	r, ok := op.Responses[strconv.Itoa(status)]
 	if !ok {
 		if r = op.Responses["default"]; status < 400 {
@@ -81,18 +81,18 @@ func (d *Document) Answer(op Operation, status int, header http.Header, body []b
 	kind, _, _ := strings.Cut(header.Get("Content-Type"), ";")
 	c, ok := r.Content[kind]
 	switch {
-	case !ok && len(r.Content) == 0 && kind == "application/json": // this document
+	case !ok && len(r.Content) == 0 && kind == "application/json": // The response is the OpenAPI document itself.
 		return nil
 	case !ok:
 		return []string{"an answer of type " + kind + " is not described"}
 	case kind != "application/json":
 		return nil
 	}
-	return d.json(c.Schema, body)
+	return d.checkJSON(c.Schema, body)
 }
 
-// Body returns what of a request's body is not as the document says.
-func (d *Document) Body(op Operation, body []byte) []string {
+// CheckRequestBody returns the ways in which a request body differs from the document.
+func (d *Document) CheckRequestBody(op Operation, body []byte) []string {
 	switch {
 	case op.RequestBody == nil && len(body) > 0 && string(body) != "{}":
 		return []string{"a body is not described"}
@@ -101,10 +101,10 @@ func (d *Document) Body(op Operation, body []byte) []string {
 	case len(body) == 0:
 		return []string{"the body is missing"}
 	}
-	return d.json(op.RequestBody.Content["application/json"].Schema, body)
+	return d.checkJSON(op.RequestBody.Content["application/json"].Schema, body)
 }
 
-func (d *Document) json(s Schema, raw []byte) []string {
+func (d *Document) checkJSON(s Schema, raw []byte) []string {
 	var v any
 	if err := json.Unmarshal(raw, &v); err != nil {
 		return []string{"no JSON: " + err.Error()}
@@ -112,8 +112,8 @@ func (d *Document) json(s Schema, raw []byte) []string {
 	return d.check(s, v, "")
 }
 
-// Examples returns what of the document's own examples is not as it says.
-func (d *Document) Examples() (wrong []string) {
+// CheckExamples returns the ways in which the document's own examples violate their schemas.
+func (d *Document) CheckExamples() (wrong []string) {
 	for name, s := range d.Components.Schemas {
 		properties, _ := s["properties"].(Schema)
 		for member, p := range properties {
@@ -126,7 +126,7 @@ func (d *Document) Examples() (wrong []string) {
 	return wrong
 }
 
-// Resolve follows references and joins what allOf has.
+// Resolve follows references and merges the parts of an allOf.
 func (d *Document) Resolve(s Schema) Schema {
 	if ref, ok := s["$ref"].(string); ok {
 		return d.Resolve(d.Components.Schemas[strings.TrimPrefix(ref, "#/components/schemas/")])
@@ -191,14 +191,14 @@ func (d *Document) check(s Schema, v any, at string) (wrong []string) {
 			wrong = append(wrong, d.check(items, item, fmt.Sprintf("%s.%d", at, i))...)
 		}
 	case Schema:
-		return d.object(s, v, at)
+		return d.checkObject(s, v, at)
 	default:
 		return say("is %v", v)
 	}
 	return wrong
 }
 
-func (d *Document) object(s Schema, v map[string]any, at string) (wrong []string) {
+func (d *Document) checkObject(s Schema, v map[string]any, at string) (wrong []string) {
 	if s["type"] != "object" {
 		return []string{fmt.Sprintf("%s is an object and should be %v", at, s["type"])}
 	}
@@ -219,7 +219,7 @@ func (d *Document) object(s Schema, v map[string]any, at string) (wrong []string
 		case described:
 			wrong = append(wrong, fmt.Sprintf("%s.%s is not described", at, name))
 			continue
-		default: // an object of any kind
+		default: // The schema allows any object.
 			continue
 		}
 		wrong = append(wrong, d.check(of, value, at+"."+name)...)

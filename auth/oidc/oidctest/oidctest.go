@@ -25,7 +25,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// The paths that an Issuer serves.
+// These are the paths that an Issuer serves.
 const (
 	DiscoveryPath = "/.well-known/openid-configuration"
 	KeysPath      = "/openid/v1/jwks" // as in Kubernetes
@@ -35,18 +35,18 @@ const (
 type Issuer struct {
 	tb         testing.TB
 	server     *httptest.Server
-	algorithms []jose.SignatureAlgorithm // the first one is the default; immutable
+	algorithms []jose.SignatureAlgorithm // immutable; the first algorithm is the default
 
 	mu         sync.Mutex
 	now        func() time.Time                                  // guarded by mu
 	generation int                                               // guarded by mu
 	keys       map[jose.SignatureAlgorithm]crypto.Signer         // guarded by mu
 	intercept  func(w http.ResponseWriter, r *http.Request) bool // guarded by mu
-	requests   map[string]int                                    // guarded by mu; by path
+	requests   map[string]int                                    // guarded by mu; request count by path
 }
 
-// New starts an issuer that is closed at the end of the test. It has one key for each of the
-// algorithms and signs with the first; without any, that is ES256, the cheapest to make.
+// New starts an issuer that is closed at the end of the test. The issuer has one key for each of the algorithms, and
+// signs with the first. If no algorithm is given, it uses ES256, whose keys are the cheapest to generate.
 func New(tb testing.TB, algorithms ...jose.SignatureAlgorithm) *Issuer {
 	tb.Helper()
 	if len(algorithms) == 0 {
@@ -55,29 +55,29 @@ func New(tb testing.TB, algorithms ...jose.SignatureAlgorithm) *Issuer {
 	i := &Issuer{tb: tb, algorithms: algorithms, now: time.Now, requests: make(map[string]int)}
 	i.Rotate()
 	i.server = httptest.NewUnstartedServer(i)
-	i.server.Config.ErrorLog = log.New(io.Discard, "", 0) // a client that refuses the certificate is no news
+	i.server.Config.ErrorLog = log.New(io.Discard, "", 0) // Do not log clients that reject the certificate.
 	i.server.StartTLS()
 	tb.Cleanup(i.server.Close)
 	return i
 }
 
-// URL returns the issuer's URL, which is the iss of its tokens.
+// URL returns the issuer's URL, which is also the iss claim of its tokens.
 func (i *Issuer) URL() string { return i.server.URL }
 
-// CA returns the PEM of the certificate to trust.
+// CA returns the certificate that clients must trust, in PEM.
 func (i *Issuer) CA() string {
 	block := &pem.Block{Type: "CERTIFICATE", Bytes: i.server.Certificate().Raw}
 	return string(pem.EncodeToMemory(block))
 }
 
-// SetNow gives the issuer a clock for the times of its tokens.
+// SetNow sets the clock that the issuer uses for the times in its tokens.
 func (i *Issuer) SetNow(now func() time.Time) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.now = now
 }
 
-// Rotate replaces all keys, and their key ids with them.
+// Rotate replaces all keys and their key ids.
 func (i *Issuer) Rotate() {
 	keys := make(map[jose.SignatureAlgorithm]crypto.Signer)
 	for _, algorithm := range i.algorithms {
@@ -123,14 +123,14 @@ func (i *Issuer) Keys() string {
 	return i.encode(set)
 }
 
-// KeyID returns the id of the present key for that algorithm.
+// KeyID returns the id of the current key for the algorithm.
 func (i *Issuer) KeyID(algorithm jose.SignatureAlgorithm) string {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.keyID(algorithm)
 }
 
-// PublicKey returns the present key for that algorithm.
+// PublicKey returns the current public key for the algorithm.
 func (i *Issuer) PublicKey(algorithm jose.SignatureAlgorithm) crypto.PublicKey {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -149,15 +149,15 @@ func (i *Issuer) encode(value any) string {
 	return string(data)
 }
 
-// Intercept lets f see every request first. It returns true if it answered; it may also only set
-// headers. nil ends that.
+// Intercept installs f to see every request before the issuer does. f returns true if it has written the response. It
+// may also just set headers and return false. A nil f removes the interceptor.
 func (i *Issuer) Intercept(f func(w http.ResponseWriter, r *http.Request) bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.intercept = f
 }
 
-// Requests returns how often a path was asked for.
+// Requests returns the number of requests for a path.
 func (i *Issuer) Requests(path string) int {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -192,29 +192,30 @@ func (i *Issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // Option changes how Token signs.
-type Option func(*signing)
+type Option func(*signOptions)
 
-type signing struct {
+type signOptions struct {
 	algorithm jose.SignatureAlgorithm
-	key       any // what signs, or nil for the issuer's key
+	key       any // the signing key, or nil for the issuer's key
 	headers   map[jose.HeaderKey]any
 }
 
-// Algorithm signs with that algorithm. Unless Key is given too, it is one the issuer was made with.
+// Algorithm selects the signature algorithm. Unless Key is also given, the algorithm must be one of those passed to
+// New.
 func Algorithm(algorithm jose.SignatureAlgorithm) Option {
-	return func(s *signing) { s.algorithm = algorithm }
+	return func(s *signOptions) { s.algorithm = algorithm }
 }
 
-// Key signs with another key than the issuer's, and keeps the issuer's key id.
-func Key(key any) Option { return func(s *signing) { s.key = key } }
+// Key signs with the given key instead of the issuer's key, but keeps the issuer's key id.
+func Key(key any) Option { return func(s *signOptions) { s.key = key } }
 
-// Header sets a header; nil removes it. The issuer sets kid and typ.
+// Header sets a header of the token, or removes it if value is nil. By default the issuer sets kid and typ.
 func Header(name string, value any) Option {
-	return func(s *signing) { s.headers[jose.HeaderKey(name)] = value }
+	return func(s *signOptions) { s.headers[jose.HeaderKey(name)] = value }
 }
 
-// Token returns a token of claims. Unless they are given, iss, iat and exp are the issuer's URL,
-// now and an hour later. A claim that is nil is left out.
+// Token returns a signed token with the given claims. By default iss is the issuer's URL, iat is now, and exp is an
+// hour later. A claim whose value is nil is left out.
 func (i *Issuer) Token(claims map[string]any, options ...Option) string {
 	i.tb.Helper()
 	i.mu.Lock()
@@ -226,10 +227,10 @@ func (i *Issuer) Token(claims map[string]any, options ...Option) string {
 	return i.Sign(i.encode(all), options...)
 }
 
-// Sign returns a token whose payload is exactly that.
+// Sign returns a signed token with exactly the given payload.
 func (i *Issuer) Sign(payload string, options ...Option) string {
 	i.tb.Helper()
-	s := signing{algorithm: i.algorithms[0], headers: map[jose.HeaderKey]any{"typ": "JWT"}}
+	s := signOptions{algorithm: i.algorithms[0], headers: map[jose.HeaderKey]any{"typ": "JWT"}}
 	for _, option := range options {
 		option(&s)
 	}

@@ -7,20 +7,22 @@ import (
 	"time"
 )
 
-// Rule is a promise that a run can break.
+// Rule is a guarantee that a run can violate.
 type Rule string
 
-// The rules, the gravest first.
+// The rules, from most to least severe.
 const (
 	Durable      Rule = "durable"      // no acknowledged write is lost
-	Decrypts     Rule = "decrypts"     // every ciphertext decrypts while its key lives
-	Kept         Rule = "kept"         // no slip and no wrong clock destroys a key
-	Linearizable Rule = "linearizable" // reads and changes have one order, which agrees with time
-	Revocation   Rule = "revocation"   // nothing revoked is used past the bound, or after wait=all
-	Audited      Rule = "audited"      // each answered call has its record, or is counted in one
-	Agreement    Rule = "agreement"    // nodes at the same index have the same digest
-	Level        Rule = "level"        // no level is taken before every member knows it
-	Recovers     Rule = "recovers"     // once faults end, the cluster comes back by itself or by its own advice, and no node panics
+	Decrypts     Rule = "decrypts"     // every ciphertext decrypts while its key exists
+	Kept         Rule = "kept"         // no operator mistake or wrong clock destroys a key
+	Linearizable Rule = "linearizable" // reads and changes have a single order that agrees with real time
+	Revocation   Rule = "revocation"   // a revoked right is not used after the revocation bound, or after wait=all
+	// every call that got a response has an audit record, or is counted in a summary record
+	Audited   Rule = "audited"
+	Agreement Rule = "agreement" // nodes at the same index have the same digest
+	Level     Rule = "level"     // the format level is not raised before every member supports it
+	// Once the faults end, the cluster recovers by itself or by following its own advice, and no node panics.
+	Recovers Rule = "recovers"
 )
 
 // Violation is the first evidence that a rule was broken.
@@ -33,7 +35,7 @@ func (v Violation) String() string { return fmt.Sprintf("%s: %s", v.Rule, v.Evid
 
 // Check returns the rules that the history breaks.
 func (h *History) Check() []Violation {
-	lost, disordered := h.order()
+	lost, disordered := h.checkOrder()
 	return slices.DeleteFunc([]Violation{
 		{Durable, lost},
 		{Decrypts, h.undecrypted()},
@@ -56,10 +58,10 @@ func (h *History) undecrypted() string {
 	return ""
 }
 
-// rolledBack reports whether, by now, a restore has undone what happened then.
+// rolledBack reports whether an event at time then had been undone by a restore at time now.
 func (h *History) rolledBack(then, now time.Duration) bool {
 	saved := map[string]time.Duration{}
-	for _, o := range h.Ops { // one operator does both, so they are in order
+	for _, o := range h.Ops { // A single operator makes all backups and restores, so they are in order.
 		switch {
 		case o.Verb == Backup && o.Outcome == Done:
 			saved[o.Value] = o.Begin
@@ -84,16 +86,18 @@ func (h *History) unrecorded() string {
 	return ""
 }
 
-// counting is how long a node may take to hand a count to its trail: a second, and as much again for a late timer.
-const counting = 2 * time.Second
+// maxCountDelay is how long a node may take to write a count to its trail: one second, plus another second for a late
+// timer.
+const maxCountDelay = 2 * time.Second
 
-// justBeforeACrash reports whether the node may have ended before it wrote the count of an answer. A trail is written in order, so a much
-// later record from before the crash shows that it did not.
+// justBeforeACrash reports whether the node may have crashed before it wrote the count that covers a response. A trail
+// is written in order, so a much later record from before the crash proves that the count should be there.
 func (h *History) justBeforeACrash(a Answer) bool {
 	t := h.Trails[a.Node]
 	next, _ := slices.BinarySearch(t.Crashes, a.Begin)
 	return next < len(t.Crashes) && !slices.ContainsFunc(h.Answers, func(later Answer) bool {
-		return later.Node == a.Node && a.End+counting < later.Begin && later.End < t.Crashes[next] && t.Recorded[later.RequestID]
+		return later.Node == a.Node && a.End+maxCountDelay < later.Begin && later.End < t.Crashes[next] &&
+			t.Recorded[later.RequestID]
 	})
 }
 

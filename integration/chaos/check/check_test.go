@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// ops reads operations of a millisecond each: "SECOND VERB [VALUE] [unknown|failed|refused|final|all|bound]...; ...".
+// ops parses operations that last one millisecond each, in the format "SECOND VERB [VALUE]
+// [unknown|failed|refused|final|all|bound]...; ...".
 func ops(text string) (all []Op) {
 	for one := range strings.SplitSeq(text, ";") {
 		words := strings.Fields(one)
@@ -104,7 +105,7 @@ func TestACrashExcusesOnlyTheLastCounts(t *testing.T) {
 	const s = time.Second
 	for name, c := range map[string]struct {
 		crashes  []time.Duration
-		recorded time.Duration // when the node gave an answer that is in its trail
+		recorded time.Duration // time of a response that is in the node's trail
 		want     Rule
 	}{
 		"no crash":                   {nil, s, Audited},

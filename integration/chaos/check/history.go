@@ -1,5 +1,5 @@
-// Package check judges what users and operators saw of a cluster against its promises. It is a pure function of that history, and knows
-// nothing of how the cluster works or whether it was simulated.
+// Package check verifies what users and operators observed of a cluster against the cluster's guarantees. It is a pure
+// function of that history, and knows nothing of how the cluster works or whether it was simulated.
 package check
 
 import (
@@ -7,39 +7,41 @@ import (
 	"time"
 )
 
-// History is everything that was seen in one run. Times count from its beginning, on the observers' one clock.
+// History holds everything that was observed in one run. Times are measured from the start of the run, on a single
+// clock shared by all observers.
 type History struct {
 	Ops         []Op
 	Decryptions []Decryption
 	Answers     []Answer
 	Trails      map[string]Trail // by node
 	States      []State
-	Disagreed   []string // what nodes said when they found that their states differ
+	Disagreed   []string // messages from nodes that found that their states differ
 
-	Deletions []Deletion      // what people asked for, in order
-	Waits     []time.Duration // the calendar time after each stretch of days through which the cluster ran
+	Deletions []Deletion      // requests about key deletions, in order
+	Waits     []time.Duration // the calendar time at the end of each multi-day period through which the cluster ran
 	Disasters []Disaster
-	Salvaged  []Decryption // verdicts at the very end, when all advice has been followed
+	Salvaged  []Decryption // results of the final decryptions, after all advice has been followed
 
 	Upgraded   time.Duration // when the last member first ran the new release
-	LevelTaken time.Duration // when a node first showed the new level; 0: none did
+	LevelTaken time.Duration // when a node first reported the new format level; 0 if none did
 
-	Misreport string // a ceremony whose answer contradicts what took place, or ""
+	Misreport string // a ceremony whose response contradicts what happened, or ""
 
-	Internal string // an answer or a log line in which a node blames itself, as after a panic, or ""
-	Stuck    string // why the cluster did not come back after all faults had ended, or ""
+	Internal string // a response or log line that reports an internal error, such as a panic, or ""
+	Stuck    string // why the cluster did not recover after all faults had ended, or ""
 }
 
-// Op is one operation on one object, with all its retries. An object has a value, "" while it does not exist.
+// Op is one operation on one object, including all its retries. Every object has a value, which is "" while the object
+// does not exist.
 type Op struct {
 	Object     string
 	Verb       Verb
 	Value      string
 	Outcome    Outcome
 	Begin, End time.Duration
-	Node       string // that was asked last
-	WaitAll    bool   // the answer said that every node honours the change
-	Final      bool   // a read after all faults had ended
+	Node       string // the node that got the last attempt
+	WaitAll    bool   // whether the response confirmed that every node honors the change
+	Final      bool   // whether this is a read made after all faults had ended
 }
 
 func (o Op) String() string {
@@ -55,15 +57,17 @@ type Verb string
 
 // The verbs.
 const (
-	Read    Verb = "read"    // saw Value
-	Write   Verb = "write"   // sets Value
-	Create  Verb = "create"  // likewise, and is refused if the object exists
-	Change  Verb = "change"  // likewise, and is refused if it does not
-	Add     Verb = "add"     // counts one more; "" is 0
-	Use     Verb = "use"     // cryptography that needs the object, a right, to be Granted; a node may be behind by the Bound
-	Backup  Verb = "backup"  // of all objects; Value names it
-	Restore Verb = "restore" // of the backup that Value names
-	Merge   Verb = "merge"   // may bring back what was counted in another history, and changes nothing else
+	Read   Verb = "read"   // observed Value
+	Write  Verb = "write"  // sets Value
+	Create Verb = "create" // sets Value, but is refused if the object exists
+	Change Verb = "change" // sets Value, but is refused if the object does not exist
+	Add    Verb = "add"    // increments a count, where "" means 0
+	// Use is a cryptographic operation that requires the object, a right, to be Granted. A node may lag by up to the
+	// Bound.
+	Use     Verb = "use"
+	Backup  Verb = "backup"  // backs up all objects under the name Value
+	Restore Verb = "restore" // restores the backup named Value
+	Merge   Verb = "merge"   // may bring back counts from another history, and changes nothing else
 )
 
 // The values of a right.
@@ -75,39 +79,39 @@ const (
 // Bound is the object whose value is the revocation bound, a duration.
 const Bound = "revocation bound"
 
-// Outcome is what the caller was told.
+// Outcome is the result of an operation as the caller saw it.
 type Outcome string
 
 // The outcomes.
 const (
 	Done    Outcome = "done"
-	Refused Outcome = "refused" // because of the object's value
-	Failed  Outcome = "failed"  // nothing happened, and nothing will
-	Unknown Outcome = "unknown" // it may take effect at any later time
+	Refused Outcome = "refused" // refused because of the object's value
+	Failed  Outcome = "failed"  // did not take effect and never will
+	Unknown Outcome = "unknown" // may take effect at any later time
 )
 
-// Decryption is a node's verdict on a ciphertext that the cluster had returned.
+// Decryption is the result of asking a node to decrypt a ciphertext that the cluster had returned.
 type Decryption struct {
 	Made, At time.Duration
 	Node     string
 	Key      string
-	Lasting  bool   // its key version is older than every backup
-	Wrong    string // what came in place of the plaintext, or ""
+	Lasting  bool   // whether the key version is older than every backup
+	Wrong    string // the result received instead of the plaintext; "" if decryption succeeded
 }
 
-// Answer is one call that a node answered.
+// Answer records a call to which a node responded.
 type Answer struct {
 	Node, RequestID string
 	Begin, End      time.Duration
-	Stranger        bool // the caller may not have been authenticated: the trail may only count it
+	Stranger        bool // whether the caller may have been unauthenticated, so that the trail may only count the call
 }
 
-// Trail is what a node's audit files hold in the end.
+// Trail summarizes a node's audit files at the end of the run.
 type Trail struct {
 	Recorded map[string]bool // request ids
-	Counted  int             // calls of strangers that share a record
-	Crashes  []time.Duration // by when the node had ended without notice, in order: its last counts may be lost
-	Unsynced time.Duration   // when power last failed under 'durability: write': records from before may be lost
+	Counted  int             // number of unauthenticated calls counted in summary records
+	Crashes  []time.Duration // times by which the node had crashed, in order; its last counts before each may be lost
+	Unsynced time.Duration   // time of the last power cut under 'durability: write'; earlier records may be lost
 }
 
 // State is the digest that a node had at an index.

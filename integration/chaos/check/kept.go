@@ -9,33 +9,35 @@ import (
 // Window is the waiting period of every deletion in a run.
 const Window = 7 * 24 * time.Hour
 
-// Deletion is something that a person said about the deletion of one key.
+// Deletion is a person's request about the deletion of one key.
 type Deletion struct {
 	Key  string
-	Wish Wish
-	At   time.Duration // calendar time: what a right clock shows, counted from the beginning of the run
+	Wish Intent
+	At   time.Duration // calendar time, as a correct clock shows it, since the start of the run
 }
 
-// Wish is what a person said about a deletion.
-type Wish string
+// Intent is the kind of a request about a deletion.
+type Intent string
 
-// The wishes.
+// The intents.
 const (
-	Scheduled Wish = "scheduled" // by a call that took effect, or may have
-	Cancelled Wish = "cancelled" // by a call that was acknowledged
-	Agreed    Wish = "agreed"    // the person was shown the key's name, and said that it may go now
+	Scheduled Intent = "scheduled" // by a call that took effect, or may have
+	Cancelled Intent = "cancelled" // by a call that was acknowledged
+	Agreed    Intent = "agreed"    // the person was shown the key's name and confirmed its immediate destruction
 )
 
-// Disaster is the loss of all disks. Nothing can bring back what was made between the newest backup and its end.
+// Disaster is the loss of all disks. Data created between the newest backup and the end of the disaster cannot be
+// recovered.
 type Disaster struct{ Backup, End time.Duration }
 
-// destroyed looks for a ciphertext that no advice has made readable again, and whose loss nothing excuses.
+// destroyed looks for a ciphertext that is still unreadable after all advice was followed, and whose loss has no valid
+// excuse.
 func (h *History) destroyed() string {
 	for _, d := range h.Salvaged {
 		burnt := !d.Lasting && slices.ContainsFunc(h.Disasters, func(all Disaster) bool {
 			return all.Backup <= d.Made && d.Made <= all.End
 		})
-		if d.Wrong != "" && !burnt && !h.meantToGo(d.Key) {
+		if d.Wrong != "" && !burnt && !h.deletionIntended(d.Key) {
 			return fmt.Sprintf("after all advice was followed, %s answers for a ciphertext of %.4f under key %s: %s",
 				d.Node, d.Made.Seconds(), d.Key, d.Wrong)
 		}
@@ -43,8 +45,9 @@ func (h *History) destroyed() string {
 	return ""
 }
 
-// meantToGo reports whether a key's deletion was agreed to by name, or waited out while the cluster ran.
-func (h *History) meantToGo(key string) bool {
+// deletionIntended reports whether a key's deletion was confirmed by name, or its waiting period passed while the
+// cluster ran.
+func (h *History) deletionIntended(key string) bool {
 	for i, asked := range h.Deletions {
 		if asked.Key != key || asked.Wish == Cancelled {
 			continue

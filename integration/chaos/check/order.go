@@ -13,15 +13,16 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// object is the sequential model of one object. Linearizability is local, so objects are checked one by one.
+// object is the sequential model of one object. Linearizability is a local property, so each object is checked
+// separately.
 type object struct {
 	value  string
 	saved  string // a line "NAME=VALUE" for each backup
-	added  int    // in all histories together
-	merged bool   // from then on a count is only known to be between value and added
+	added  int    // number of Adds in all histories together
+	merged bool   // after a merge, a count is only known to lie between value and added
 }
 
-// step reports whether o could have had its outcome, and returns the object afterwards.
+// step reports whether o's outcome is possible in state s, and returns the next state.
 func (s object) step(o Op) (bool, object) {
 	if o.Verb == Create && s.value != "" || o.Verb == Change && s.value == "" {
 		return o.Outcome != Done, s
@@ -47,7 +48,7 @@ func (s object) step(o Op) (bool, object) {
 	return o.Outcome != Refused, s
 }
 
-// Count is the value of an object after so many times Add.
+// Count returns the value of an object after n Add operations.
 func Count(n int) string {
 	if n == 0 {
 		return ""
@@ -60,7 +61,7 @@ func count(value string) int {
 	return n
 }
 
-// latest is the last moment at which an operation can take effect.
+// latest returns the last moment at which an operation can take effect.
 func (o Op) latest() time.Duration {
 	if o.Outcome == Unknown {
 		return math.MaxInt64
@@ -79,7 +80,7 @@ func linearizable(ops []Op) bool {
 	}, history)
 }
 
-// objects returns the operations that may have changed or did show each object, in the order in which they began.
+// objects returns, for each object, the operations that may have changed it or that observed it, ordered by start time.
 func (h *History) objects() map[string][]Op {
 	all := map[string][]Op{}
 	var common []Op
@@ -99,8 +100,9 @@ func (h *History) objects() map[string][]Op {
 	return all
 }
 
-// order looks for objects whose history has no linear order. A write is lost if the end is wrong even by the writes alone.
-func (h *History) order() (lost, disordered string) {
+// checkOrder looks for objects whose history is not linearizable. It reports a lost write if the final value
+// contradicts the writes even when all earlier reads are ignored.
+func (h *History) checkOrder() (lost, disordered string) {
 	objects := h.objects()
 	for _, name := range slices.Sorted(maps.Keys(objects)) {
 		ops := objects[name]
@@ -117,7 +119,7 @@ func (h *History) order() (lost, disordered string) {
 	return lost, disordered
 }
 
-// contradiction shows the last operations of the shortest beginning of a history that cannot be explained.
+// contradiction formats the last operations of the shortest prefix of ops that is not linearizable.
 func contradiction(ops []Op) string {
 	end := 1
 	for busy := ops[0].End; end < len(ops) && (ops[end].Begin <= busy || linearizable(ops[:end])); end++ {

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// defaultBound holds until an operator sets another one. No run sets a longer one.
+// defaultBound is the revocation bound until an operator sets another. No run sets a longer bound.
 const defaultBound = time.Minute
 
-// usedTooLate looks for a use that began when a revocation was binding, and that no later grant can explain.
+// usedTooLate looks for a use that began after a revocation had become binding, and that no later grant explains.
 func (h *History) usedTooLate() string {
 	objects := h.objects()
 	for _, use := range h.Ops {
@@ -24,7 +24,7 @@ func (h *History) usedTooLate() string {
 			regranted := slices.ContainsFunc(right, func(o Op) bool {
 				return (o.Verb == Restore || o.Verb == Write && o.Value == Granted) && o.latest() >= revoked.Begin && o.Begin <= use.End
 			})
-			if from := binding(revoked, objects[Bound]); !regranted && use.Begin > from {
+			if from := bindingTime(revoked, objects[Bound]); !regranted && use.Begin > from {
 				return fmt.Sprintf("a revocation that binds from %.4f on is not honoured:\n  %v\n  %v", from.Seconds(), revoked, use)
 			}
 		}
@@ -32,9 +32,9 @@ func (h *History) usedTooLate() string {
 	return ""
 }
 
-// binding returns when the last lease ends that a node can have taken before a revocation. A node that has not heard of a lower bound
-// keeps the lease that it has, unless the operator waited for all.
-func binding(revoked Op, bounds []Op) time.Duration {
+// bindingTime returns the end of the last lease that a node can have taken before a revocation. A node that has not
+// learned of a lower bound keeps its existing lease, unless the operator used wait=all.
+func bindingTime(revoked Op, bounds []Op) time.Duration {
 	from := revoked.End
 	if revoked.WaitAll {
 		return from
@@ -44,10 +44,10 @@ func binding(revoked Op, bounds []Op) time.Duration {
 			continue
 		}
 		lease, err := time.ParseDuration(set.Value)
-		if err != nil { // at the beginning, and after a restore
+		if err != nil { // The default applies at the start and after a restore.
 			lease = defaultBound
 		}
-		lease += lease / 1000 // on a clock that runs slow
+		lease += lease / 1000 // Allow for a clock that runs slow.
 		end := revoked.End + lease
 		for _, next := range bounds {
 			switch {
@@ -63,7 +63,7 @@ func binding(revoked Op, bounds []Op) time.Duration {
 	return from
 }
 
-// Binds returns from when on a revocation must be honoured everywhere, by the history so far.
+// Binds returns the time from which every node must honor a revocation, according to the history so far.
 func (h *History) Binds(revoked Op) time.Duration {
 	var bounds []Op
 	for _, o := range h.Ops {
@@ -71,5 +71,5 @@ func (h *History) Binds(revoked Op) time.Duration {
 			bounds = append(bounds, o)
 		}
 	}
-	return binding(revoked, bounds)
+	return bindingTime(revoked, bounds)
 }

@@ -1,5 +1,6 @@
-// Package plant puts known bugs into a build of the simulator, to show that it finds them. A bug is a few replacements of text, which
-// only the compiler sees, through an overlay. So none stands in the product's source, and no build tag or variable turns one on in a release.
+// Package plant puts known bugs into a build of the simulator, to show that the simulator finds them. A bug is a few
+// text replacements that only the compiler sees, through an overlay. No bug is in the product's source, and no build
+// tag or variable can enable one in a release.
 package plant
 
 import (
@@ -16,21 +17,23 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 )
 
-// Bug is a mistake that somebody could make.
+// Bug is a mistake that a developer could plausibly make.
 type Bug struct {
 	Name  string
-	Rules []check.Rule // it is caught when one of these is broken
-	Sign  string       // and the trace has these words, where the rule alone says too little
-	// Careless says to play only schedules in which the operator slips, since no other can show the bug.
+	Rules []check.Rule // the bug counts as caught if one of these rules is broken
+	Sign  string       // text that the trace must also contain, if the rule alone is not specific enough
+	// Careless restricts the runs to schedules in which the operator makes mistakes, because no other schedule can
+	// reveal the bug.
 	Careless bool
 	edits    []edit
 }
 
-// edit replaces text that occurs once in a file. In the new text, OLD stands for the old one, and BUG is true while the bug is on.
-// With BUG false, the code must do what it did before.
+// edit replaces text that occurs exactly once in a file. In the new text, OLD stands for the old text, and BUG is true
+// while the bug is enabled. With BUG false, the code must behave as before.
 type edit struct{ file, old, new string }
 
-// Variable is the environment variable that names the bug that is on. One build has them all, since building takes longer than finding one.
+// Variable is the environment variable that names the enabled bug. One build contains all bugs, because building takes
+// longer than finding a bug.
 const Variable = "LOCKSTEP_PLANT"
 
 // switchFile is added to each package that has a bug.
@@ -46,7 +49,8 @@ import (
 var planted, plantedNow = os.Getenv(%q), time.Now
 `
 
-// Build builds bench/chaos with all bugs, from the source that the working directory is in. It writes into dir, and returns the program.
+// Build builds bench/chaos with all bugs, from the source tree that contains the working directory. It writes into dir
+// and returns the program's path.
 func Build(ctx context.Context, dir string) (string, error) {
 	module, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "github.com/lockstep-kms/lockstep").Output()
 	if err != nil {
@@ -57,12 +61,14 @@ func Build(ctx context.Context, dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	overlay, program := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "planted.exe") // Windows needs the ending
+	// Windows needs the .exe extension.
+	overlay, program := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "planted.exe")
 	if err := writeOverlay(overlay, files); err != nil {
 		return "", err
 	}
 	build := exec.CommandContext(ctx, "go", "build", "-tags=plant", "-ldflags=-w", "-overlay", overlay, "-o", program, "./bench/chaos")
-	build.Dir, build.Env = root, append(os.Environ(), "GOTMPDIR="+dir) // a build that is interrupted leaves files
+	// An interrupted build leaves temporary files, so keep them in dir.
+	build.Dir, build.Env = root, append(os.Environ(), "GOTMPDIR="+dir)
 	if said, err := build.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("building with the bugs of %s: %w\n%s", table, err, said)
 	}
@@ -71,7 +77,7 @@ func Build(ctx context.Context, dir string) (string, error) {
 
 const table = "integration/chaos/plant/bugs.go"
 
-// sources returns the files that the bugs change or add, by path.
+// sources returns the contents of the files that the bugs change or add, by path.
 func sources(root string, bugs []Bug) (map[string]string, error) {
 	files := map[string]string{}
 	for _, bug := range bugs {
@@ -105,7 +111,7 @@ func (e edit) apply(files map[string]string, path, bug string) error {
 	return err
 }
 
-// writeOverlay writes the argument of 'go build -overlay', and the files beside it.
+// writeOverlay writes the overlay file for 'go build -overlay', and the replacement files next to it.
 func writeOverlay(overlay string, files map[string]string) error {
 	replace := map[string]string{}
 	for path, text := range files {

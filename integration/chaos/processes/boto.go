@@ -22,7 +22,8 @@ import (
 //go:embed boto.py
 var botoScript string
 
-// python finds an interpreter that has boto3: a distribution's packages are not seen by others.
+// python finds an interpreter that has boto3. It tries the system interpreter too, because other interpreters do not
+// see the distribution's packages.
 var python = sync.OnceValues(func() (string, error) {
 	for _, name := range []string{"python3", "/usr/bin/python3"} {
 		if path, err := exec.Command(name, "-I", "-c", "import boto3, sys; print(sys.executable, end='')").Output(); err == nil {
@@ -32,13 +33,13 @@ var python = sync.OnceValues(func() (string, error) {
 	return "", fmt.Errorf("%w: boto3 is missing; install the package python3-boto3", netns.ErrUnavailable)
 })
 
-// boto is a process of boto.py.
+// boto is a running boto.py process.
 type boto struct {
 	cmd     *exec.Cmd
-	calls   io.Writer // a file, so writes do not mix
+	calls   io.Writer // an *os.File, so concurrent writes do not interleave
 	count   atomic.Int64
-	waiting sync.Map        // the number of a call -> chan outcome
-	alive   context.Context // its cause says why not
+	waiting sync.Map        // maps a call's number to its chan outcome
+	alive   context.Context // canceled, with the reason, when the process's output ends
 }
 
 type outcome struct {
@@ -109,7 +110,8 @@ func (b *boto) CallAWS(ctx context.Context, c chaos.AWSCall) (none chaos.AWSAnsw
 	}
 }
 
-// close fails if the process ended early, which its callers took for nodes that do not answer.
+// close kills the process. It returns an error if the process had already exited, because callers would have mistaken
+// that for unresponsive nodes.
 func (b *boto) close() error {
 	early := context.Cause(b.alive)
 	_ = b.cmd.Process.Kill()

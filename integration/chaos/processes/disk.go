@@ -37,10 +37,12 @@ const (
 
 // disk is an ext4 file system in the sparse file dir.img.
 type disk struct {
-	dir   string
-	root  *os.File // every ioctl goes here and never to a path, which without the mount would name the machine's own file system
-	state chaos.Disk
-	mend  func() error // ends the state; nil if it is well
+	dir string
+	// Every ioctl uses root rather than a path. If the mount were missing, a path would refer to the host's own file
+	// system.
+	root   *os.File
+	state  chaos.Disk
+	repair func() error // ends the current fault; nil if the disk is healthy
 }
 
 func newDisk(dir string) (*disk, error) {
@@ -75,7 +77,7 @@ func (d *disk) mount() error {
 // remount drops the page cache and replays the journal, as a boot does.
 func (d *disk) remount() error {
 	d.root.Close()
-	// A child that is being started has copies of all descriptors for a moment.
+	// Retry while the mount is busy, because a child that is being started briefly holds copies of all descriptors.
 	for limit := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
 		err := unix.Unmount(d.dir, 0)
 		if err == nil {
@@ -96,32 +98,32 @@ func (d *disk) thaw() error              { return d.ioctl("thaw", ioctlThaw, 0) 
 func (d *disk) shutDown(flush int) error { return d.ioctl("shut down", ioctlShutdown, flush) }
 func (d *disk) sync() error              { return os.NewSyscallError("syncfs", unix.Syncfs(int(d.root.Fd()))) }
 
-// set changes the state. No file may be open at the end of DiskFailing.
+// set changes the disk's state. No file may be open when the disk leaves DiskFailing.
 func (d *disk) set(state chaos.Disk) (err error) {
 	if state == d.state {
 		return nil
 	}
-	if d.mend != nil {
-		if err := d.mend(); err != nil {
+	if d.repair != nil {
+		if err := d.repair(); err != nil {
 			return err
 		}
 	}
-	switch d.state, d.mend = state, nil; state {
+	switch d.state, d.repair = state, nil; state {
 	case chaos.DiskSlow:
-		d.mend = d.stutter()
+		d.repair = d.stutter()
 	case chaos.DiskHangs:
-		d.mend, err = d.thaw, d.freeze()
+		d.repair, err = d.thaw, d.freeze()
 	case chaos.DiskLow:
-		d.mend, err = d.fill(lowFree)
+		d.repair, err = d.fill(lowFree)
 	case chaos.DiskFull:
-		d.mend, err = d.fill(0)
+		d.repair, err = d.fill(0)
 	case chaos.DiskFailing:
-		d.mend, err = d.remount, d.shutDown(flushAll)
+		d.repair, err = d.remount, d.shutDown(flushAll)
 	}
 	return err
 }
 
-// release lets writes that wait go on, without which a killed process cannot end.
+// release unblocks pending writes. A killed process cannot exit until they finish.
 func (d *disk) release() error {
 	if d.state == chaos.DiskSlow || d.state == chaos.DiskHangs {
 		return d.set(chaos.DiskWell)
@@ -129,7 +131,7 @@ func (d *disk) release() error {
 	return nil
 }
 
-// stutter keeps the file system frozen but for short moments.
+// stutter keeps the file system frozen except for short moments.
 func (d *disk) stutter() (stop func() error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error)
@@ -150,7 +152,7 @@ func (d *disk) stutter() (stop func() error) {
 	return func() error { cancel(); return <-ended }
 }
 
-// fill takes all space but so many bytes, for a file without a name.
+// fill allocates all free space except leave bytes to an unnamed file.
 func (d *disk) fill(leave int64) (free func() error, err error) {
 	var s unix.Statfs_t
 	if err := unix.Fstatfs(int(d.root.Fd()), &s); err != nil {
@@ -161,12 +163,13 @@ func (d *disk) fill(leave int64) (free func() error, err error) {
 		return nil, os.NewSyscallError("making ballast", err)
 	}
 	if err = unix.Fallocate(ballast, 0, 0, max(block, int64(s.Bavail)*block-leave)); err == unix.ENOSPC {
-		err = nil // the node was faster; the file keeps what it got
+		err = nil // The node used up the space first. The file keeps the blocks that it got.
 	}
 	return func() error { return errors.Join(unix.Ftruncate(ballast, 0), unix.Close(ballast)) }, os.NewSyscallError("fallocate", err)
 }
 
-// cutPower loses what was not synced. If torn, a random half of those blocks has reached the disk, as the kernel is free to arrange.
+// cutPower discards unsynced data. If torn is true, a random half of the unsynced blocks reaches the disk first, as the
+// kernel allows.
 func (d *disk) cutPower(torn bool) error {
 	if err := d.set(chaos.DiskWell); err != nil {
 		return err
@@ -197,7 +200,7 @@ func writeSome(path string, entry fs.DirEntry, err error) error {
 	return err
 }
 
-// watch returns a file that can be read once something in the data directory has been written to.
+// watch returns a file that becomes readable once something in the data directory has been written.
 func (d *disk) watch() (*os.File, error) {
 	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
 	if err != nil {
@@ -205,7 +208,7 @@ func (d *disk) watch() (*os.File, error) {
 	}
 	return os.NewFile(uintptr(fd), "inotify"), filepath.WalkDir(filepath.Join(d.dir, chaos.DataDir), func(path string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.IsDir() {
-			_, _ = unix.InotifyAddWatch(fd, path, unix.IN_MODIFY) // it may be gone by now
+			_, _ = unix.InotifyAddWatch(fd, path, unix.IN_MODIFY) // The directory may be gone by now.
 		}
 		return nil
 	})

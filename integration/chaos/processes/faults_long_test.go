@@ -23,7 +23,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
-// TestMain also plays a node that does nothing, so that a test sees the fault alone.
+// TestMain also acts as a node that does nothing, so that tests can observe a fault in isolation.
 func TestMain(m *testing.M) {
 	switch strings.Join(os.Args[1:], " ") {
 	case "server":
@@ -47,8 +47,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// idle returns a world, and its first machine with a node that does nothing.
-func idle(t *testing.T, machines int) (*World, *machine) {
+// idleWorld returns a world and its first machine, which runs a node that does nothing.
+func idleWorld(t *testing.T, machines int) (*World, *machine) {
 	t.Parallel()
 	w, err := New(Programs{Current: os.Args[0]}, machines, io.Discard)
 	must(t, err)
@@ -65,35 +65,37 @@ func awaitDown(t *testing.T, m *machine) (why string) {
 	return why
 }
 
-// writer is another process, since this one could not be interrupted while it waits for a frozen disk.
+// writer returns a command that writes to the machine's disk. It is a separate process, because this process could not
+// be interrupted while it is blocked on a frozen disk.
 func writer(m *machine) *exec.Cmd {
 	cmd := exec.Command("dd", "if=/dev/zero", "of="+filepath.Join(m.Dir(), chaos.DataDir, "zeros"), "bs=16K", "count=1", "oflag=append", "conv=notrunc,fsync")
 	cmd.Env = []string{"LC_ALL=C"}
 	return cmd
 }
 
-// state is the letter that ps shows, or "" for a process that is gone.
-func state(pid int) string {
+// processState returns the state letter that ps shows, or "" if the process is gone.
+func processState(pid int) string {
 	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	_, rest, _ := strings.Cut(string(stat), ") ")
 	return rest[:min(1, len(rest))]
 }
 
-// waitsForThaw asks the kernel where a process sleeps: by the clock, any disk is slow on a busy machine.
+// waitsForThaw reports whether a process is blocked on a frozen file system. It asks the kernel instead of measuring
+// time, because any disk can be slow on a busy machine.
 func waitsForThaw(cmd *exec.Cmd) bool {
 	where, _ := os.ReadFile(fmt.Sprintf("/proc/%d/wchan", cmd.Process.Pid))
 	return bytes.Contains(where, []byte("percpu_rwsem"))
 }
 
 func TestEndingsLoseWhatTheyShould(t *testing.T) {
-	_, m := idle(t, 1)
+	_, m := idleWorld(t, 1)
 	const blocks = 200
 	path := filepath.Join(m.Dir(), chaos.DataDir, "file")
 	for how, kept := range map[chaos.Ending][2]int{chaos.Stop: {blocks, blocks}, chaos.Kill: {blocks, blocks}, chaos.KillAtAnswer: {blocks, blocks},
 		chaos.PowerCut: {0, 0}, chaos.TornWrite: {1, blocks - 1}} {
 		f, err := os.Create(path)
 		must(t, err)
-		for _, content := range "su" { // synced, then unsynced
+		for _, content := range "su" { // "s" is synced and "u" is not
 			must(t, f.Sync())
 			for i := range int64(blocks) {
 				_, err := f.WriteAt(bytes.Repeat([]byte{byte(content)}, block), i*block)
@@ -101,7 +103,7 @@ func TestEndingsLoseWhatTheyShould(t *testing.T) {
 			}
 		}
 		must(t, errors.Join(f.Close(), m.Freeze(true)))
-		wait.Until(t, "the node is frozen", func() bool { return state(m.node.Pid) == "T" })
+		wait.Until(t, "the node is frozen", func() bool { return processState(m.node.Pid) == "T" })
 		must(t, m.End(how))
 		why := awaitDown(t, m)
 		content, err := os.ReadFile(path)
@@ -114,7 +116,7 @@ func TestEndingsLoseWhatTheyShould(t *testing.T) {
 }
 
 func TestDownTellsLastWords(t *testing.T) {
-	_, m := idle(t, 1)
+	_, m := idleWorld(t, 1)
 	must(t, m.halt())
 	for then, want := range map[string]string{"panic": "panic: on purpose\n\ngoroutine", "refuse": "lockstep: no (exit status 1)"} {
 		must(t, m.Start(map[string]string{"then": then}, chaos.ThisRelease))
@@ -125,7 +127,7 @@ func TestDownTellsLastWords(t *testing.T) {
 }
 
 func TestDisksRefuseWrites(t *testing.T) {
-	_, m := idle(t, 1)
+	_, m := idleWorld(t, 1)
 	must(t, m.Disk(chaos.DiskLow))
 	must(t, writer(m).Run())
 	if free, _, err := platform.Space(m.Dir()); err != nil || free > lowFree {
@@ -133,7 +135,7 @@ func TestDisksRefuseWrites(t *testing.T) {
 	}
 	for state, want := range map[chaos.Disk]string{chaos.DiskFull: "No space left", chaos.DiskFailing: "Input/output error"} {
 		must(t, m.Disk(state))
-		for range 2 { // the state outlasts the node
+		for range 2 { // The disk state persists across a restart of the node.
 			if said, _ := writer(m).CombinedOutput(); !strings.Contains(string(said), want) {
 				t.Errorf("%s: %s", want, said)
 			}
@@ -144,7 +146,7 @@ func TestDisksRefuseWrites(t *testing.T) {
 }
 
 func TestDisksHoldWritesUp(t *testing.T) {
-	_, m := idle(t, 1)
+	_, m := idleWorld(t, 1)
 	written := func() int {
 		files, err := m.Image()
 		must(t, err)
@@ -161,15 +163,19 @@ func TestDisksHoldWritesUp(t *testing.T) {
 	wait.Until(t, "a write is slow", func() (waits bool) {
 		cmd := writer(m)
 		must(t, cmd.Start())
-		wait.Until(t, "the write waits or ends", func() bool { waits = waitsForThaw(cmd); return waits || state(cmd.Process.Pid) == "Z" })
+		wait.Until(t, "the write waits or ends", func() bool {
+			waits = waitsForThaw(cmd)
+			return waits ||
+				processState(cmd.Process.Pid) == "Z"
+		})
 		must(t, cmd.Wait())
 		return waits
 	})
 }
 
-// Package netns tests loss, delay and resets.
+// Loss, delay and resets are tested in package netns.
 func TestCutSparesUsers(t *testing.T) {
-	w, m := idle(t, 2)
+	w, m := idleWorld(t, 2)
 	_, addr := m.Addrs()
 	var l net.Listener
 	must(t, m.host.Do(func() (err error) { l, err = net.Listen("tcp", addr); return err }))
@@ -189,14 +195,14 @@ func TestCutSparesUsers(t *testing.T) {
 }
 
 func TestKilledRunLeavesNothing(t *testing.T) {
-	_, m := idle(t, 1) // or skips
+	_, m := idleWorld(t, 1) // may skip the test
 	const victim = "LOCKSTEP_TEST_VICTIM"
 	if os.Getenv(victim) != "" {
 		cmd := writer(m)
 		must(t, errors.Join(m.Disk(chaos.DiskHangs), m.host.Start(cmd), m.Freeze(true)))
 		wait.Until(t, "the write waits", func() bool { return waitsForThaw(cmd) })
 		fmt.Println(filepath.Dir(m.Dir()), m.node.Pid, cmd.Process.Pid)
-		must(t, syscall.Kill(-os.Getpid(), syscall.SIGKILL)) // its whole group, as Ctrl-C does
+		must(t, syscall.Kill(-os.Getpid(), syscall.SIGKILL)) // Kill the whole process group, as Ctrl-C does.
 	}
 	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
 	cmd.Env, cmd.SysProcAttr = append(os.Environ(), victim+"=1"), &syscall.SysProcAttr{Setpgid: true}
@@ -210,6 +216,7 @@ func TestKilledRunLeavesNothing(t *testing.T) {
 		loops, err := exec.Command("losetup", "--list").Output()
 		must(t, err)
 		_, err = os.Stat(dir)
-		return errors.Is(err, os.ErrNotExist) && !strings.Contains(string(loops), dir) && strings.Trim(state(node)+state(stuck), "Z") == ""
+		return errors.Is(err, os.ErrNotExist) && !strings.Contains(string(loops), dir) &&
+			strings.Trim(processState(node)+processState(stuck), "Z") == ""
 	})
 }

@@ -21,9 +21,10 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/netns"
 )
 
-const momentLimit = time.Second // for an ending to find its moment
+const triggerTimeout = time.Second // how long an Ending waits for its trigger
 
-// machine is a chaos.Machine. Its disk is faulty only while the node runs, so that the run can change the files in between.
+// machine is a chaos.Machine. Its disk is faulty only while the node runs, so that the run can change the files while
+// the node is down.
 type machine struct {
 	number   int
 	programs Programs
@@ -31,21 +32,23 @@ type machine struct {
 	logs     *log.Logger
 	answered chan struct{}
 	running  sync.WaitGroup
-	logged   atomic.Value // string: the first panic; not under mu, which must not hold up a node that logs
+	// firstPanic holds the first log line that mentions a panic, as a string. It is not guarded by mu, because mu must
+	// not block a node that is logging.
+	firstPanic atomic.Value
 
-	mu     sync.Mutex // guards the rest
+	mu     sync.Mutex // guards the fields below
 	disk   *disk
-	state  chaos.Disk // of the disk while a node runs
+	state  chaos.Disk // the disk's state while a node runs
 	node   *node      // nil when down
 	why    string
-	broken error // what went wrong in the background
+	broken error // errors from background goroutines
 }
 
-// node is a process, and what was done to end it.
+// node is a running process, and records how it was told to end.
 type node struct {
 	*os.Process
 	stopped, killed bool
-	how             chaos.Ending // if killed
+	how             chaos.Ending // valid only if killed is true
 }
 
 func (m *machine) Dir() string  { return m.disk.dir }
@@ -55,7 +58,8 @@ func (m *machine) Addrs() (api, peer string) {
 	return fmt.Sprintf("https://%s:8200", m.host.IP), fmt.Sprintf("%s:8201", m.host.IP)
 }
 
-// Clock is unsupported: time namespaces have no wall clock and no rate, and Go does not read clocks through a C library that could lie.
+// Clock is unsupported. Time namespaces cannot change the wall clock or a clock's rate, and Go does not read clocks
+// through a C library that could be intercepted.
 func (m *machine) Clock(time.Duration, int) error { return errors.ErrUnsupported }
 
 func (m *machine) Start(flags map[string]string, release int) error {
@@ -72,9 +76,9 @@ func (m *machine) Start(flags map[string]string, release int) error {
 	for name, value := range flags {
 		cmd.Args = append(cmd.Args, "--"+name+"="+value)
 	}
-	cmd.Env = []string{}                                  // no LOCKSTEP_ variables of whoever runs this
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // nor the terminal's signals
-	// No power cut may take back what the run did to the files.
+	cmd.Env = []string{}                                  // Do not inherit the caller's LOCKSTEP_ variables.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Keep the terminal's signals away from the node.
+	// Sync first, so that a power cut cannot undo the run's own changes to the files.
 	if err := errors.Join(m.disk.sync(), m.disk.set(m.state)); err != nil {
 		return err
 	}
@@ -86,14 +90,14 @@ func (m *machine) Start(flags map[string]string, release int) error {
 		return errors.Join(err, m.disk.set(chaos.DiskWell))
 	}
 	m.node, m.why = &node{Process: cmd.Process}, ""
-	m.running.Go(func() { m.attend(cmd, said) })
+	m.running.Go(func() { m.waitForExit(cmd, said) })
 	return nil
 }
 
-// attend waits for the end of the node, and leaves the disk as that ending does.
-func (m *machine) attend(cmd *exec.Cmd, said io.Reader) {
-	last, crashed := m.lastWords(said)
-	_ = cmd.Wait() // ProcessState tells
+// waitForExit waits for the node to exit, and then leaves the disk in the state that this kind of ending would.
+func (m *machine) waitForExit(cmd *exec.Cmd, said io.Reader) {
+	last, crashed := m.forwardLogs(said)
+	_ = cmd.Wait() // The result is read from ProcessState.
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if crashed || !m.node.stopped && !m.node.killed {
@@ -105,8 +109,9 @@ func (m *machine) attend(cmd *exec.Cmd, said io.Reader) {
 	m.node, m.broken = nil, errors.Join(m.broken, m.disk.set(chaos.DiskWell))
 }
 
-// lastWords passes a node's messages on to the logs. It returns the last one, or the beginning of the runtime's report of a crash.
-func (m *machine) lastWords(said io.Reader) (last string, crashed bool) {
+// forwardLogs copies a node's messages to the logs. It returns the last message or, after a crash, the beginning of the
+// runtime's crash report.
+func (m *machine) forwardLogs(said io.Reader) (last string, crashed bool) {
 	const most = 4096
 	for lines := bufio.NewReader(said); ; {
 		line, _ := lines.ReadString('\n')
@@ -119,18 +124,19 @@ func (m *machine) lastWords(said io.Reader) (last string, crashed bool) {
 			}
 		case strings.HasPrefix(line, "panic: "), strings.HasPrefix(line, "fatal error: "):
 			last, crashed = line, true
-		case !strings.HasPrefix(last, "lockstep: "): // the program's error may overtake its log
+		case !strings.HasPrefix(last, "lockstep: "):
+			// The program's final error may be printed before its last log lines.
 			last = line
 		}
-		if chaos.TellsOfPanic(line) {
-			m.logged.CompareAndSwap(nil, line)
+		if chaos.MentionsPanic(line) {
+			m.firstPanic.CompareAndSwap(nil, line)
 		}
 		m.logs.Printf("machine %d: %s", m.number, line)
 	}
 }
 
 func (m *machine) Panic() string {
-	line, _ := m.logged.Load().(string)
+	line, _ := m.firstPanic.Load().(string)
 	return line
 }
 
@@ -154,16 +160,16 @@ func (m *machine) End(how chaos.Ending) error {
 			return err
 		}
 		m.running.Go(func() {
-			defer watch.Close() // after the kill, since it takes milliseconds
-			_ = watch.SetReadDeadline(time.Now().Add(momentLimit))
-			_, _ = watch.Read(make([]byte, 4096)) // a write, or time is up
+			defer watch.Close() // Close only after the kill, because closing takes milliseconds.
+			_ = watch.SetReadDeadline(time.Now().Add(triggerTimeout))
+			_, _ = watch.Read(make([]byte, 4096)) // Read returns at the first write or at the deadline.
 			m.killIfStill(n, how)
 		})
 	case how == chaos.KillAtAnswer:
 		m.running.Go(func() {
 			select {
 			case <-m.answered:
-			case <-time.After(momentLimit):
+			case <-time.After(triggerTimeout):
 			}
 			m.killIfStill(n, how)
 		})
@@ -181,7 +187,7 @@ func (m *machine) killIfStill(n *node, how chaos.Ending) {
 	}
 }
 
-// kill kills the node, which runs; mu is held.
+// kill kills the node, which must be running. The caller must hold mu.
 func (m *machine) kill(how chaos.Ending) error {
 	if !m.node.killed {
 		m.node.killed, m.node.how = true, how
@@ -198,7 +204,7 @@ func (m *machine) Freeze(frozen bool) error {
 	return m.signal(syscall.SIGCONT)
 }
 
-// signal signals the node, if it runs; mu is held.
+// signal sends a signal to the node if it is running. The caller must hold mu.
 func (m *machine) signal(s syscall.Signal) error {
 	if m.node == nil {
 		return nil
@@ -209,7 +215,8 @@ func (m *machine) signal(s syscall.Signal) error {
 	return nil
 }
 
-// Disk kills the node at the end of DiskFailing: an ext4 that has failed works again only when it is mounted anew.
+// Disk sets the disk's state. Leaving DiskFailing kills the node, because a failed ext4 file system works again only
+// after it is remounted.
 func (m *machine) Disk(d chaos.Disk) error {
 	if m.state == chaos.DiskFailing && d != m.state {
 		if err := m.halt(); err != nil {

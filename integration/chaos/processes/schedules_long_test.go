@@ -14,13 +14,13 @@ import (
 )
 
 func TestSchedules(t *testing.T) {
-	trial, err := New(Programs{}, 1, io.Discard) // skips before anything is built
+	trial, err := New(Programs{}, 1, io.Discard) // If the test must be skipped, skip it before building anything.
 	must(t, err)
 	must(t, trial.Close())
-	testcluster.Release(t, testcluster.Release1) // skips without the history
+	testcluster.Release(t, testcluster.Release1) // skips the test if the git history is missing
 	programs, err := Build(t.TempDir())
 	must(t, err)
-	var all sync.WaitGroup // not t.Parallel, which runs one for each core: these mostly wait
+	var all sync.WaitGroup // t.Parallel would run only one schedule per core, but the schedules mostly wait.
 	var byBoto atomic.Int64
 	for seed, action := range map[uint64]string{6: "upgrade", 9: "empty", 11: "restore"} {
 		if !slices.ContainsFunc(chaos.Random(seed).Steps, func(s chaos.Step) bool { return s.Action == action }) {

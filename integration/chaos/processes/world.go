@@ -1,7 +1,7 @@
 //go:build linux
 
-// Package processes is a chaos.World of real things: each node is a process of 'lockstep server' with a network namespace and an ext4
-// file system of its own, and boto3 calls the AWS door. It needs root.
+// Package processes implements a chaos.World with real processes. Each node is a 'lockstep server' process with its own
+// network namespace and ext4 file system, and boto3 calls the AWS door. It needs root.
 package processes
 
 import (
@@ -23,13 +23,14 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 )
 
-// Programs are the paths of what machines run.
+// Programs holds the paths of the binaries that the machines run.
 type Programs struct {
 	Current string
-	Earlier []string // from release 1 on
+	Earlier []string // binaries of earlier releases, starting with release 1
 }
 
-// Build builds the programs of the module that has the working directory. The current one goes into dir.
+// Build builds the current and earlier releases of the module that contains the working directory. The current binary
+// goes into dir.
 func Build(dir string) (p Programs, err error) {
 	mod, err := exec.Command("go", "env", "GOMOD").Output()
 	if err != nil {
@@ -50,7 +51,7 @@ func Build(dir string) (p Programs, err error) {
 	return p, nil
 }
 
-// Run plays a schedule in a new world. The trace also gets the nodes' messages.
+// Run plays a schedule in a new world. The nodes' log messages are also written to trace.
 func Run(p Programs, s chaos.Schedule, trace io.Writer) (chaos.Result, error) {
 	w, err := New(p, s.Machines(), trace)
 	if err != nil {
@@ -60,7 +61,7 @@ func Run(p Programs, s chaos.Schedule, trace io.Writer) (chaos.Result, error) {
 	return result, w.Close()
 }
 
-// World is the machines, and one more host for the users.
+// World holds the machines, and one more host for the users.
 type World struct {
 	*boto
 	network  *netns.Network
@@ -74,7 +75,8 @@ var (
 	_ chaos.AWSClient = (*World)(nil)
 )
 
-// New makes a world whose nodes write their messages to logs. The error is netns.ErrUnavailable if this machine lacks something.
+// New creates a world whose nodes write their messages to logs. The error is netns.ErrUnavailable if this machine lacks
+// a prerequisite.
 func New(p Programs, machines int, logs io.Writer) (_ *World, err error) {
 	network, err := netns.New(machines + 1)
 	if err != nil {
@@ -119,7 +121,8 @@ func (w *World) Close() (err error) {
 	return err
 }
 
-// sweeper waits for the end of its input. It must thaw the disks: not even SIGKILL ends a process that waits for a frozen one.
+// sweeper is a shell script that cleans up once its input ends. It must thaw the disks, because not even SIGKILL ends a
+// process that is blocked on a frozen disk.
 const sweeper = `read -r nothing
 for disk in "$1"/*/; do
 	if mountpoint -q "$disk"; then
@@ -129,14 +132,16 @@ for disk in "$1"/*/; do
 done
 rm -rf "$1"`
 
-// TempDir makes a directory that another process removes, with the disks in it, when sweep is called or this process ends in any way.
+// TempDir creates a temporary directory. A separate process removes it, along with the disks in it, when sweep is
+// called or this process ends for any reason.
 func TempDir() (dir string, sweep func() error, err error) {
 	if dir, err = os.MkdirTemp("", "lockstep-processes-"); err != nil {
 		return "", nil, err
 	}
 	cmd := exec.Command("sh", "-c", sweeper, "sweeper", dir)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // out of the reach of Ctrl-C
-	cmd.Stderr = os.Stderr                               // so whoever reads this process to its end also waits for the sweep
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // A new session keeps Ctrl-C away from the sweeper.
+	// A caller that reads this process's standard error to the end then also waits for the sweep.
+	cmd.Stderr = os.Stderr
 	alive, err := cmd.StdinPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -171,19 +176,19 @@ func (w *World) Dial(ctx context.Context, addr string) (net.Conn, error) {
 			if err != nil {
 				return nil, err
 			}
-			return watched{conn, m.answered}, nil
+			return watchedConn{conn, m.answered}, nil
 		}
 	}
 	return nil, fmt.Errorf("no machine has the address %s", addr)
 }
 
-// watched is a user's connection that tells whoever waits for it when the node has sent something.
-type watched struct {
+// watchedConn is a user's connection that signals on answered whenever the node has sent data.
+type watchedConn struct {
 	net.Conn
 	answered chan<- struct{}
 }
 
-func (c watched) Read(p []byte) (int, error) {
+func (c watchedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if n > 0 {
 		select {

@@ -13,16 +13,19 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/chaos"
 )
 
-// cache knows how much of a machine's files would survive a power cut, by what POSIX promises and no more: the content of a file needs
-// its fsync, and its name needs that of its directory. Files other than the log only grow, so a length says what is safe.
+// cache tracks how much of a machine's files would survive a power cut, assuming only what POSIX guarantees: a file's
+// content needs an fsync of the file, and its name needs an fsync of its directory. Files other than the log only grow,
+// so a length is enough to describe their durable part.
 type cache struct {
-	root     string
-	names    map[string]*os.File // as of the last fsync of their directories; open, so that those that were replaced can be read
-	synced   []fs.FileInfo       // of files at their last fsync
-	staleLog []byte              // the log as it was opened, if it is not synced
+	root string
+	// names holds the directory entries as of each directory's last fsync. The files are kept open, so that replaced
+	// files can still be read.
+	names    map[string]*os.File
+	synced   []fs.FileInfo // each file's info at its last fsync
+	staleLog []byte        // the log's content when it was opened; set only if the log is not synced
 }
 
-// newCache takes all that is there for safe.
+// newCache returns a cache that treats all existing files as durable.
 func newCache(root string) cache {
 	c := cache{root: root, names: map[string]*os.File{}}
 	must(os.MkdirAll(root, 0o700))
@@ -40,7 +43,7 @@ func newCache(root string) cache {
 func (c *cache) sync(f *os.File) {
 	info, err := f.Stat()
 	if err != nil {
-		return // closed
+		return // The file is closed.
 	}
 	if !info.IsDir() {
 		c.synced = append(slices.DeleteFunc(c.synced, func(old fs.FileInfo) bool { return os.SameFile(old, info) }), info)
@@ -63,7 +66,7 @@ func (c *cache) sync(f *os.File) {
 	}
 }
 
-// lose takes from the files of this moment some or all of what was not synced.
+// lose removes some or all unsynced data from files, a snapshot of the current contents.
 func (c *cache) lose(files chaos.Files, rng *rand.Rand) {
 	infos := map[string]fs.FileInfo{}
 	if rng.IntN(2) == 0 {

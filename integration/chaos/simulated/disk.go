@@ -18,11 +18,12 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// A node works on real files. The simulated disk sees each transaction of the log, and each fsync of any other file or directory.
+// A node works on real files. The simulated disk intercepts each transaction on the log, which is in logFile, and each
+// fsync of any other file or directory.
 
 const logFile = chaos.DataDir + "/raft/raft.db"
 
-// processes finds the one that a file belongs to, by the directory of its machine.
+// processes maps a machine's directory to its process, so that a file can be traced to its owner.
 var processes sync.Map
 
 func init() {
@@ -39,7 +40,7 @@ func init() {
 func (p *process) sync(f *os.File) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.springs(chaos.TornWrite) {
+	if p.trapFires(chaos.TornWrite) {
 		p.die(chaos.PowerCut)
 	}
 	if err := p.failure(); err != nil {
@@ -49,10 +50,10 @@ func (p *process) sync(f *os.File) error {
 	return nil
 }
 
-// failure is why a write fails now. mu is held.
+// failure returns the error with which a write fails now, or nil. The caller must hold mu.
 func (p *process) failure() error {
 	switch {
-	case p.remains != nil, p.disk == chaos.DiskFailing:
+	case p.filesAtDeath != nil, p.disk == chaos.DiskFailing:
 		return syscall.EIO
 	case p.disk == chaos.DiskFull:
 		return syscall.ENOSPC
@@ -69,7 +70,7 @@ func (p *process) free(string) (uint64, error) {
 	return 1 << 40, nil
 }
 
-// store is the log of a process.
+// store wraps the Raft log store of a process.
 type store struct {
 	*raftboltdb.BoltStore
 	p *process
@@ -79,7 +80,7 @@ func (p *process) wrap(s storage.Store) storage.Store {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	bolt := s.(*raftboltdb.BoltStore)
-	// bbolt makes its own system calls. It is trusted to sync each transaction, unless it was told not to.
+	// bbolt makes its own system calls. Assume that it syncs each transaction, unless NoSync is set.
 	if reflect.ValueOf(bolt).Elem().FieldByName("conn").Elem().FieldByName("NoSync").Bool() {
 		p.cache.staleLog = p.readLog()
 	}
@@ -105,7 +106,7 @@ func (s *store) Set(key, value []byte) error {
 	return s.p.commit(func() error { return s.BoltStore.Set(key, value) })
 }
 
-// commit runs a transaction of the log when the disk gets to it.
+// commit runs a log transaction after the simulated disk's delay, and applies the disk's faults to it.
 func (p *process) commit(transaction func() error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -114,26 +115,26 @@ func (p *process) commit(transaction func() error) error {
 		longest = 250 * time.Millisecond
 	}
 	p.await(time.After(time.Duration(p.rng.Int64N(int64(longest)))))
-	for p.remains == nil && (p.frozen || p.disk == chaos.DiskHangs) {
+	for p.filesAtDeath == nil && (p.frozen || p.disk == chaos.DiskHangs) {
 		p.await(nil)
 	}
 	if err := p.failure(); err != nil {
-		if p.remains == nil && p.rng.IntN(2) == 0 {
-			_ = transaction() // only its last fsync fails
+		if p.filesAtDeath == nil && p.rng.IntN(2) == 0 {
+			_ = transaction() // The data is written, and only the final fsync fails.
 		}
 		return err
 	}
-	if !p.springs(chaos.TornWrite) {
+	if !p.trapFires(chaos.TornWrite) {
 		return transaction()
 	}
 	p.die(chaos.PowerCut)
-	if before, ok := p.remains[logFile]; ok && p.cache.staleLog == nil && transaction() == nil {
-		p.remains[logFile] = tear(before, p.readLog(), p.rng)
+	if before, ok := p.filesAtDeath[logFile]; ok && p.cache.staleLog == nil && transaction() == nil {
+		p.filesAtDeath[logFile] = tear(before, p.readLog(), p.rng)
 	}
 	return syscall.EIO
 }
 
-// await lets go of mu until the time has come or the machine has changed.
+// await releases mu until due fires or the machine's state changes.
 func (p *process) await(due <-chan time.Time) {
 	changed := p.changed
 	p.mu.Unlock()
@@ -144,8 +145,8 @@ func (p *process) await(due <-chan time.Time) {
 	}
 }
 
-// tear returns the log's file in the middle of a transaction. bbolt writes the pages, syncs, writes one of the two first pages, and syncs
-// again. Between two syncs, sectors reach the disk in any order.
+// tear returns the log file as it could be in the middle of a transaction. bbolt writes the data pages, syncs, writes
+// one of the two meta pages, and syncs again. Between two syncs, sectors can reach the disk in any order.
 func tear(before, after []byte, rng *rand.Rand) []byte {
 	const sector = 512
 	torn, metas, late := make([]byte, len(after)), 2*os.Getpagesize(), rng.IntN(2) == 0

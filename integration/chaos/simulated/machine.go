@@ -25,27 +25,29 @@ type machine struct {
 	dir   string
 	clock clock
 
-	mu      sync.Mutex // guards the rest, and the process; held during each write of the log, never while waiting
-	rng     *rand.Rand
-	process *process // nil: down
-	why     string
-	logged  string // the first panic
-	disk    chaos.Disk
-	frozen  bool
-	changed chan struct{} // closed and replaced when a write that waits should look again
+	// guards the fields below and the process; held during each log write, but never while waiting
+	mu         sync.Mutex
+	rng        *rand.Rand
+	process    *process // nil while the node is down
+	exitReason string
+	firstPanic string // the first panic in the node's log
+	disk       chaos.Disk
+	frozen     bool
+	changed    chan struct{} // closed and replaced when blocked writes should check the state again
 }
 
-// process is one life of a node. Goroutines cannot be killed. So at a kill the network and the disk stop listening to them, the files
-// are copied as they are at that moment, and the copy is put back when the server has closed.
+// process is one run of a node, from its start to its exit. Goroutines cannot be killed, so a kill is simulated. The
+// network and the disk start ignoring the node's goroutines, and the files are copied as they are at that moment. The
+// copy is restored once the server has closed.
 type process struct {
 	*machine
-	stop, hurry context.CancelFunc
-	stopped     bool
-	remains     chaos.Files // not nil: it is dead
-	trap        chaos.Ending
-	fuse        int // moments of the trap's kind until it springs; 0: there is none
-	cache       cache
-	stores      []*store
+	stop, stopNow context.CancelFunc
+	stopped       bool
+	filesAtDeath  chaos.Files // the files at the moment of death; nil while the process is alive
+	trap          chaos.Ending
+	trapCountdown int // events of the trap's kind that remain until it fires; 0 if no trap is set
+	cache         cache
+	stores        []*store
 }
 
 func (m *machine) Dir() string { return m.dir }
@@ -59,11 +61,11 @@ func (m *machine) Start(flags map[string]string, release int) error {
 	}
 	running, stop := context.WithCancel(context.Background())
 	patient, hurry := context.WithCancel(context.Background())
-	p := &process{machine: m, stop: stop, hurry: hurry, cache: newCache(m.dir)}
-	m.change(func() { m.process, m.why, m.frozen = p, "", false })
+	p := &process{machine: m, stop: stop, stopNow: hurry, cache: newCache(m.dir)}
+	m.change(func() { m.process, m.exitReason, m.frozen = p, "", false })
 	m.world.net.Revive(m.host)
 	processes.Store(m.dir, p)
-	seams := p.seams(cfg, release)
+	seams := p.testHooks(cfg, release)
 	go func() {
 		s, err := server.New(cfg, seams)
 		if err == nil {
@@ -77,14 +79,14 @@ func (m *machine) Start(flags map[string]string, release int) error {
 	return nil
 }
 
-func (p *process) seams(cfg server.Config, release int) server.TestHooks {
+func (p *process) testHooks(cfg server.Config, release int) server.TestHooks {
 	network := p.world.net
 	s := server.TestHooks{
 		Version: "new", Logger: slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{ReplaceAttr: withoutTime})), Clock: &p.clock,
-		APIListener: answers{network.Listen(cfg.APIListen), p}, PeerListener: network.Listen(cfg.PeerListen),
+		APIListener: apiListener{network.Listen(cfg.APIListen), p}, PeerListener: network.Listen(cfg.PeerListen),
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) { return network.Dial(ctx, p.host, addr) },
 		Log:  storage.LogOptions{Wrap: p.wrap, Free: p.free},
-		Timing: func(t *cluster.Timing) { // idle simulated time costs processor time, too
+		Timing: func(t *cluster.Timing) { // Shorten the waits, because idle simulated time also costs CPU time.
 			t.Contact, t.Stable, t.Schedule, t.Calm = 2*time.Second, time.Second, time.Second/2, time.Second
 			t.Stall = math.MaxInt64 // Days pass in one step of the clocks.
 		},
@@ -102,40 +104,40 @@ func withoutTime(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// Write takes a line of the node's log.
+// Write receives one line of the node's log.
 func (p *process) Write(line []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.remains != nil {
+	if p.filesAtDeath != nil {
 		return len(line), nil
 	}
-	if p.logged == "" && chaos.TellsOfPanic(string(line)) {
-		p.logged = string(line)
+	if p.firstPanic == "" && chaos.MentionsPanic(string(line)) {
+		p.firstPanic = string(line)
 	}
 	fmt.Fprintf(p.world.trace, "%8.4f   %s", time.Since(p.world.begun).Seconds(), line)
 	return len(line), nil
 }
 
-// exit does what the kernel does for a process that has ended.
+// exit cleans up after a process that has ended, as the kernel would.
 func (p *process) exit(err error) {
 	p.change(func() {
 		if err != nil && !p.stopped {
-			p.why = err.Error()
+			p.exitReason = err.Error()
 		}
 		for _, s := range p.stores {
-			s.Close() // a node leaves its log open when a write hangs
+			s.Close() // A node leaves its log open if a write hangs.
 		}
-		if p.remains != nil {
-			must(p.remains.Put(p.dir))
+		if p.filesAtDeath != nil {
+			must(p.filesAtDeath.Put(p.dir))
 		}
 		p.world.net.Crash(p.host)
 		p.cache.close()
 		processes.Delete(p.dir)
-		p.remains, p.machine.process = chaos.Files{}, nil
+		p.filesAtDeath, p.machine.process = chaos.Files{}, nil
 	})
 }
 
-// must is for the files of the simulation itself.
+// must panics on an error. It is used only for the simulation's own file operations.
 func must(err error) {
 	if err != nil {
 		panic(err)
@@ -157,13 +159,13 @@ func (m *machine) wake() {
 func (m *machine) Down() (bool, string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.process == nil, m.why
+	return m.process == nil, m.exitReason
 }
 
 func (m *machine) Panic() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.logged
+	return m.firstPanic
 }
 
 func (m *machine) End(how chaos.Ending) error {
@@ -177,46 +179,47 @@ func (m *machine) End(how chaos.Ending) error {
 		case how == chaos.Kill, how == chaos.PowerCut:
 			p.die(how)
 		default:
-			p.trap, p.fuse = how, 1+m.rng.IntN(3)
+			p.trap, p.trapCountdown = how, 1+m.rng.IntN(3)
 			time.AfterFunc(time.Second, func() { m.change(func() { p.die(how) }) })
 		}
 	})
 	return err
 }
 
-// springs reports whether this is the moment that a trap waits for. mu is held.
-func (p *process) springs(trap chaos.Ending) bool {
-	if p.trap != trap || p.fuse == 0 {
+// trapFires counts one event of the given kind, and reports whether the trap fires now. The caller holds mu.
+func (p *process) trapFires(trap chaos.Ending) bool {
+	if p.trap != trap || p.trapCountdown == 0 {
 		return false
 	}
-	p.fuse--
-	return p.fuse == 0
+	p.trapCountdown--
+	return p.trapCountdown == 0
 }
 
-// die ends the process at this moment. mu is held.
+// die kills the process immediately. The caller holds mu.
 func (p *process) die(how chaos.Ending) {
-	if p.remains != nil {
+	if p.filesAtDeath != nil {
 		return
 	}
 	powerless := how == chaos.PowerCut || how == chaos.TornWrite
-	p.world.net.Silence(p.host, powerless) // no kernel is there to reset connections
+	p.world.net.Silence(p.host, powerless) // After a power cut, no kernel is left to reset the connections.
 	p.world.net.Crash(p.host)
 	var err error
-	p.remains, err = chaos.ReadFiles(p.dir)
+	p.filesAtDeath, err = chaos.ReadFiles(p.dir)
 	must(err)
 	if powerless {
-		p.cache.lose(p.remains, p.rng)
+		p.cache.lose(p.filesAtDeath, p.rng)
 	}
 	p.stopped = true
 	p.stop()
-	p.hurry()
+	p.stopNow()
 	p.wake()
 }
 
-// Freeze holds everything by which a node acts on the world. Its timers go on, unlike those of a stopped process.
+// Freeze blocks or unblocks all of the node's network and disk activity. Its timers keep running, unlike those of a
+// stopped process.
 func (m *machine) Freeze(frozen bool) error {
 	m.change(func() {
-		if m.process != nil && m.process.remains == nil {
+		if m.process != nil && m.process.filesAtDeath == nil {
 			m.frozen = frozen
 			m.world.net.Silence(m.host, frozen)
 		}
@@ -241,21 +244,21 @@ func (m *machine) Image() (chaos.Files, error) {
 }
 
 func (m *machine) Clock(jump time.Duration, ppm int) error {
-	m.clock.Store(&reading{at: time.Now(), boot: m.clock.Boot(), wall: m.clock.Wall().Add(jump), ppm: ppm})
+	m.clock.Store(&clockReading{at: time.Now(), boot: m.clock.Boot(), wall: m.clock.Wall().Add(jump), ppm: ppm})
 	return nil
 }
 
-// clock implements replica.Clock.
-type clock struct{ atomic.Pointer[reading] }
+// clock implements cluster.Clock.
+type clock struct{ atomic.Pointer[clockReading] }
 
-// reading is what the clocks showed at one moment.
-type reading struct {
+// clockReading holds the values of a machine's clocks at one moment.
+type clockReading struct {
 	at, wall time.Time
 	boot     time.Duration
 	ppm      int
 }
 
-func (r *reading) since() time.Duration {
+func (r *clockReading) since() time.Duration {
 	d := time.Since(r.at)
 	return d + d*time.Duration(r.ppm)/1e6
 }
@@ -263,27 +266,27 @@ func (r *reading) since() time.Duration {
 func (c *clock) Wall() time.Time     { r := c.Load(); return r.wall.Add(r.since()) }
 func (c *clock) Boot() time.Duration { r := c.Load(); return r.boot + r.since() }
 
-// answers is the listener of the API, where chaos.KillAtAnswer waits.
-type answers struct {
+// apiListener wraps the API's listener to implement the trap chaos.KillAtAnswer.
+type apiListener struct {
 	net.Listener
 	p *process
 }
 
-func (a answers) Accept() (net.Conn, error) {
+func (a apiListener) Accept() (net.Conn, error) {
 	c, err := a.Listener.Accept()
-	return answering{c, a.p}, err
+	return apiConn{c, a.p}, err
 }
 
-type answering struct {
+type apiConn struct {
 	net.Conn
 	p *process
 }
 
-func (a answering) Write(b []byte) (int, error) {
+func (a apiConn) Write(b []byte) (int, error) {
 	a.p.mu.Lock()
 	defer a.p.mu.Unlock()
 	n, err := a.Conn.Write(b)
-	if a.p.springs(chaos.KillAtAnswer) {
+	if a.p.trapFires(chaos.KillAtAnswer) {
 		a.p.die(chaos.Kill)
 	}
 	return n, err

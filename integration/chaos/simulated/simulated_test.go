@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// Each schedule in testdata once broke a promise.
+// Each schedule in testdata reproduces a past failure.
 func TestKeptSchedules(t *testing.T) {
 	files, _ := filepath.Glob("testdata/*.txt")
 	if len(files) == 0 {

@@ -1,5 +1,6 @@
-// Package simulated runs schedules on whole servers in one process, in the simulated time of testing/synctest. The servers are the
-// product's own, from the API down to bbolt. The network, the clocks and what the disks do are simulated.
+// Package simulated runs chaos schedules on whole servers in one process, in the simulated time of testing/synctest.
+// The servers are the real product code, from the API down to bbolt. The network, the clocks and the behavior of the
+// disks are simulated.
 package simulated
 
 import (
@@ -23,7 +24,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/simnet"
 )
 
-// Run plays a schedule. trace gets what happens, with the nodes' logs.
+// Run runs a schedule. It writes the events and the nodes' logs to trace.
 func Run(t *testing.T, s chaos.Schedule, trace io.Writer) (result chaos.Result) {
 	dir, err := os.MkdirTemp("", "lockstep-simulated-")
 	if err != nil {
@@ -32,8 +33,8 @@ func Run(t *testing.T, s chaos.Schedule, trace io.Writer) (result chaos.Result) 
 	defer os.RemoveAll(dir)
 	bubble := ""
 	defer func() {
-		if p := recover(); p != nil { // synctest's, when goroutines wait for ever
-			if stuck := leftIn(bubble); stuck != "" || result.Counts == nil {
+		if p := recover(); p != nil { // synctest panics if goroutines are blocked forever.
+			if stuck := stuckGoroutines(bubble); stuck != "" || result.Counts == nil {
 				result.Violations = append(result.Violations, check.Violation{Rule: check.Recovers, Evidence: fmt.Sprint(p, stuck)})
 			}
 		}
@@ -44,19 +45,22 @@ func Run(t *testing.T, s chaos.Schedule, trace io.Writer) (result chaos.Result) 
 		for i := range s.Machines() {
 			m := &machine{world: w, host: fmt.Sprint("127.0.1.", 1+i), dir: filepath.Join(dir, fmt.Sprint(i)),
 				rng: rand.New(rand.NewPCG(s.Seed, uint64(100+i))), changed: make(chan struct{})}
-			m.clock.Store(&reading{at: w.begun, boot: time.Hour, wall: w.begun})
+			m.clock.Store(&clockReading{at: w.begun, boot: time.Hour, wall: w.begun})
 			w.machines = append(w.machines, m)
 		}
 		result = chaos.Run(w, s, trace)
-		time.Sleep(10 * time.Minute) // time stops with this function, and a goroutine that waits for a timer would count as leaked
+		// Simulated time stops when this function returns, and a goroutine still waiting for a timer would count as
+		// leaked.
+		time.Sleep(10 * time.Minute)
 	})
 	return result
 }
 
 var bubbleName = regexp.MustCompile(`synctest bubble \d+\b.`)
 
-// leftIn returns the stacks of a bubble's goroutines, except those that wait for a future which Raft forgot when it shut down.
-func leftIn(bubble string) (stuck string) {
+// stuckGoroutines returns the stacks of a bubble's goroutines, except those waiting for a future that Raft abandoned at
+// shutdown.
+func stuckGoroutines(bubble string) (stuck string) {
 	all := make([]byte, 16<<20)
 	for stack := range strings.SplitSeq(string(all[:runtime.Stack(all, true)]), "\n\n") {
 		if strings.Contains(stack, bubble) && !strings.Contains(stack, "raft.(*deferError).Error") {
@@ -66,7 +70,8 @@ func leftIn(bubble string) (stuck string) {
 	return stuck
 }
 
-// Scratch makes a directory to serve as TMPDIR. It is in memory where the system allows, since a real fsync takes longer than a simulated second.
+// Scratch creates a directory to use as TMPDIR. The directory is in memory if the system allows, because a real fsync
+// takes longer than a simulated second.
 func Scratch() (string, error) {
 	if dir, err := os.MkdirTemp("/dev/shm", "lockstep-"); err == nil {
 		return dir, nil
@@ -74,7 +79,7 @@ func Scratch() (string, error) {
 	return os.MkdirTemp("", "lockstep-")
 }
 
-// world implements chaos.World. Its addresses are only names: nothing here opens a socket.
+// world implements chaos.World. Its addresses are only names, and it opens no sockets.
 type world struct {
 	net      *simnet.Network
 	machines []*machine
@@ -93,14 +98,14 @@ func (w *world) Link(from, to int, l chaos.Link) error {
 func (w *world) Skip(d time.Duration) {
 	for _, m := range w.machines {
 		c := &m.clock
-		c.Store(&reading{at: time.Now(), boot: c.Boot() + d, wall: c.Wall().Add(d), ppm: c.Load().ppm})
+		c.Store(&clockReading{at: time.Now(), boot: c.Boot() + d, wall: c.Wall().Add(d), ppm: c.Load().ppm})
 	}
 }
 
 // Interrupt implements chaos.Simulation.
 func (w *world) Interrupt(machine, nth int, command func() error) error {
 	m := w.machines[machine]
-	p := &process{machine: m, stop: func() {}, hurry: func() {}, trap: chaos.TornWrite, fuse: nth,
+	p := &process{machine: m, stop: func() {}, stopNow: func() {}, trap: chaos.TornWrite, trapCountdown: nth,
 		cache: newCache(m.dir)}
 	processes.Store(m.dir, p)
 	defer p.exit(nil)

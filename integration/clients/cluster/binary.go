@@ -15,12 +15,12 @@ import (
 var built struct {
 	once sync.Once
 	path string
-	dir  string // to remove at the end; empty when the binary was given
+	dir  string // directory to remove at the end; empty if LOCKSTEP_BINARY is set
 	err  error
 }
 
-// binary returns the path of the product's binary: that of LOCKSTEP_BINARY, or one built from this source tree, once per
-// test process.
+// binary returns the path of the lockstep binary. It uses LOCKSTEP_BINARY if that is set, and otherwise builds this
+// source tree, once per test process.
 func binary() (string, error) {
 	built.once.Do(func() {
 		if built.path = os.Getenv("LOCKSTEP_BINARY"); built.path != "" {
@@ -42,7 +42,7 @@ func removeBinary() {
 	}
 }
 
-// run runs the product's binary to its end and returns what it printed.
+// run runs the lockstep binary to completion and returns its standard output.
 func run(env []string, stdin string, args ...string) (string, error) {
 	path, err := binary()
 	if err != nil {
@@ -58,7 +58,7 @@ func run(env []string, stdin string, args ...string) (string, error) {
 	return stdout.String(), nil
 }
 
-func cut(kv string) (name, value string) {
+func splitEnv(kv string) (name, value string) {
 	name, value, _ = strings.Cut(kv, "=")
 	return name, value
 }

@@ -1,9 +1,9 @@
-// Package cluster gives clients that were not written here a real cluster to talk to: three server processes of the
-// product's binary, reached by its command line and its doors alone. It imports nothing of the product, so whatever
-// these tests find working, a user's client finds working too.
+// Package cluster starts a real cluster for tests of third-party clients. The cluster is three server processes of the
+// lockstep binary, reached only through its command line and its doors. The package imports no product code, so
+// whatever works in these tests also works for a user's client.
 //
-// Its one invariant: requests to Cluster.URL go to the nodes in turn, call by call, so that a node which lags behind an
-// acknowledged change shows.
+// Requests to Cluster.URL go to the nodes in turn, one request at a time, which exposes a node that lags behind an
+// acknowledged change.
 package cluster
 
 import (
@@ -21,12 +21,12 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 )
 
-// Options shape a cluster. The zero value is what Get gives.
+// Options configures a cluster. Get uses the zero value.
 type Options struct {
-	Regions []string // served regions, the first is the default; nil: us-east-1 and eu-west-1
-	TLS     bool     // the API is served over TLS by servers configured one by one, as on real machines
+	Regions []string // served regions, starting with the default; nil means us-east-1 and eu-west-1
+	TLS     bool     // serve the API over TLS, from individually configured servers as on real machines
 
-	// Uninitialized, with TLS, leaves making the keys and all unsealing to the test.
+	// Uninitialized leaves initializing and unsealing to the test. It applies only with TLS.
 	Uninitialized bool
 }
 
@@ -34,14 +34,14 @@ type Options struct {
 type Cluster struct {
 	Nodes []string // URL of each node
 	Vault []string // URL of each node's door for Vault's clients
-	// URL sends each request to the next node, over plain HTTP; with TLS, which it passes through untouched, it does so
-	// connection by connection.
+	// URL is a proxy that sends each request to the next node, over plain HTTP. With TLS, the proxy passes the traffic
+	// through unchanged and picks the next node for each connection.
 	URL    string
 	CAFile string // PEM file of the CA that the nodes' certificates chain to; empty without TLS
 
-	AccessKeyID     string // of the root of the operator account, which may do everything
+	AccessKeyID     string // access key of the operator account's root, which may do everything
 	SecretAccessKey string
-	Region          string // the default one
+	Region          string // the default region
 	Account         string
 
 	dir   string
@@ -49,25 +49,26 @@ type Cluster struct {
 	close []func()
 }
 
-// runner is how the nodes of a cluster are run.
+// runner controls the nodes of a cluster.
 type runner interface {
-	kill(n int) error    // by SIGKILL; returns when the process is gone
+	kill(n int) error    // sends SIGKILL and returns when the process is gone
 	restart(n int) error // returns when the node serves again
 	stop() error
 }
 
-const account = "000000000000" // the default of both 'dev' and 'server'
+const account = "000000000000" // the default operator account of both 'dev' and 'server'
 
-// shared holds the clusters of a test process, started when first asked for.
+// shared holds the clusters that a test process shares. Each is started on first use.
 var shared struct {
 	sync.Mutex
-	clusters map[bool]*Cluster // by Options.TLS; nil when its start failed
+	clusters map[bool]*Cluster // keyed by Options.TLS; nil if the cluster failed to start
 }
 
-// Main runs the tests of a package, and stops after them the clusters that Get and GetTLS gave them.
-// It is the body of a TestMain and does not return.
+// Main runs the tests of a package, and then stops the clusters that Get and GetTLS started. Call it from TestMain. It
+// does not return.
 func Main(m *testing.M) {
-	for _, name := range []string{"AWS_SESSION_TOKEN", "AWS_PROFILE", "AWS_DEFAULT_PROFILE"} { // of who runs the tests
+	// These variables belong to the user who runs the tests.
+	for _, name := range []string{"AWS_SESSION_TOKEN", "AWS_PROFILE", "AWS_DEFAULT_PROFILE"} {
 		os.Unsetenv(name)
 	}
 	status := m.Run()
@@ -118,7 +119,7 @@ func get(tb testing.TB, o Options) *Cluster {
 	return c
 }
 
-// Start starts a cluster for one test, which may kill and restart nodes as it likes.
+// Start starts a private cluster for one test, which is free to kill and restart its nodes.
 func Start(tb testing.TB, o Options) *Cluster {
 	tb.Helper()
 	c, err := start(o)
@@ -172,7 +173,7 @@ func (c *Cluster) Kill(tb testing.TB, n int) {
 	}
 }
 
-// Restart starts node n, which does not run, again and unseals it. It returns when the node serves.
+// Restart restarts the stopped node n and unseals it. It returns when the node serves.
 func (c *Cluster) Restart(tb testing.TB, n int) {
 	tb.Helper()
 	if err := c.nodes.restart(n); err != nil {
@@ -180,11 +181,11 @@ func (c *Cluster) Restart(tb testing.TB, n int) {
 	}
 }
 
-// Env is what programs of the AWS family read from the environment to use the rotating endpoint as the root of the
-// operator account, and nothing else: no configuration file, no metadata service.
+// Env returns the environment variables that make AWS tools use the rotating endpoint as the root of the operator
+// account. The variables also disable configuration files and the metadata service.
 func (c *Cluster) Env() []string { return c.EnvFor(c.URL) }
 
-// EnvFor is Env with another endpoint, say that of one node.
+// EnvFor is like Env, for another endpoint such as that of a single node.
 func (c *Cluster) EnvFor(url string) []string {
 	none := filepath.Join(c.dir, "no-such-file")
 	env := []string{
@@ -199,23 +200,23 @@ func (c *Cluster) EnvFor(url string) []string {
 	return env
 }
 
-// VaultToken is the root's access key as Vault's clients present it.
+// VaultToken returns the root's access key in the form of a Vault token.
 func (c *Cluster) VaultToken() string { return c.AccessKeyID + "." + c.SecretAccessKey }
 
-// Setenv puts Env into the environment of the test, for libraries that read it.
+// Setenv adds Env to the test's environment, for libraries that read it.
 func (c *Cluster) Setenv(t *testing.T) {
 	for _, kv := range c.Env() {
-		t.Setenv(cut(kv))
+		t.Setenv(splitEnv(kv))
 	}
 }
 
-// Config configures clients of aws-sdk-go-v2 for the rotating endpoint.
+// Config returns an aws-sdk-go-v2 configuration for the rotating endpoint.
 func (c *Cluster) Config(tb testing.TB) aws.Config {
 	tb.Helper()
 	return c.ConfigFor(tb, c.URL)
 }
 
-// ConfigFor is Config with another endpoint.
+// ConfigFor is like Config, for another endpoint.
 func (c *Cluster) ConfigFor(tb testing.TB, url string) aws.Config {
 	tb.Helper()
 	cfg := aws.Config{

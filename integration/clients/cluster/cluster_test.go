@@ -11,7 +11,7 @@ import (
 
 func TestMain(m *testing.M) { Main(m) }
 
-// echo is a node that says which it is and what it got.
+// echo starts a fake node that responds with its name and the request that it received.
 func echo(name string) *httptest.Server {
 	return httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -20,12 +20,13 @@ func echo(name string) *httptest.Server {
 	}))
 }
 
-// TestRotation shows that requests reach the nodes in turn as they were sent, and that a dead node costs none.
+// TestRotation checks that requests reach the nodes in turn and unchanged, and that a dead node causes no request to
+// fail.
 func TestRotation(t *testing.T) {
 	a, b, c := echo("a"), echo("b"), echo("c")
 	defer a.Close()
 	defer c.Close()
-	addr, stop, err := rotate([]string{a.URL, b.URL, c.URL})
+	addr, stop, err := startHTTPProxy([]string{a.URL, b.URL, c.URL})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +63,7 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// healthy returns how many of the nodes can serve.
+// healthy returns the number of nodes that can serve.
 func healthy(c *Cluster) (n int) {
 	for _, node := range c.Nodes {
 		client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}}

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/launch"
 )
 
-// Manual follows a page of the documentation in a directory of its own.
+// Manual runs the examples of a documentation page in a temporary directory.
 type Manual struct {
 	Dir string
 
@@ -40,8 +40,8 @@ func (m *Manual) check(err error) {
 	}
 }
 
-// Block returns the first code block that has a text, with pairs of old and new replaced. Each old must be there, so that no example
-// address stays in use unnoticed.
+// Block returns the first code block that contains text, after applying the replacement pairs in oldNew. Each old
+// string must occur in the block, so that no example address stays in use unnoticed.
 func (m *Manual) Block(text string, oldNew ...string) string {
 	m.tb.Helper()
 	for i, block := range strings.Split(m.text, "```") {
@@ -59,7 +59,7 @@ func (m *Manual) Block(text string, oldNew ...string) string {
 	return ""
 }
 
-// Run is Cluster.Shell in the directory, for a script that must succeed.
+// Run runs a script with Cluster.Shell in m.Dir, and fails the test if the script fails.
 func (m *Manual) Run(script string, env ...string) string {
 	m.tb.Helper()
 	out, err := m.c.Shell(m.tb, `cd "$DIR"; `+script, append(env, "DIR="+m.Dir)...)
@@ -67,7 +67,7 @@ func (m *Manual) Run(script string, env ...string) string {
 	return strings.TrimSpace(out)
 }
 
-// Write makes a file and returns its path.
+// Write creates a file in m.Dir and returns its path.
 func (m *Manual) Write(name, content string) string {
 	m.tb.Helper()
 	path := filepath.Join(m.Dir, name)
@@ -75,7 +75,8 @@ func (m *Manual) Write(name, content string) string {
 	return path
 }
 
-// Start runs a program with no variables but env until the test ends, and shows its output if that fails. "lockstep" is the product.
+// Start runs a program until the test ends, with env as its only variables. It logs the program's output if the test
+// fails. The name "lockstep" stands for the product's binary.
 func (m *Manual) Start(env []string, program string, args ...string) *exec.Cmd {
 	m.tb.Helper()
 	log, err := os.CreateTemp(m.Dir, "log")
@@ -102,7 +103,7 @@ func (m *Manual) Await(what string, condition func() error) {
 	m.check(eventually(what, condition))
 }
 
-// Leader waits until a node leads, and returns which.
+// Leader waits until a node is the leader, and returns its index.
 func (m *Manual) Leader() (leader int) {
 	m.tb.Helper()
 	m.Await("a node leads", func() error {

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Ports come out of a range below the one the kernel takes the ports of outgoing connections from (32768 and up on
-// Linux), so that nothing takes one while its node is down.
+// Ports are chosen below the kernel's ephemeral range (32768 and up on Linux), so that no outgoing connection takes a
+// node's port while the node is down.
 const (
 	firstPort = 12000
 	lastPort  = 30000
@@ -19,11 +19,11 @@ const (
 var ports struct {
 	sync.Mutex
 	next int
-	held []net.PacketConn // one for each port that was given, until the process ends
+	held []net.PacketConn // one UDP socket for each reserved port, held until the process ends
 }
 
-// basePort returns a port p such that nothing listens on p to p+2, or 100 or 200 above them, the layout of 'lockstep dev', and
-// no other test process is given one of them: the UDP port of each number stays bound as its reservation.
+// basePort returns a port p for the layout of 'lockstep dev': p to p+2 are free, and so are the ports 100 and 200 above
+// them. It reserves each port against other test processes by keeping the UDP port of the same number bound.
 func basePort() (int, error) {
 	ports.Lock()
 	defer ports.Unlock()
@@ -56,7 +56,8 @@ func reserve(numbers ...int) (held []net.PacketConn, ok bool) {
 			return held, false
 		}
 		held = append(held, hold)
-		// Not by listening: a child that another test is starting would keep a copy of the socket for a while.
+		// Probe by dialing, not by listening, because a child process that another test is starting would briefly
+		// inherit the listening socket.
 		if c, err := net.DialTimeout("tcp", addr, time.Second); err == nil {
 			c.Close()
 			return held, false

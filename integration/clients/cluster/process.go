@@ -17,11 +17,11 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/launch"
 )
 
-// patience is how long a condition may take to hold on a loaded machine. Nothing is asserted about the time it took.
-const patience = 90 * time.Second
+// waitTimeout is how long a condition may take to become true on a loaded machine. No test asserts on the time taken.
+const waitTimeout = 90 * time.Second
 
 func eventually(what string, condition func() error) error {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitTimeout)
 	for {
 		err := condition()
 		if err == nil {
@@ -34,8 +34,8 @@ func eventually(what string, condition func() error) error {
 	}
 }
 
-// process is a child that ends with this process, however that ends: its life hangs on a pipe that only this process
-// holds open.
+// process is a child process that exits when this process ends, for whatever reason. The child watches a pipe that only
+// this process holds open.
 type process struct {
 	*launch.Process
 	pipe io.Closer
@@ -63,8 +63,8 @@ func spawn(output string, name string, args ...string) (*process, error) {
 	return &process{child, w}, nil
 }
 
-// ended returns an error if the process has ended.
-func (p *process) ended() error {
+// checkExited returns an error if the process has ended.
+func (p *process) checkExited() error {
 	if p.Running() {
 		return nil
 	}
@@ -74,10 +74,10 @@ func (p *process) ended() error {
 // stop lets the process shut down cleanly.
 func (p *process) stop() error {
 	p.pipe.Close()
-	return p.WaitOrKill(patience)
+	return p.WaitOrKill(waitTimeout)
 }
 
-// tail is the end of a log, for an error message.
+// tail returns the end of a log file, for an error message.
 func tail(path string) string {
 	raw, _ := os.ReadFile(path)
 	return string(raw[max(0, len(raw)-4096):])
@@ -92,7 +92,7 @@ func readEnv(path string) (map[string]string, error) {
 	defer f.Close()
 	env := map[string]string{}
 	for s := bufio.NewScanner(f); s.Scan(); {
-		name, value := cut(s.Text())
+		name, value := splitEnv(s.Text())
 		env[name] = value
 	}
 	return env, nil
@@ -105,7 +105,8 @@ type devNodes struct {
 	basePort int
 }
 
-// untilPipeCloses runs its arguments until they end or standard input does; then they get SIGTERM.
+// untilPipeCloses is a shell script that runs its arguments as a command, and sends the command SIGTERM when standard
+// input closes.
 const untilPipeCloses = `exec 3<&0; "$@" </dev/null 3<&- & pid=$!; (cat <&3 >/dev/null; kill $pid 2>/dev/null) & end=$!; wait $pid; status=$?; kill $end 2>/dev/null; exit $status`
 
 func (c *Cluster) startDev(regions []string) error {
@@ -127,7 +128,7 @@ func (c *Cluster) startDev(regions []string) error {
 	var env map[string]string
 	err = eventually("lockstep dev", func() (err error) {
 		if env, err = readEnv(d.envFile); err != nil {
-			if dead := d.dev.ended(); dead != nil {
+			if dead := d.dev.checkExited(); dead != nil {
 				return dead
 			}
 		}
@@ -139,7 +140,7 @@ func (c *Cluster) startDev(regions []string) error {
 	c.Nodes = strings.Split(env["LOCKSTEP_ADDR"], ",")
 	c.Vault = strings.Split(env["LOCKSTEP_VAULT_ADDR"], ",")
 	c.AccessKeyID, c.SecretAccessKey = env["LOCKSTEP_ACCESS_KEY_ID"], env["LOCKSTEP_SECRET_ACCESS_KEY"]
-	addr, stop, err := rotate(c.Nodes)
+	addr, stop, err := startHTTPProxy(c.Nodes)
 	if err != nil {
 		return err
 	}
@@ -159,7 +160,7 @@ func (d *devNodes) kill(n int) error {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		return err
 	}
-	// dev reaps it; a process that is reaped takes no signal.
+	// 'lockstep dev' reaps the process, after which signalling it fails.
 	return eventually("the end of the node", func() error {
 		if err := syscall.Kill(pid, 0); !errors.Is(err, syscall.ESRCH) {
 			return fmt.Errorf("process %d is still there: %v", pid, err)
@@ -175,11 +176,11 @@ func (d *devNodes) restart(n int) error {
 
 func (d *devNodes) stop() error { return d.dev.stop() }
 
-// servers are three 'lockstep server' processes, set up with the commands an operator uses.
+// servers are three 'lockstep server' processes, set up with the same commands that an operator uses.
 type servers struct {
 	path      string
 	dir       string
-	env       []string // for the product's command line
+	env       []string // environment for the lockstep CLI
 	addrs     []string
 	processes []*process
 	shares    []string
@@ -228,7 +229,7 @@ func (c *Cluster) startServers(regions []string, uninitialized bool) error {
 			return fmt.Errorf("%w\n%s", err, tail(s.log(n)))
 		}
 	}
-	addr, stop, err := passThrough(c.Nodes)
+	addr, stop, err := startTCPProxy(c.Nodes)
 	if err != nil {
 		return err
 	}
@@ -236,7 +237,7 @@ func (c *Cluster) startServers(regions []string, uninitialized bool) error {
 	return nil
 }
 
-// configure makes the certificates and the configuration file of node n.
+// configure creates the certificates and the configuration file of node n.
 func (s *servers) configure(n, base int, certs, peers string, regions []string) error {
 	node := fmt.Sprintf("node-%d", n)
 	for _, args := range [][]string{{"node", node}, {"server", node + "-api", "--host", "localhost"}} {
@@ -296,10 +297,10 @@ func (s *servers) initialize(c *Cluster) error {
 	})
 }
 
-// unseal gives node n its shares until it serves. A share that it has already is refused and no obstacle.
+// unseal submits shares to node n until it serves. It ignores errors for shares that the node already has.
 func (s *servers) unseal(n int) error {
-	if s.shares == nil { // the test has them
-		return s.formed(n)
+	if s.shares == nil { // The test unseals the nodes itself.
+		return s.awaitKnownLeader(n)
 	}
 	env := append(s.env[1:2:2], "LOCKSTEP_ADDR="+s.addrs[n])
 	return eventually("unsealing", func() error {
@@ -315,7 +316,7 @@ func (s *servers) unseal(n int) error {
 }
 
 func (s *servers) kill(n int) error {
-	if err := s.processes[n].ended(); err != nil {
+	if err := s.processes[n].checkExited(); err != nil {
 		return err
 	}
 	s.processes[n].Kill()
@@ -323,7 +324,7 @@ func (s *servers) kill(n int) error {
 }
 
 func (s *servers) restart(n int) error {
-	if s.processes[n].ended() == nil {
+	if s.processes[n].checkExited() == nil {
 		return fmt.Errorf("node %d runs", n)
 	}
 	if err := s.start(n); err != nil {
@@ -335,7 +336,7 @@ func (s *servers) restart(n int) error {
 func (s *servers) stop() error {
 	var errs []error
 	for _, p := range s.processes {
-		if p != nil && p.ended() == nil {
+		if p != nil && p.checkExited() == nil {
 			errs = append(errs, p.stop())
 		}
 	}

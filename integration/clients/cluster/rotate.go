@@ -12,14 +12,14 @@ import (
 	"sync/atomic"
 )
 
-// rotor hands out the hosts of the nodes in turn.
-type rotor struct {
+// roundRobin returns the nodes' hosts in turn.
+type roundRobin struct {
 	hosts []string
 	next  atomic.Uint64
 }
 
-func newRotor(urls []string) *rotor {
-	r := &rotor{}
+func newRoundRobin(urls []string) *roundRobin {
+	r := &roundRobin{}
 	for _, u := range urls {
 		_, host, _ := strings.Cut(u, "://")
 		r.hosts = append(r.hosts, host)
@@ -27,16 +27,16 @@ func newRotor(urls []string) *rotor {
 	return r
 }
 
-func (r *rotor) host() string { return r.hosts[int(r.next.Add(1))%len(r.hosts)] }
+func (r *roundRobin) host() string { return r.hosts[int(r.next.Add(1))%len(r.hosts)] }
 
-// rotating is the transport that sends each request to the next node. Only a node that refuses the connection, and so
-// has seen nothing of the request, is passed over, as a load balancer does it.
-type rotating struct {
-	*rotor
+// roundRobinTransport sends each request to the next node. Like a load balancer, it skips a node only if the connection
+// fails, so that the node has seen nothing of the request.
+type roundRobinTransport struct {
+	*roundRobin
 	http.RoundTripper
 }
 
-func (t *rotating) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t *roundRobinTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	var body []byte
 	if r.Body != nil {
 		var err error
@@ -59,8 +59,9 @@ func (t *rotating) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// rotate serves a proxy on loopback that keeps Host, path, headers and body as they came, since they are signed.
-func rotate(nodes []string) (addr string, stop func(), err error) {
+// startHTTPProxy starts a round-robin proxy on loopback. It forwards Host, path, headers and body unchanged, because
+// they are signed.
+func startHTTPProxy(nodes []string) (addr string, stop func(), err error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return "", nil, err
@@ -72,33 +73,33 @@ func rotate(nodes []string) (addr string, stop func(), err error) {
 			r.Out.URL.Path, r.Out.URL.RawPath, r.Out.URL.RawQuery = r.In.URL.Path, r.In.URL.RawPath, r.In.URL.RawQuery
 			r.Out.Host = r.In.Host
 		},
-		Transport: &rotating{newRotor(nodes), transport},
+		Transport: &roundRobinTransport{newRoundRobin(nodes), transport},
 	}}
 	go s.Serve(l)
 	return l.Addr().String(), func() { s.Close(); transport.CloseIdleConnections() }, nil
 }
 
-// passThrough serves a proxy on loopback that joins each connection with one to the next node.
-func passThrough(nodes []string) (addr string, stop func(), err error) {
+// startTCPProxy starts a proxy on loopback that forwards each connection to the next node.
+func startTCPProxy(nodes []string) (addr string, stop func(), err error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return "", nil, err
 	}
-	hosts := newRotor(nodes)
+	hosts := newRoundRobin(nodes)
 	go func() {
 		for {
 			client, err := l.Accept()
 			if err != nil {
 				return
 			}
-			go join(client, hosts)
+			go proxyConn(client, hosts)
 		}
 	}()
 	return l.Addr().String(), func() { l.Close() }, nil
 }
 
-// join carries bytes both ways until one side ends.
-func join(client net.Conn, hosts *rotor) {
+// proxyConn connects client to the next reachable node, and copies bytes both ways until one side closes.
+func proxyConn(client net.Conn, hosts *roundRobin) {
 	defer client.Close()
 	for range hosts.hosts {
 		node, err := net.Dial("tcp", hosts.host())

@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/launch"
 )
 
-// Script is Shell for a script that has to succeed.
+// Script is like Shell, but fails the test if the script fails.
 func (c *Cluster) Script(tb testing.TB, script string) string {
 	tb.Helper()
 	out, err := c.Shell(tb, script)
@@ -19,7 +19,7 @@ func (c *Cluster) Script(tb testing.TB, script string) string {
 	return out
 }
 
-// AwaitLeader returns when each of these nodes has confirmed its state with a leader.
+// AwaitLeader waits until each of the given nodes has confirmed its state with a leader.
 func (c *Cluster) AwaitLeader(tb testing.TB, nodes ...int) {
 	tb.Helper()
 	for _, n := range nodes {
@@ -30,12 +30,12 @@ func (c *Cluster) AwaitLeader(tb testing.TB, nodes ...int) {
 	}
 }
 
-// formed returns when node n answers and knows a leader, which it does while it is sealed too.
-func (s *servers) formed(n int) error {
+// awaitKnownLeader waits until node n responds and knows a leader, which works on a sealed node too.
+func (s *servers) awaitKnownLeader(n int) error {
 	return eventually("a leader", func() error {
 		cmd := exec.Command(s.path, "operator", "status", "--addr", s.addrs[n], "-o", "json")
 		cmd.Env = append(launch.Environ(), s.env...)
-		out, _ := cmd.Output() // it fails for a sealed node
+		out, _ := cmd.Output() // The command exits with an error for a sealed node.
 		if !strings.Contains(string(out), `"leader_name": "node-`) {
 			return errors.New(string(out))
 		}

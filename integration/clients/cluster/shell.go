@@ -9,8 +9,9 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/launch"
 )
 
-// Shell runs a script in which 'lockstep' is the product's command line, as the root of the operator account. It stops at the first
-// command that fails, and returns the standard output. The error has the standard error.
+// Shell runs a script in which 'lockstep' is the product's CLI, authenticated as the root of the operator account. The
+// script stops at the first command that fails. Shell returns the standard output, and includes the standard error in
+// its error.
 func (c *Cluster) Shell(tb testing.TB, script string, env ...string) (string, error) {
 	tb.Helper()
 	path, err := binary()
@@ -29,7 +30,7 @@ func (c *Cluster) Shell(tb testing.TB, script string, env ...string) (string, er
 	return string(out), err
 }
 
-// SpareAddress returns a loopback address for a server of the test's own.
+// SpareAddress returns a free loopback address for a server that the test starts itself.
 func SpareAddress(tb testing.TB) string {
 	tb.Helper()
 	port, err := basePort()

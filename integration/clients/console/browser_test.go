@@ -1,4 +1,5 @@
-// Package console tests the console in Chromium, against real clusters. With LOCKSTEP_SCREENSHOTS=DIR it keeps a picture of every page.
+// Package console tests the console in Chromium, against real clusters. With LOCKSTEP_SCREENSHOTS=DIR, it saves a
+// screenshot of every page.
 package console
 
 import (
@@ -21,7 +22,7 @@ import (
 
 func TestMain(m *testing.M) { cluster.Main(m) }
 
-// browser is a Chromium that a test uses as a person would: by the words on buttons and labels.
+// browser drives Chromium as a person would, by the text on buttons and labels.
 type browser struct {
 	*testing.T
 	ctx context.Context
@@ -60,7 +61,7 @@ func (b *browser) do(steps ...chromedp.Action[chromedp.Void]) {
 	b.must(chromedp.Do(ctx, steps...))
 }
 
-// script puts texts into an expression, as its %s.
+// script formats a JavaScript expression, inserting each text as a quoted string for a %s.
 func script(format string, texts ...string) string {
 	quoted := make([]any, len(texts))
 	for i, text := range texts {
@@ -94,7 +95,7 @@ func (b *browser) until(condition string) {
 	b.Fatalf("never true: %s\nat %s:\n%.700s", condition, eval[string](b, "location.href"), b.text("main, body:not(:has(main))"))
 }
 
-// sees waits for texts on the page.
+// sees waits until the texts are visible on the page.
 func (b *browser) sees(texts ...string) {
 	b.Helper()
 	for _, text := range texts {
@@ -102,7 +103,7 @@ func (b *browser) sees(texts ...string) {
 	}
 }
 
-// lacks fails if a text is anywhere in the page or its address, even hidden.
+// lacks fails if any of the texts occurs in the page or its URL, even if it is hidden.
 func (b *browser) lacks(texts ...string) {
 	b.Helper()
 	page := eval[string](b, `location.href + document.documentElement.outerHTML`)
@@ -118,7 +119,7 @@ func (b *browser) visit(address string) {
 	b.do(chromedp.Navigate(address))
 }
 
-// press clicks on the last visible control whose words begin so, or on the one that has exactly these.
+// press clicks the visible control whose text equals words, or else the last one whose text starts with words.
 func (b *browser) press(words string) {
 	b.Helper()
 	find := script(`((words) => {
@@ -130,21 +131,21 @@ func (b *browser) press(words string) {
 	b.do(chromedp.MouseClickXY(at[0], at[1]))
 }
 
-// click is press for what leads to another page.
+// click is like press for a control that leads to another page.
 func (b *browser) click(words string) {
 	b.Helper()
-	b.leave(func() { b.press(words) })
+	b.navigate(func() { b.press(words) })
 }
 
-// leave does something that leads to another page, and waits for that.
-func (b *browser) leave(by func()) {
+// navigate runs an action that leads to another page, and waits for that page.
+func (b *browser) navigate(by func()) {
 	b.Helper()
 	eval[bool](b, `window.left = true`)
 	by()
 	b.until(`!window.left && document.body.dataset.page != "onward"`)
 }
 
-// fill puts texts into fields: a label and its text in turn.
+// fill types into form fields. Its arguments alternate between a label and the text.
 func (b *browser) fill(pairs ...string) {
 	b.Helper()
 	for i := 0; i < len(pairs); i += 2 {
@@ -168,8 +169,9 @@ func (b *browser) signIn(address, id, secret string) {
 //go:embed testdata/audit.js
 var audit string
 
-// look holds the page to the rules of audit.js, narrow and wide, dark and light, and takes its pictures.
-func (b *browser) look(name string) {
+// checkPage checks the page against the rules of audit.js at narrow and wide widths, in dark and light mode, and takes
+// the screenshots.
+func (b *browser) checkPage(name string) {
 	b.Helper()
 	for _, width := range []int64{360, 1600} {
 		b.do(chromedp.EmulateViewport(width, 800))

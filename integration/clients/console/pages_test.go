@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 )
 
-// Every page is looked at, and every command and REST call that it shows is run.
+// Every page is checked, and every command and REST call that it shows is run.
 func TestEveryPage(t *testing.T) {
 	b := open(t)
 	c := cluster.Start(t, cluster.Options{})
@@ -32,7 +32,7 @@ func TestEveryPage(t *testing.T) {
 	page := func(name string, texts ...string) {
 		t.Helper()
 		b.sees(texts...)
-		b.look(name)
+		b.checkPage(name)
 		if len(offered()) == 0 {
 			t.Errorf("%s shows no command", name)
 		}
@@ -76,7 +76,7 @@ func TestEveryPage(t *testing.T) {
 	b.click("alias/orders")
 	page("key", "Rotated", "Next rotation", "Encrypt by root", "1 counted in the last 30 days")
 	b.press("Rotate")
-	b.look("confirm")
+	b.checkPage("confirm")
 	b.click("Yes, do it")
 	b.sees("The key is rotated", "Rotated 2 times")
 	b.click("Who can")
@@ -86,7 +86,7 @@ func TestEveryPage(t *testing.T) {
 	b.click("Close")
 	b.click("Disable or delete")
 	b.sees("Who used it last", "Encrypt")
-	b.look("key-retire")
+	b.checkPage("key-retire")
 	retire := offered()
 	b.click("Disable the key")
 	b.click("Enable")
@@ -94,7 +94,7 @@ func TestEveryPage(t *testing.T) {
 	b.press("Nothing needs")
 	b.click("Schedule the deletion")
 	b.sees("Pending deletion", "in 30 days")
-	b.look("key-deleted")
+	b.checkPage("key-deleted")
 	b.click("Cancel the deletion")
 	run(retire[:len(retire)-1]...)
 
@@ -123,12 +123,12 @@ func TestEveryPage(t *testing.T) {
 	b.click("Follow live")
 	c.Script(t, "lockstep key disable alias/invoices; ! lockstep encrypt alias/invoices --plaintext-text hello --context order=17")
 	b.until(`document.querySelector("#records tr:first-child .bad")`)
-	b.look("trail-live")
+	b.checkPage("trail-live")
 	b.click(b.text("#records time"))
 	page("record", "root asked for this with alias/invoices", `"order": "17"`)
 	b.visit(c.Nodes[0] + "/ui/keys/us-east-1/alias%2Fnone")
 	b.sees("Check the name")
-	b.look("problem")
+	b.checkPage("problem")
 }
 
 func TestPolicyEditor(t *testing.T) {
@@ -149,9 +149,10 @@ func TestPolicyEditor(t *testing.T) {
 	b.fill("Document", allow("kms:Decrpyt"))
 	b.until(`document.querySelector("#lint .warn").innerText.includes("Decrpyt")`)
 	b.fill("May", "shop", "do", "decrypt", "with", "alias/first")
-	b.leave(func() { b.do(chromedp.KeyEvent("\r")) }) // the page that is left may show the answer, too
+	// Wait for the new page, because the old page may show the same result.
+	b.navigate(func() { b.do(chromedp.KeyEvent("\r")) })
 	b.sees("No, because")
-	b.look("editor")
+	b.checkPage("editor")
 	b.fill("Document", allow("kms:Decrypt"))
 	b.sees("The document is valid")
 	b.click("Save")
@@ -175,7 +176,7 @@ func TestPolicyEditor(t *testing.T) {
 	}
 }
 
-// Each field of each form is sent with markup in it, and markup that is stored is shown.
+// Markup is submitted in each field of each form, and stored markup must be displayed as text.
 func TestMarkupStaysText(t *testing.T) {
 	const markup = `"'></textarea></title><x-typed x-typed>{{.}}`
 	b := open(t)
@@ -251,7 +252,7 @@ func TestKeyboardAloneWithoutScripts(t *testing.T) {
 	tabTo("id", c.AccessKeyID+"\t"+c.SecretAccessKey+"\r", "There is no key")
 	tabTo("Create a key", "\r", "The name that programs use")
 	tabTo("alias", "typed\r", "The key is created")
-	b.until(`!document.querySelector("time").title`) // no script has run
+	b.until(`!document.querySelector("time").title`) // proves that no script has run
 	tabTo("Rotate", "\r", "Yes, do it")
 	tabTo("Yes, do it", "\r", "The key is rotated")
 	tabTo("Keys", "\r", "1 key")

@@ -19,16 +19,17 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 )
 
-// tenant returns the shared cluster as the root of a new account has it.
+// tenant returns the shared cluster, with the credentials of a new account's root.
 func tenant(t *testing.T) *cluster.Cluster {
 	c := *cluster.Get(t)
 	made := c.Script(t, "lockstep account create -o json")
-	c.Account, c.AccessKeyID, c.SecretAccessKey = member(made, "account_id"), member(made, "access_key_id"), member(made, "secret_access_key")
+	c.Account, c.AccessKeyID, c.SecretAccessKey = jsonField(made, "account_id"), jsonField(made, "access_key_id"),
+		jsonField(made, "secret_access_key")
 	return &c
 }
 
-// member finds a text in the JSON that a command printed.
-func member(printed, name string) string {
+// jsonField returns the value of a string field in the JSON that a command printed.
+func jsonField(printed, name string) string {
 	return regexp.MustCompile(`"` + name + `": "([^"]*)"`).FindStringSubmatch(printed)[1]
 }
 
@@ -44,8 +45,9 @@ func TestTenantsAndRoles(t *testing.T) {
 	b := open(t)
 	mine, other := tenant(t), tenant(t)
 	key := other.Script(t, "lockstep key create --alias alias/merger --description merger -o json; lockstep user create merger")
-	event := member(other.Script(t, "lockstep audit search --event CreateKey -o json"), "eventID")
-	paths := []string{"/ui/keys", "/ui/keys?q=merg", "/ui/keys/us-east-1/" + member(key, "key_id"), "/ui/keys/us-east-1/" + url.PathEscape(member(key, "arn")),
+	event := jsonField(other.Script(t, "lockstep audit search --event CreateKey -o json"), "eventID")
+	paths := []string{"/ui/keys", "/ui/keys?q=merg", "/ui/keys/us-east-1/" + jsonField(key, "key_id"),
+		"/ui/keys/us-east-1/" + url.PathEscape(jsonField(key, "arn")),
 		"/ui/access", "/ui/trail?event=CreateUser&account=" + other.Account, "/ui/trail/" + event}
 	b.signIn(other.URL, other.AccessKeyID, other.SecretAccessKey)
 	for _, path := range paths {
@@ -62,7 +64,7 @@ func TestTenantsAndRoles(t *testing.T) {
 	user := mine.Script(t, "lockstep key create --alias alias/mine; lockstep user create ops; lockstep access-key create ops -o json\n"+
 		createRole("reader", `"Action":"sts:AssumeRole","Principal":{"AWS":"arn:aws:iam::`+mine.Account+`:user/ops"}`)+
 		"echo '"+allow("kms:*")+"' | lockstep role policy put reader keys")
-	id, secret := member(user, "access_key_id"), member(user, "secret_access_key")
+	id, secret := jsonField(user, "access_key_id"), jsonField(user, "secret_access_key")
 	b.click("Sign out")
 	b.fill("Access key id", id, "Secret access key", "mistyped")
 	b.click("Sign in")
@@ -73,19 +75,20 @@ func TestTenantsAndRoles(t *testing.T) {
 	b.sees("assumed-role/reader/ops", "alias/mine")
 	b.signIn(mine.URL, id, secret)
 	b.sees("An administrator of your account can allow it")
-	b.look("denied")
+	b.checkPage("denied")
 	mine.Script(t, "lockstep access-key deactivate --wait all ops "+id)
 	b.click("Access")
 	b.sees("Your session has ended")
 }
 
-// provider is an OpenID Connect issuer on another site than the cluster's. It insists on PKCE, and has a page to click on.
+// provider starts an OpenID Connect issuer on a different site than the cluster. It requires PKCE and shows a page that
+// the user must click on.
 func provider(t *testing.T) (issuer string) {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var asked sync.Map // the authorization request of each code
+	var asked sync.Map // the authorization request for each code
 	encode, routes := base64.RawURLEncoding.EncodeToString, http.NewServeMux()
 	server := httptest.NewServer(routes)
 	t.Cleanup(server.Close)
@@ -124,7 +127,7 @@ func provider(t *testing.T) (issuer string) {
 func TestIdentityProviderAndOtherSites(t *testing.T) {
 	b := open(t)
 	c, issuer := tenant(t), provider(t)
-	arn := member(c.Script(t, "lockstep oidc-provider create "+issuer+" --client-id console -o json"), "arn")
+	arn := jsonField(c.Script(t, "lockstep oidc-provider create "+issuer+" --client-id console -o json"), "arn")
 	c.Script(t, createRole("people", `"Action":"sts:AssumeRoleWithWebIdentity","Principal":{"Federated":"`+arn+`"}`)+"echo '"+allow("iam:*")+"' | lockstep role policy put people all")
 	begin := func(role string) {
 		b.visit(c.URL + "/ui/access?kind=role")
@@ -134,7 +137,7 @@ func TestIdentityProviderAndOtherSites(t *testing.T) {
 	}
 	begin("people")
 	b.sees("no identity provider for the console")
-	b.look("sign-in-provider")
+	b.checkPage("sign-in-provider")
 	c.Script(t, "lockstep oidc-provider tag "+arn+" lockstep:console=console")
 	begin("another")
 	b.click("It is me")

@@ -10,19 +10,20 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 )
 
-// From three nodes without keys to a decryption by clicks alone, behind one name; then nodes die and come back.
+// The test goes from three uninitialized nodes behind one host name to a decryption, using only clicks. Then nodes are
+// killed and restarted.
 func TestFirstStartAndFailures(t *testing.T) {
 	b := open(t)
 	c := cluster.Start(t, cluster.Options{TLS: true, Uninitialized: true})
 	b.visit(c.URL)
-	b.look("start")
+	b.checkPage("start")
 	b.click("Make the shares")
 	b.click("Show it")
 	lost := b.text("#secret code")
 	b.do(chromedp.Reload())
 	b.sees("Call holder 2 of 5")
 	b.lacks(lost)
-	b.look("holder")
+	b.checkPage("holder")
 	b.click("Start again")
 	b.fill("Shares", "3", "Needed to unseal", "2")
 	b.click("Make the shares")
@@ -35,10 +36,10 @@ func TestFirstStartAndFailures(t *testing.T) {
 		secrets = append(secrets, b.text("#secret code"))
 		switch i {
 		case 0:
-			b.look("share")
+			b.checkPage("share")
 		case 3:
 			id = b.text("#access-key code")
-			b.look("root-key")
+			b.checkPage("root-key")
 		}
 		b.press("I have printed")
 		b.click("Hide it and go on")
@@ -54,7 +55,7 @@ func TestFirstStartAndFailures(t *testing.T) {
 	give("Prove", secrets[1], "Share 2 is proven.")
 	give("Prove", secrets[1], "proven already")
 	give("Prove", secrets[0], "Share 1 is proven.")
-	b.look("prove")
+	b.checkPage("prove")
 	if out := c.Script(t, "lockstep operator status || true"); strings.Contains(out, "unsealed") {
 		t.Errorf("unsealed before every share was proven:\n%s", out)
 	}
@@ -66,9 +67,9 @@ func TestFirstStartAndFailures(t *testing.T) {
 
 	c.AccessKeyID, c.SecretAccessKey = id, secrets[3]
 	b.signIn(c.URL, id, secrets[3])
-	b.look("cluster-new")
+	b.checkPage("cluster-new")
 	b.click("Keys")
-	b.look("keys-none")
+	b.checkPage("keys-none")
 	b.click("Create a key")
 	b.fill("Alias", "first")
 	b.click("Create the key")
@@ -92,21 +93,21 @@ func TestFirstStartAndFailures(t *testing.T) {
 	b.visit(c.Nodes[0] + "/ui/keys")
 	give("Give", "nonsense", "This is not a key share")
 	give("Give", secrets[2], "1 of 2 given")
-	b.look("unseal")
+	b.checkPage("unseal")
 	give("Give", secrets[0], "Sign out")
 	c.AwaitLeader(t, 0, 1, 2)
 
-	// The node that made a session dies, and the others take it.
+	// The node that created a session dies, and the other nodes still accept the session.
 	b.click("Sign out")
 	b.signIn(c.Nodes[0], id, secrets[3])
 	c.Kill(t, 0)
 	c.AwaitLeader(t, 1, 2)
 	b.visit(c.URL + "/ui/cluster")
 	b.sees("node-0 does not answer", "Look whether the node runs", "2 of 3")
-	b.look("cluster-unwell")
+	b.checkPage("cluster-unwell")
 	b.visit(strings.Replace(c.Nodes[1], "127.0.0.1", "localhost", 1) + "/ui/keys")
 	b.lacks("alias/first")
-	b.fill("Access key id", id, "Secret access key", secrets[3]) // another name has other cookies
+	b.fill("Access key id", id, "Secret access key", secrets[3]) // Sign in again, because cookies are per host name.
 	b.click("Sign in")
 	b.sees("alias/first")
 
@@ -118,5 +119,5 @@ func TestFirstStartAndFailures(t *testing.T) {
 	c.Kill(t, 2)
 	b.visit(c.Nodes[1] + "/ui/cluster")
 	b.sees("cannot reach a majority", "node-2 does not answer")
-	b.look("cluster-alone")
+	b.checkPage("cluster-alone")
 }

@@ -29,14 +29,16 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 )
 
-// shape is an input or output with the names of AWS's model; in JSON, blobs are base64.
+// shape is an input or output with the field names of AWS's model. Blobs are base64 in JSON.
 type shape map[string]any
 
-// reply is how a client's call ended, its own retries over.
+// reply is the final result of a client's call, after the client's own retries.
 type reply struct {
-	Class   string `json:"class"` // of the error: its code and status, "502" of the endpoint in front, "connection"; "" for success
+	// Class classifies the error: its code and status, "502" from the proxy in front, or "connection". It is empty on
+	// success.
+	Class   string `json:"class"`
 	Message string `json:"message"`
-	Sent    int    `json:"sent"` // requests
+	Sent    int    `json:"sent"` // number of HTTP requests
 	Out     struct {
 		KeyMetadata    struct{ KeyId, Description string }
 		KeyId          string
@@ -47,12 +49,12 @@ type reply struct {
 	} `json:"out"`
 }
 
-// caller is a client. It is used by one goroutine.
+// caller is a KMS client. Only one goroutine uses it.
 type caller interface {
-	call(ctx context.Context, operation string, in shape) (reply, error) // the error is of the test's own
+	call(ctx context.Context, operation string, in shape) (reply, error) // An error means that the test itself failed.
 }
 
-// goSDK calls aws-sdk-go-v2 by its method names, inputs and outputs.
+// goSDK calls aws-sdk-go-v2 through reflection on its method names, inputs and outputs.
 type goSDK struct {
 	client *kms.Client
 	sent   *atomic.Int64
@@ -117,7 +119,7 @@ func classOf(err error) string {
 	return fmt.Sprintf("%T", err)
 }
 
-// boto3 has boto.py make its calls.
+// boto3 makes its calls through the script boto.py.
 type boto3 struct {
 	in  io.Writer
 	out *bufio.Scanner
@@ -126,7 +128,7 @@ type boto3 struct {
 func newBoto3(t *testing.T, c *cluster.Cluster) *boto3 {
 	python := "python3"
 	if exec.Command(python, "-c", "import boto3").Run() != nil {
-		python = "/usr/bin/python3" // where Debian's packages are seen
+		python = "/usr/bin/python3" // This interpreter can see Debian's packages.
 	}
 	cmd := exec.CommandContext(t.Context(), python, "boto.py", c.URL)
 	cmd.Env = append(os.Environ(), c.Env()...)
@@ -158,7 +160,7 @@ func (b *boto3) call(_ context.Context, operation string, in shape) (r reply, er
 	return r, json.Unmarshal(b.out.Bytes(), &r)
 }
 
-// curl signs by itself (--aws-sigv4), asks the nodes in turn, and never tries again.
+// curl makes calls with curl's own signer (--aws-sigv4). It uses the nodes in turn and never retries.
 type curl struct {
 	c    *cluster.Cluster
 	next int
@@ -179,7 +181,7 @@ func (u *curl) call(ctx context.Context, operation string, in shape) (r reply, e
 	node := u.c.Nodes[u.next%len(u.c.Nodes)]
 	u.next++
 	r.Sent = 1
-	// What is secret goes by standard input, as the configuration that it is.
+	// Pass the secret as a curl configuration on standard input.
 	cmd := exec.CommandContext(ctx, "curl", "-sS", "-K", "-", "-w", "\n%{http_code}", "--aws-sigv4", "aws:amz:"+u.c.Region+":kms",
 		"-H", "X-Amz-Target: TrentService."+operation, "-H", "Amz-Sdk-Invocation-Id: "+rand.Text(), "-H", "Content-Type: application/x-amz-json-1.1", "--data-binary", string(raw), node+"/")
 	cmd.Stdin = strings.NewReader(fmt.Sprintf("user = %q\n", u.c.AccessKeyID+":"+u.c.SecretAccessKey))
@@ -189,7 +191,8 @@ func (u *curl) call(ctx context.Context, operation string, in shape) (r reply, e
 	if err != nil {
 		if exit := (*exec.ExitError)(nil); !errors.As(err, &exit) || ctx.Err() != nil {
 			return r, fmt.Errorf("curl: %w: %s", err, &stderr)
-		} else if code := exit.ExitCode(); code == 7 || code == 52 || code == 56 { // no connection, no answer, reset
+		} else if code := exit.ExitCode(); code == 7 || code == 52 || code == 56 {
+			// connection failed, empty response, or connection reset
 			r.Class = "connection"
 		} else {
 			r.Class = fmt.Sprintf("curl's exit %d", code)

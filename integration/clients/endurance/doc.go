@@ -1,8 +1,9 @@
-// Package endurance lets three kinds of AWS's clients use one cluster for minutes while its nodes are killed and come back.
+// Package endurance runs three kinds of AWS clients against one cluster for several minutes, while its nodes are killed
+// and restarted.
 //
-// The tests are kept behind the build tag long:
+// The tests need the build tag long:
 //
 //	go test -tags long -v -timeout 40m ./endurance
 //
-// LOCKSTEP_ENDURANCE is how long the clients work, 10m unless set.
+// LOCKSTEP_ENDURANCE sets how long the clients run. The default is 10m.
 package endurance

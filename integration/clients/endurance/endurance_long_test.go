@@ -22,7 +22,7 @@ import (
 
 func TestMain(m *testing.M) { cluster.Main(m) }
 
-// expected has every class of error that a client may be left with while single nodes are killed and started again.
+// expected lists the classes of errors that a client may still get while single nodes are killed and restarted.
 var expected = map[string]string{
 	"DependencyTimeoutException 503": "the node is sealed still, has no lease yet, or waits for an election",
 	"KMSInternalException 500":       "the outcome of a change is not known, its leader died",
@@ -31,25 +31,25 @@ var expected = map[string]string{
 }
 
 const (
-	patience = 2 * time.Minute // for one call with its retries, and for progress while a node is down
-	progress = 5               // acknowledged operations of each client before the next node is killed or started
+	callTimeout = 2 * time.Minute // timeout for one call with its retries, and for progress while a node is down
+	minProgress = 5               // operations that each client must complete before the next node is killed or started
 )
 
-// worker is one client at work, and what the cluster acknowledged to it.
+// worker runs one client and tracks the operations that the cluster acknowledged.
 type worker struct {
 	name string
 	caller
-	every time.Duration // between two operations, so that three clients and three nodes share a small machine
+	every time.Duration // pause between operations, so that three clients and three nodes fit on a small machine
 
 	acknowledged atomic.Int64
 
-	// owned by the goroutine of work, later by that of the test
+	// The fields below are owned by the goroutine of work, and later by the test's goroutine.
 	keys        []*key
 	signers     []*key
 	aliases     []*alias
 	ciphertexts []*ciphertext
 	signatures  []*signature
-	operations  map[string]int // acknowledged
+	operations  map[string]int // counts of acknowledged operations
 	sent, calls int
 	errors      map[string]int
 	unexpected  []string
@@ -57,7 +57,8 @@ type worker struct {
 
 type key struct{ id, description string }
 
-// alias has what it may name: one key, or two after a move whose outcome nobody was told. It is not moved again then.
+// alias tracks the keys that an alias may point to: one key, or two after a move with an unknown outcome. In that case
+// the alias is not moved again.
 type alias struct {
 	name string
 	keys []string
@@ -73,9 +74,10 @@ type signature struct {
 	message, signed []byte
 }
 
-// ask makes one call. It reports whether the cluster acknowledged it.
+// ask makes one call and reports whether the cluster acknowledged it.
 func (w *worker) ask(ctx context.Context, operation string, in shape) (reply, bool) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience) // what was begun is ended
+	// Let a call finish even if the run ends.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
 	r, err := w.call(ctx, operation, in)
 	w.calls++
@@ -102,7 +104,7 @@ func (w *worker) wrong(format string, args ...any) {
 
 func pick[T any](all []T) T { return all[mathrand.IntN(len(all))] }
 
-// work mixes operations until ctx ends. Names and messages are random, so that no two changes are equal.
+// work runs a mix of operations until ctx ends. Names and messages are random, so that no two changes are equal.
 func (w *worker) work(ctx context.Context) {
 	tick := time.NewTicker(w.every)
 	defer tick.Stop()
@@ -222,8 +224,8 @@ func (w *worker) describe(ctx context.Context, k *key) bool {
 	return ok
 }
 
-// TestNodesRestartUnderClients has three clients work while one node after the other is killed and started again. No
-// client may be left with an error that is not expected, and everything that was acknowledged has to be there afterwards.
+// TestNodesRestartUnderClients runs three clients while the nodes are killed and restarted one after another. Clients
+// may get only expected errors, and everything that was acknowledged must exist afterwards.
 func TestNodesRestartUnderClients(t *testing.T) {
 	long := 10 * time.Minute
 	if text := os.Getenv("LOCKSTEP_ENDURANCE"); text != "" {
@@ -252,9 +254,9 @@ func TestNodesRestartUnderClients(t *testing.T) {
 	for ; ctx.Err() == nil && !t.Failed(); kills++ {
 		n := kills % len(c.Nodes)
 		c.Kill(t, n)
-		goesOn(ctx, t, workers, fmt.Sprintf("while node %d is dead", n))
+		awaitProgress(ctx, t, workers, fmt.Sprintf("while node %d is dead", n))
 		c.Restart(t, n)
-		goesOn(ctx, t, workers, fmt.Sprintf("after node %d came back", n))
+		awaitProgress(ctx, t, workers, fmt.Sprintf("after node %d came back", n))
 	}
 	cancel()
 	working.Wait()
@@ -265,14 +267,14 @@ func TestNodesRestartUnderClients(t *testing.T) {
 	checkEverything(t, c, workers)
 }
 
-// goesOn returns when each client has had some more operations acknowledged, or the time is over.
-func goesOn(ctx context.Context, t *testing.T, workers []*worker, when string) {
+// awaitProgress returns once each client has completed a few more operations, or the time is up.
+func awaitProgress(ctx context.Context, t *testing.T, workers []*worker, when string) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(callTimeout)
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for _, w := range workers {
-		for enough := w.acknowledged.Load() + progress; w.acknowledged.Load() < enough; {
+		for enough := w.acknowledged.Load() + minProgress; w.acknowledged.Load() < enough; {
 			if time.Now().After(deadline) {
 				t.Errorf("%s: nothing is acknowledged to %s", when, w.name)
 				return
@@ -286,7 +288,7 @@ func goesOn(ctx context.Context, t *testing.T, workers []*worker, when string) {
 	}
 }
 
-// report prints the figures of a client, and fails the test for what was not expected.
+// report prints a client's statistics and fails the test if it got unexpected errors.
 func (w *worker) report(t *testing.T) {
 	for _, what := range w.unexpected {
 		t.Errorf("%s: not expected: %s", w.name, what)
@@ -303,8 +305,8 @@ func (w *worker) report(t *testing.T) {
 	}
 }
 
-// checkEverything asks the nodes, each for a third, for everything that was acknowledged to any client. All run; so
-// nothing is refused that a client's retries do not mend.
+// checkEverything verifies everything that was acknowledged to any client, asking each node for a third of it. All
+// nodes are running, so every call must succeed after the client's retries.
 func checkEverything(t *testing.T, c *cluster.Cluster, workers []*worker) {
 	var checks [3]*worker
 	for n := range checks {

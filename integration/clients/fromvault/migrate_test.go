@@ -1,4 +1,5 @@
-// Package fromvault moves keys that Vault's own library has made into a cluster, and uses there what they have encrypted and signed.
+// Package fromvault moves keys that were created with Vault's own library into a cluster. It then decrypts and verifies
+// there the data that those keys encrypted and signed.
 package fromvault
 
 import (
@@ -26,7 +27,8 @@ var (
 	encoded = base64.StdEncoding.EncodeToString(message)
 )
 
-// run runs a script whose VAULT_ADDR is the stand-in, and demands texts in what it prints, wherever its lines break.
+// run runs a script with VAULT_ADDR pointing to the fake Vault. It checks that the output contains the texts, ignoring
+// line breaks.
 func (v *transit) run(t *testing.T, succeeds bool, script string, texts ...string) {
 	t.Helper()
 	out, err := cluster.Get(t).Shell(t, script, "VAULT_ADDR="+v.url, "VAULT_TOKEN=token")
@@ -41,8 +43,8 @@ func (v *transit) run(t *testing.T, succeeds bool, script string, texts ...strin
 	}
 }
 
-// here writes to the cluster's transit door and returns the data of the answer, or its errors.
-func here(t *testing.T, path string, in object) object {
+// callTransit sends a request to the cluster's transit API and returns the response's data, or its errors.
+func callTransit(t *testing.T, path string, in object) object {
 	c := cluster.Get(t)
 	q := must(http.NewRequest("PUT", c.Vault[0]+"/v1/transit/"+path, bytes.NewReader(must(json.Marshal(in)))))
 	q.Header.Set("X-Vault-Token", c.VaultToken())
@@ -60,8 +62,9 @@ type associated []byte
 
 func (a associated) GetAssociatedData() ([]byte, error) { return a, nil }
 
-// decrypts has Vault encrypt with a version, and demands that the key of a name here decrypts that, and what it rewraps of it.
-func decrypts(t *testing.T, p *keysutil.Policy, version int, name string) {
+// checkDecrypts encrypts with a key version in Vault's library. It checks that the named key in the cluster decrypts
+// the ciphertext, both directly and after a rewrap.
+func checkDecrypts(t *testing.T, p *keysutil.Policy, version int, name string) {
 	t.Helper()
 	in := object{}
 	var context []byte
@@ -75,14 +78,14 @@ func decrypts(t *testing.T, p *keysutil.Policy, version int, name string) {
 	}
 	in["ciphertext"] = must(p.EncryptWithFactory(version, context, nil, encoded, factories...))
 	for _, form := range []string{"Vault's", "rewrapped"} {
-		if got := here(t, "decrypt/"+name, in); got["plaintext"] != encoded {
+		if got := callTransit(t, "decrypt/"+name, in); got["plaintext"] != encoded {
 			t.Errorf("%s, version %d, %s: %v", name, version, form, got)
 		}
-		in["ciphertext"] = here(t, "rewrap/"+name, in)["ciphertext"]
+		in["ciphertext"] = callTransit(t, "rewrap/"+name, in)["ciphertext"]
 	}
 }
 
-func verifies(t *testing.T, p *keysutil.Policy, version int, name string) {
+func checkVerifies(t *testing.T, p *keysutil.Policy, version int, name string) {
 	t.Helper()
 	in := object{"input": message}
 	if p.Type.SigningSupported() {
@@ -96,7 +99,7 @@ func verifies(t *testing.T, p *keysutil.Policy, version int, name string) {
 		h.Write(message)
 		in["hmac"] = fmt.Sprintf("vault:v%d:%s", version, base64.StdEncoding.EncodeToString(h.Sum(nil)))
 	}
-	if got := here(t, "verify/"+name, in); got["valid"] != true {
+	if got := callTransit(t, "verify/"+name, in); got["valid"] != true {
 		t.Errorf("%s, version %d: %v", name, version, got)
 	}
 }
@@ -120,13 +123,13 @@ func TestEveryTypeByEveryWay(t *testing.T) {
 		v.run(t, true, "lockstep migrate vault --rsa-sign rsa --rsa-decrypt inbox --by "+way+" --prefix "+way, "shop.orders aes256-gcm96 3 moved, tested", "new ones are not convergent")
 		for _, p := range encrypting {
 			for n := range p.LatestVersion {
-				decrypts(t, p, n+1, way+p.Name)
+				checkDecrypts(t, p, n+1, way+p.Name)
 			}
 		}
 		for _, p := range signing {
-			verifies(t, p, p.LatestVersion, way+p.Name)
+			checkVerifies(t, p, p.LatestVersion, way+p.Name)
 		}
-		verifies(t, signing[0], 1, way+"ec-v1")
+		checkVerifies(t, signing[0], 1, way+"ec-v1")
 	}
 	v.run(t, true, "lockstep migrate vault rsa --rsa-sign rsa --prefix backup", "already here")
 	v.run(t, false, "lockstep migrate vault rsa", "either signs or decrypts")
@@ -140,7 +143,7 @@ func TestRunningAgain(t *testing.T) {
 	p := v.create(keysutil.PolicyRequest{Name: "again"}, 4)
 	p.MinDecryptionVersion, p.MinEncryptionVersion = 3, 3
 	check(p.Persist(ctx, &v.storage))
-	p.MinAvailableVersion = 2 // trimmed
+	p.MinAvailableVersion = 2 // Simulate a trimmed key.
 	check(p.Persist(ctx, &v.storage))
 
 	v.run(t, true, "lockstep migrate vault --dry-run; ! lockstep key describe alias/again", "2 to be moved")
@@ -155,14 +158,14 @@ func TestRunningAgain(t *testing.T) {
 	p.MinDecryptionVersion, p.MinEncryptionVersion = 2, 2
 	check(p.Persist(ctx, &v.storage))
 
-	here(t, "keys/again/rotate", nil)
-	ours := here(t, "encrypt/again", object{"plaintext": message})["ciphertext"]
+	callTransit(t, "keys/again/rotate", nil)
+	ours := callTransit(t, "encrypt/again", object{"plaintext": message})["ciphertext"]
 	v.rotate(p)
 	v.run(t, false, "lockstep migrate vault", "other material as version 6", "--prefix")
 	v.run(t, true, "lockstep migrate vault --prefix old-")
-	decrypts(t, p, 6, "old-again")
+	checkDecrypts(t, p, 6, "old-again")
 	for n := 2; n <= 5; n++ {
-		decrypts(t, p, n, "again")
+		checkDecrypts(t, p, n, "again")
 	}
 	v.run(t, true, fmt.Sprint("lockstep decrypt --key alias/again ", ours), "hello")
 	if names := v.names(); len(names) != 1 {
@@ -180,8 +183,8 @@ func TestReportOfWhatStays(t *testing.T) {
 	p := v.create(keysutil.PolicyRequest{Name: "works", AutoRotatePeriod: 720 * time.Hour}, 1)
 	v.run(t, false, "lockstep key create --alias alias/taken; lockstep migrate vault --by export --hmac", "5 of 6 keys could not be moved",
 		"transit/keys/locked/config exportable=true", "lack their nonce", "derived signing key", "type aes128-cmac", "alias/taken names another key", "every 720 hours")
-	decrypts(t, p, 1, "works")
-	verifies(t, p, 1, "works-hmac")
+	checkDecrypts(t, p, 1, "works")
+	checkVerifies(t, p, 1, "works-hmac")
 }
 
 func TestKeysAreNotMixedUp(t *testing.T) {
@@ -192,13 +195,13 @@ func TestKeysAreNotMixedUp(t *testing.T) {
 	other.run(t, false, "lockstep migrate vault", "may be another key")
 	other.run(t, false, "lockstep migrate vault --by backup --retired", "other material as version 2")
 	v.run(t, true, "lockstep migrate vault --by backup --retired", "2 moved")
-	if got := here(t, "encrypt/twin", object{"plaintext": message}); got["key_version"] != 2.0 {
+	if got := callTransit(t, "encrypt/twin", object{"plaintext": message}); got["key_version"] != 2.0 {
 		t.Errorf("it encrypts with %v", got)
 	}
 
 	p := v.create(keysutil.PolicyRequest{Name: "twin-hmac", KeyType: keysutil.KeyType_HMAC, KeySize: 32}, 1)
 	v.run(t, false, "lockstep migrate vault --by export --hmac", "would take the name of Vault's key twin-hmac")
-	verifies(t, p, 1, "twin-hmac")
+	checkVerifies(t, p, 1, "twin-hmac")
 	v.run(t, true, "lockstep migrate vault twin --by export --hmac --prefix own-")
 }
 

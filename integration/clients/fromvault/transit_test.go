@@ -23,15 +23,15 @@ import (
 
 type object = map[string]any
 
-// transit stands in for Vault's transit engine. Keys, ciphertexts, signatures, wrapping and backups are the work of Vault's own library;
-// the routes, descriptions and exports around them are written here.
+// transit is a fake of Vault's transit engine. Vault's own library handles keys, ciphertexts, signatures, wrapping and
+// backups. Only the routes, descriptions and exports are implemented here.
 type transit struct {
 	url     string
 	keys    *keysutil.LockManager
 	storage logical.InmemStorage
 
 	sync.Mutex
-	denied string // paths that contain it
+	denied string // Paths that contain this string are denied.
 }
 
 var ctx = context.Background()

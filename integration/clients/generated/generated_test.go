@@ -1,5 +1,5 @@
-// Package generated makes clients from the OpenAPI document that a node answers, as users do whose language or taste the Go client does
-// not fit, and takes first steps with them. Generators and what their clients need have a module of their own, in testdata.
+// Package generated generates clients from a node's OpenAPI document, as users who cannot use the Go client would, and
+// runs basic operations with them. The generators and their clients' dependencies are in a separate module in testdata.
 package generated
 
 import (
@@ -52,7 +52,8 @@ func TestGeneratedClients(t *testing.T) {
 			}
 			run(t, "go", append([]string{"tool"}, generate...)...)
 			program := filepath.Join(dir, "bin-"+name)
-			run(t, "go", "build", "-trimpath", "-o", program, "./"+name) // so that what did not change is taken from the build cache
+			// -trimpath lets unchanged packages come from the build cache.
+			run(t, "go", "build", "-trimpath", "-o", program, "./"+name)
 			run(t, program)
 		})
 	}

@@ -1,5 +1,5 @@
-// Package iam uses STS and IAM as AWS's own clients know them: the SDK for Go, boto3 and the AWS CLI. Every request goes to another
-// node than the one before.
+// Package iam tests STS and IAM with AWS's own clients: the SDK for Go, boto3 and the AWS CLI. Consecutive requests go
+// to different nodes.
 package iam
 
 import (
@@ -29,7 +29,7 @@ import (
 
 func TestMain(m *testing.M) { cluster.Main(m) }
 
-// tour is a walk through the operations that notes which were called.
+// tour exercises the operations and records which of them were called.
 type tour struct {
 	*testing.T
 	ctx context.Context
@@ -57,14 +57,14 @@ func newTour(t *testing.T, c *cluster.Cluster) *tour {
 	return r
 }
 
-// as returns clients with other credentials.
+// as returns clients that use other credentials.
 func (r *tour) as(id, secret, token string) (*iam.Client, *sts.Client) {
 	cfg := r.cfg
 	cfg.Credentials = credentials.NewStaticCredentialsProvider(id, secret, token)
 	return iam.NewFromConfig(cfg), sts.NewFromConfig(cfg)
 }
 
-// ok fails the test when a call was refused.
+// ok returns a function that fails the test if a call failed, and otherwise returns its output.
 func ok[Out any](r *tour) func(*Out, error) *Out {
 	return func(out *Out, err error) *Out {
 		r.Helper()
@@ -75,7 +75,7 @@ func ok[Out any](r *tour) func(*Out, error) *Out {
 	}
 }
 
-// refused fails the test unless a call was refused with an error of type E, or of a code when there is no type.
+// refused fails the test unless a call failed with an error of type E.
 func refused[E error, Out any](r *tour, _ *Out, err error) {
 	r.Helper()
 	if _, is := errors.AsType[E](err); !is {
@@ -92,13 +92,13 @@ func (r *tour) code(err error, code string) {
 
 const allowAll = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"}]}`
 
-// TestEveryOperation calls all that is served, with the SDK's own types and error types.
+// TestEveryOperation calls every supported operation, using the SDK's own types and error types.
 func TestEveryOperation(t *testing.T) {
 	t.Parallel()
 	c := cluster.Start(t, cluster.Options{})
 	r := newTour(t, c)
 	who := ok[sts.GetCallerIdentityOutput](r)(r.sts.GetCallerIdentity(r.ctx, nil))
-	// Where it is given an endpoint, the SDK signs for IAM in the client's region.
+	// With a custom endpoint, the SDK signs IAM requests for the client's region.
 	for region, taken := range map[string]bool{"us-east-1": true, "eu-west-1": true, "eu-west-2": false} {
 		if _, err := r.iam.ListUsers(r.ctx, nil, func(o *iam.Options) { o.Region = region }); taken {
 			ok[iam.ListUsersOutput](r)(nil, err)
@@ -112,9 +112,9 @@ func TestEveryOperation(t *testing.T) {
 	r.sessions(*who.Account)
 	r.issuers()
 	r.accountAlias()
-	r.nothings()
+	r.emptyListings()
 	r.errors(*who.Account)
-	r.ends()
+	r.tearDown()
 
 	page, err := os.ReadFile("../../../docs/reference/aws-iam.md")
 	if err != nil {
@@ -335,10 +335,10 @@ func (r *tour) issuers() {
 	ok[iam.DeleteOpenIDConnectProviderOutput](r)(r.iam.DeleteOpenIDConnectProvider(r.ctx, &iam.DeleteOpenIDConnectProviderInput{OpenIDConnectProviderArn: arn}))
 }
 
-// nothings are what tools look for before they delete a user or role.
+// accountAlias exercises the operations on the account alias.
 func (r *tour) accountAlias() {
 	shop, payments := aws.String("shop-production"), aws.String("payments")
-	for _, alias := range []*string{shop, payments} { // the second one takes the place of the first
+	for _, alias := range []*string{shop, payments} { // The second alias replaces the first.
 		ok[iam.CreateAccountAliasOutput](r)(r.iam.CreateAccountAlias(r.ctx, &iam.CreateAccountAliasInput{AccountAlias: alias}))
 	}
 	_, err := r.iam.CreateAccountAlias(r.ctx, &iam.CreateAccountAliasInput{AccountAlias: payments})
@@ -354,7 +354,7 @@ func (r *tour) accountAlias() {
 	}
 }
 
-func (r *tour) nothings() {
+func (r *tour) emptyListings() {
 	ann := aws.String("ann")
 	for what, n := range map[string]int{
 		"instance profiles": len(ok[iam.ListInstanceProfilesForRoleOutput](r)(r.iam.ListInstanceProfilesForRole(r.ctx, &iam.ListInstanceProfilesForRoleInput{RoleName: aws.String("r")})).InstanceProfiles),
@@ -374,7 +374,7 @@ func (r *tour) nothings() {
 	refused[*types.NoSuchEntityException](r, new(struct{}), err)
 }
 
-// errors provokes what the SDK has types for.
+// errors triggers the errors for which the SDK has types.
 func (r *tour) errors(account string) {
 	user, err := r.iam.GetUser(r.ctx, &iam.GetUserInput{UserName: aws.String("nobody")})
 	refused[*types.NoSuchEntityException](r, user, err)
@@ -403,8 +403,8 @@ func (r *tour) errors(account string) {
 	r.code(err, "InvalidClientTokenId")
 }
 
-// ends takes everything away again, as a tool that destroys does.
-func (r *tour) ends() {
+// tearDown deletes everything again, as a provisioning tool would when it destroys resources.
+func (r *tour) tearDown() {
 	ann, g, name := aws.String("ann"), aws.String("g"), aws.String("r")
 	arn := ok[iam.ListPoliciesOutput](r)(r.iam.ListPolicies(r.ctx, nil)).Policies[0].Arn
 	ok[iam.RemoveUserFromGroupOutput](r)(r.iam.RemoveUserFromGroup(r.ctx, &iam.RemoveUserFromGroupInput{GroupName: g, UserName: ann}))

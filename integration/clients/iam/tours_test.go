@@ -12,8 +12,9 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 )
 
-// walk runs a script of testdata with a program, in a directory of its own, as the root of a cluster that nobody else uses.
-func walk(t *testing.T, program, script string) {
+// runScript runs a script from testdata with a program. The script runs in its own directory, as the root of a
+// dedicated cluster.
+func runScript(t *testing.T, program, script string) {
 	t.Helper()
 	c := cluster.Start(t, cluster.Options{})
 	path, err := filepath.Abs(filepath.Join("testdata", script))
@@ -31,8 +32,9 @@ func walk(t *testing.T, program, script string) {
 	}
 }
 
-// absent skips a test of a client that is not installed, or fails it where all are to be tested.
-func absent(t *testing.T, client string) {
+// skipMissingClient skips the test of a client that is not installed. In CI, where all clients must be tested, it fails
+// instead.
+func skipMissingClient(t *testing.T, client string) {
 	t.Helper()
 	if os.Getenv("CI") != "" {
 		t.Fatalf("%s is not installed", client)
@@ -44,17 +46,17 @@ func TestBoto3(t *testing.T) {
 	t.Parallel()
 	for _, python := range []string{"python3", "/usr/bin/python3"} {
 		if exec.Command(python, "-c", "import boto3").Run() == nil {
-			walk(t, python, "tour.py")
+			runScript(t, python, "tour.py")
 			return
 		}
 	}
-	absent(t, "boto3")
+	skipMissingClient(t, "boto3")
 }
 
 func TestCommandLine(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("aws"); err != nil {
-		absent(t, "aws")
+		skipMissingClient(t, "aws")
 	}
-	walk(t, "sh", "tour.sh")
+	runScript(t, "sh", "tour.sh")
 }

@@ -1,4 +1,4 @@
-// Package kubernetes drives 'lockstep kubernetes' with the code by which kube-apiserver encrypts what it stores.
+// Package kubernetes tests 'lockstep kubernetes' with the code that kube-apiserver uses to encrypt its storage.
 package kubernetes
 
 import (
@@ -38,7 +38,8 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// apiServer is the storage encryption of one API server. A new one has no cached seed, so it must ask the plugin.
+// apiServer is the storage encryption layer of one API server. A new apiServer has no cached seed, so it must call the
+// plugin.
 type apiServer struct {
 	ctx context.Context
 	*encryptionconfig.EncryptionConfiguration
@@ -63,7 +64,8 @@ func (s apiServer) write() ([]byte, error) {
 	return s.secrets().TransformToStorage(s.ctx, []byte(secret), etcdKey)
 }
 
-// read wants the secret, and to be told whether it is under an earlier key_id.
+// read checks that stored decrypts to the secret, and whether it is reported as stale because it uses an earlier
+// key_id.
 func (s apiServer) read(stored []byte, wantStale bool) error {
 	got, stale, err := s.secrets().TransformFromStorage(s.ctx, stored, etcdKey)
 	if err == nil && (string(got) != secret || stale != wantStale) {
@@ -135,7 +137,7 @@ func TestAPIServer(t *testing.T) {
 	if _, err := restarted.write(); err == nil || restarted.health() == nil || restarted.read(fresh, false) == nil {
 		t.Error("an API server works without its key")
 	}
-	check(t, running.read(fresh, false)) // from its cache, as the page warns
+	check(t, running.read(fresh, false)) // served from the API server's cache, as the documentation warns
 	m.Run("lockstep key enable alias/k8s")
 	m.Await("it recovers", restarted.health)
 	check(t, errors.Join(restarted.read(old, true), restarted.read(fresh, false)))

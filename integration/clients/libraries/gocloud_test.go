@@ -15,11 +15,11 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 )
 
-// TestGoCloud keeps secrets with the Go CDK: by URL and the environment, and node by node.
+// TestGoCloud uses the Go CDK's secrets package, first configured by URL and environment, and then against each node.
 func TestGoCloud(t *testing.T) {
 	c := cluster.Get(t)
 	c.Setenv(t)
-	ctx := within(t)
+	ctx := testContext(t)
 	arn := newKey(t, c, "", "")
 	alias := newAlias(t, c, arn)
 
@@ -49,7 +49,7 @@ func TestGoCloud(t *testing.T) {
 	goCloudErrors(ctx, t, c, sealed, arn)
 }
 
-// goCloudErrors shows that the library's classes of error come out, which callers branch on.
+// goCloudErrors checks that errors map to the library's error classes, on which callers branch.
 func goCloudErrors(ctx context.Context, t *testing.T, c *cluster.Cluster, sealed []byte, arn string) {
 	client := kms.NewFromConfig(c.Config(t))
 	keeper := func(key string) *secrets.Keeper { return awskms.OpenKeeper(client, key, nil) }

@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 )
 
-// TestHashicorpWrapper wraps and unwraps a root key as the awskms seal of Vault and OpenBao does, from the settings of
-// its 'seal "awskms"' block; trust in the cluster's CA comes from AWS_CA_BUNDLE.
+// TestHashicorpWrapper wraps and unwraps a root key as the awskms seal of Vault and OpenBao does, using the settings of
+// a 'seal "awskms"' block. The cluster's CA is trusted through AWS_CA_BUNDLE.
 func TestHashicorpWrapper(t *testing.T) {
 	t.Run("HTTP", func(t *testing.T) { hashicorpWrapper(t, cluster.Get(t)) })
 	t.Run("TLS", func(t *testing.T) {
@@ -23,7 +23,7 @@ func TestHashicorpWrapper(t *testing.T) {
 }
 
 func hashicorpWrapper(t *testing.T, c *cluster.Cluster) {
-	ctx := within(t)
+	ctx := testContext(t)
 	arn := newKey(t, c, "", "")
 	id := arn[strings.LastIndex(arn, "/")+1:]
 	rootKey := "the root key of a vault, 32 byte"
@@ -44,7 +44,7 @@ func hashicorpWrapper(t *testing.T, c *cluster.Cluster) {
 		}
 	}
 
-	// Vault's environment variables, in the place of a block.
+	// Use Vault's environment variables instead of a configuration block.
 	for name, value := range map[string]string{
 		"AWS_REGION": c.Region, "AWS_ACCESS_KEY_ID": c.AccessKeyID, "AWS_SECRET_ACCESS_KEY": c.SecretAccessKey,
 		"AWS_KMS_ENDPOINT": c.URL, "VAULT_AWSKMS_SEAL_KEY_ID": id,

@@ -1,6 +1,6 @@
-// Package libraries uses the key in a real cluster through libraries of others, each for its main job.
+// Package libraries tests third-party libraries against a real cluster, each with its main use case.
 //
-// Where a library takes a client, what it does is spread over the nodes one by one; where it makes its own from the
+// If a library accepts a client, the test directs its calls to each node in turn. If it creates its own client from the
 // environment, its calls go through the rotating endpoint.
 package libraries
 
@@ -21,20 +21,21 @@ import (
 
 func TestMain(m *testing.M) { cluster.Main(m) }
 
-func within(t *testing.T) context.Context {
+func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// clientOf returns a client that talks to one node only, and in one region.
+// clientOf returns a client for a single node and region.
 func clientOf(t *testing.T, c *cluster.Cluster, node int, region string) *kms.Client {
 	cfg := c.ConfigFor(t, c.Nodes[node])
 	cfg.Region = region
 	return kms.NewFromConfig(cfg)
 }
 
-// newKey makes a key through the rotating endpoint and returns its ARN. The zero spec and usage make a symmetric one.
+// newKey creates a key through the rotating endpoint and returns its ARN. The zero spec and usage create a symmetric
+// key.
 func newKey(t *testing.T, c *cluster.Cluster, spec types.KeySpec, usage types.KeyUsageType) string {
 	t.Helper()
 	return newKeyWith(t, kms.NewFromConfig(c.Config(t)), &kms.CreateKeyInput{KeySpec: spec, KeyUsage: usage})
@@ -43,18 +44,19 @@ func newKey(t *testing.T, c *cluster.Cluster, spec types.KeySpec, usage types.Ke
 func newKeyWith(t *testing.T, client *kms.Client, in *kms.CreateKeyInput) string {
 	t.Helper()
 	in.Description = aws.String(t.Name())
-	out, err := client.CreateKey(within(t), in)
+	out, err := client.CreateKey(testContext(t), in)
 	if err != nil {
 		t.Fatalf("creating a key: %v", err)
 	}
 	return *out.KeyMetadata.Arn
 }
 
-// newAlias gives a key a name that no other test has.
+// newAlias creates a unique alias for a key.
 func newAlias(t *testing.T, c *cluster.Cluster, key string) string {
 	t.Helper()
 	name := "alias/" + strings.ToLower(rand.Text())
-	_, err := kms.NewFromConfig(c.Config(t)).CreateAlias(within(t), &kms.CreateAliasInput{AliasName: &name, TargetKeyId: &key})
+	_, err := kms.NewFromConfig(c.Config(t)).CreateAlias(testContext(t),
+		&kms.CreateAliasInput{AliasName: &name, TargetKeyId: &key})
 	if err != nil {
 		t.Fatalf("creating an alias: %v", err)
 	}
@@ -64,7 +66,7 @@ func newAlias(t *testing.T, c *cluster.Cluster, key string) string {
 // secondRegion is the second region of the shared cluster.
 const secondRegion = "eu-west-1"
 
-// pemOf is a public key as the cluster gives it, in the form that programs read.
+// pemOf converts a DER public key from the cluster to PEM.
 func pemOf(der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})
 }

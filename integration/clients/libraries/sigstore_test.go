@@ -20,8 +20,8 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 )
 
-// TestSigstore signs digests with keys of every kind that the signer knows, and verifies with the public key and with the
-// cluster. With a host in the reference the signer speaks TLS to it.
+// TestSigstore signs digests with every kind of key that the signer supports, and verifies them both with the public
+// key and with the cluster. If the reference includes a host, the signer connects to it with TLS.
 func TestSigstore(t *testing.T) {
 	c := cluster.GetTLS(t)
 	c.Setenv(t)
@@ -33,12 +33,12 @@ func TestSigstore(t *testing.T) {
 		t.Run(string(spec), func(t *testing.T) {
 			alias := "alias/sigstore-" + strings.ToLower(rand.Text())
 			signer := load(t, fmt.Sprintf("awskms://%s/%s", host(0), alias))
-			public, err := signer.CreateKey(within(t), string(spec))
+			public, err := signer.CreateKey(testContext(t), string(spec))
 			if err != nil {
 				t.Fatal(err)
 			}
-			// A second time the key is found, not made.
-			again, err := load(t, fmt.Sprintf("awskms://%s/%s", host(1), alias)).CreateKey(within(t), string(spec))
+			// The second call finds the existing key instead of creating one.
+			again, err := load(t, fmt.Sprintf("awskms://%s/%s", host(1), alias)).CreateKey(testContext(t), string(spec))
 			if err != nil || !again.(interface{ Equal(crypto.PublicKey) bool }).Equal(public) {
 				t.Fatalf("creating the key again made another one, %v", err)
 			}
@@ -67,21 +67,21 @@ func TestSigstore(t *testing.T) {
 
 func load(t *testing.T, reference string) sigkms.SignerVerifier {
 	t.Helper()
-	sv, err := aws.LoadSignerVerifier(within(t), reference)
+	sv, err := aws.LoadSignerVerifier(testContext(t), reference)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return sv
 }
 
-// TestSigstoreByEnvironment uses references without a host: the endpoint comes from the environment, so each call goes to
-// the next node.
+// TestSigstoreByEnvironment uses references without a host. The endpoint then comes from the environment, so each call
+// goes to the next node.
 func TestSigstoreByEnvironment(t *testing.T) {
 	c := cluster.Get(t)
 	c.Setenv(t)
 	arn := newKey(t, c, types.KeySpecEccNistP256, types.KeyUsageTypeSignVerify)
 	for _, name := range []string{arn, arn[strings.LastIndex(arn, "/")+1:], newAlias(t, c, arn)} {
-		sv, err := sigkms.Get(within(t), "awskms:///"+name, crypto.SHA256)
+		sv, err := sigkms.Get(testContext(t), "awskms:///"+name, crypto.SHA256)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -104,11 +104,11 @@ func TestSigstoreByEnvironment(t *testing.T) {
 	}
 }
 
-// TestSigstoreNeedsTheCA shows that the trust in the cluster's certificates comes from AWS_CA_BUNDLE.
+// TestSigstoreNeedsTheCA checks that the cluster's certificates are trusted only through AWS_CA_BUNDLE.
 func TestSigstoreNeedsTheCA(t *testing.T) {
 	c := cluster.GetTLS(t)
 	c.Setenv(t)
-	os.Unsetenv("AWS_CA_BUNDLE") // Setenv puts it back
+	os.Unsetenv("AWS_CA_BUNDLE") // The cleanup of Setenv restores it.
 	t.Setenv("AWS_MAX_ATTEMPTS", "1")
 	_, err := load(t, fmt.Sprintf("awskms://%s/alias/none", strings.TrimPrefix(c.Nodes[0], "https://"))).PublicKey()
 	if err == nil || !strings.Contains(err.Error(), "certificate") {

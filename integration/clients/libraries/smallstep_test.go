@@ -21,7 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 )
 
-// TestSmallstep makes signing keys as step-ca does and signs with them.
+// TestSmallstep creates signing keys as step-ca does and signs with them.
 func TestSmallstep(t *testing.T) {
 	c := cluster.Get(t)
 	c.Setenv(t)
@@ -39,7 +39,7 @@ func TestSmallstep(t *testing.T) {
 		{"RSA PSS", apiv1.SHA512WithRSAPSS, 3072, &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthEqualsHash, Hash: crypto.SHA512}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			k, err := awskms.New(within(t), apiv1.Options{URI: "awskms:region=" + c.Region})
+			k, err := awskms.New(testContext(t), apiv1.Options{URI: "awskms:region=" + c.Region})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -102,7 +102,7 @@ func verifies(public crypto.PublicKey, digest, sig []byte, opts crypto.SignerOpt
 func TestSmallstepCA(t *testing.T) {
 	c := cluster.Get(t)
 	c.Setenv(t)
-	k, err := awskms.New(within(t), apiv1.Options{})
+	k, err := awskms.New(testContext(t), apiv1.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,12 +131,12 @@ func TestSmallstepCA(t *testing.T) {
 	}
 }
 
-// TestSmallstepDecrypter decrypts what was encrypted with the public key outside the cluster.
+// TestSmallstepDecrypter decrypts data that was encrypted with the public key outside the cluster.
 func TestSmallstepDecrypter(t *testing.T) {
 	c := cluster.Get(t)
 	c.Setenv(t)
 	arn := newKey(t, c, types.KeySpecRsa2048, types.KeyUsageTypeEncryptDecrypt)
-	k, err := awskms.New(within(t), apiv1.Options{})
+	k, err := awskms.New(testContext(t), apiv1.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

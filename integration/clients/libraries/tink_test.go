@@ -14,10 +14,11 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 )
 
-// tinkAEAD returns Tink's AEAD of a key, through one node.
+// tinkAEAD returns a Tink AEAD for a key, which talks to one node.
 func tinkAEAD(t *testing.T, c *cluster.Cluster, node int, arn string) tink.AEAD {
 	t.Helper()
-	client, err := awskms.NewClientWithOptions(within(t), "aws-kms://"+arn, awskms.WithKMS(clientOf(t, c, node, c.Region)))
+	client, err := awskms.NewClientWithOptions(testContext(t), "aws-kms://"+arn,
+		awskms.WithKMS(clientOf(t, c, node, c.Region)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +29,7 @@ func tinkAEAD(t *testing.T, c *cluster.Cluster, node int, arn string) tink.AEAD 
 	return a
 }
 
-// TestTink encrypts with one node and decrypts with each, data and Tink keysets.
+// TestTink encrypts data and Tink keysets with one node and decrypts them with every node.
 func TestTink(t *testing.T) {
 	c := cluster.Get(t)
 	arn := newKey(t, c, "", "")
@@ -46,10 +47,10 @@ func TestTink(t *testing.T) {
 			t.Errorf("node %d decrypted %q with other associated data", node, got)
 		}
 	}
-	// A client of its own, from the environment: the region is that of the ARN.
+	// Let Tink create its own client from the environment. The region is taken from the ARN.
 	c.Setenv(t)
 	t.Setenv("AWS_REGION", secondRegion)
-	own, err := awskms.NewClientWithOptions(within(t), "aws-kms://"+arn)
+	own, err := awskms.NewClientWithOptions(testContext(t), "aws-kms://"+arn)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,13 +66,13 @@ func TestTink(t *testing.T) {
 	if got, err := tinkAEAD(t, c, 1, newKey(t, c, "", "")).Decrypt(sealed, data); err == nil || !strings.Contains(err.Error(), "IncorrectKeyException") {
 		t.Errorf("another key decrypted to %q, %v", got, err)
 	}
-	// An RSA key is none that Tink's AEAD takes: the error names the mistake and is no fault.
+	// Tink's AEAD cannot use an RSA key. The error must name the mistake and must not be an internal error.
 	if _, err := tinkAEAD(t, c, 1, newKey(t, c, types.KeySpecRsa2048, types.KeyUsageTypeSignVerify)).Encrypt(text, data); err == nil || !strings.Contains(err.Error(), "InvalidKeyUsageException") {
 		t.Errorf("a signing key encrypted: %v", err)
 	}
 }
 
-// TestTinkKeyset keeps a Tink keyset under a key of the cluster, the way Tink's users store theirs.
+// TestTinkKeyset stores a Tink keyset encrypted with a key of the cluster, as Tink's users do.
 func TestTinkKeyset(t *testing.T) {
 	c := cluster.Get(t)
 	arn := newKey(t, c, "", "")

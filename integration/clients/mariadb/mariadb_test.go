@@ -1,4 +1,5 @@
-// Package mariadb runs Debian's MariaDB with encrypted tables against a cluster, set up by the code blocks of docs/integrations/databases.md.
+// Package mariadb runs Debian's MariaDB with encrypted tables against a cluster. The setup uses the code blocks of
+// docs/integrations/databases.md.
 package mariadb
 
 import (
@@ -17,7 +18,7 @@ import (
 
 func TestMain(m *testing.M) { cluster.Main(m) }
 
-// site is a cluster, a load balancer and a database.
+// site is the test fixture: a cluster, a load balancer and a database.
 type site struct {
 	*testing.T
 	cluster       *cluster.Cluster
@@ -51,7 +52,7 @@ func (s *site) read(path string) string {
 	return string(b)
 }
 
-// block returns the code block of a page that has the marker.
+// block returns the code block of a documentation page that contains the marker.
 func (s *site) block(page, marker string) string {
 	s.Helper()
 	for i, part := range strings.Split(s.read("../../../docs/"+page), "```") {
@@ -80,7 +81,7 @@ func (s *site) await(what string, done func() bool) {
 	}
 }
 
-// spawn starts a program of /usr/sbin with a new log.
+// spawn starts a program from /usr/sbin with a new log file.
 func (s *site) spawn(program string, args ...string) *process {
 	log, err := os.Create(s.path(program + ".log"))
 	s.must(err)
@@ -107,8 +108,8 @@ func (s *site) sql(statements string) string {
 	return out
 }
 
-// starts starts the database and reports whether it came up.
-func (s *site) starts() (up bool) {
+// tryStart starts the database and reports whether it came up.
+func (s *site) tryStart() (up bool) {
 	s.Helper()
 	s.server = s.spawn("mariadbd", "--defaults-file="+s.path("my.cnf"))
 	s.await("MariaDB", func() bool {
@@ -124,7 +125,8 @@ func (s *site) starts() (up bool) {
 	return up
 }
 
-// restart stops the database if it runs, and starts it once the load balancer sends requests to serving nodes only.
+// restart stops the database if it is running. It starts the database again once the load balancer routes only to
+// serving nodes.
 func (s *site) restart(signal os.Signal) {
 	s.Helper()
 	if s.server != nil {
@@ -134,7 +136,7 @@ func (s *site) restart(signal os.Signal) {
 		_, err := s.cluster.Shell(s, `for n in 1 2 3; do curl -sf --cacert "$LOCKSTEP_CACERT" https://`+s.balancer+"/v1/sys/health; done")
 		return err == nil
 	})
-	if !s.starts() {
+	if !s.tryStart() {
 		s.Fatal("MariaDB does not start")
 	}
 }
@@ -156,7 +158,7 @@ func newSite(t *testing.T) *site {
 	}
 	me, err := user.Current()
 	s.must(err)
-	// The newest version is asked for five times a second, not once a minute.
+	// Poll for the newest key version five times a second instead of once a minute.
 	own := fmt.Sprintf("user=%s\ndatadir=%s\nsocket=%s\n", me.Username, s.path("data"), s.path("socket")) + `skip-networking
 skip-grant-tables
 innodb-log-file-size=8M
@@ -164,7 +166,8 @@ innodb-buffer-pool-size=32M
 innodb-encryption-rotation-iops=10000
 hashicorp-key-management-cache-version-timeout=200
 `
-	for name, text := range map[string]string{"my.cnf": s.block("integrations/databases.md", "[mariadb]") + own, "haproxy.cfg": s.block("integrations/databases.md", "mode tcp")} {
+	for name, text := range map[string]string{"my.cnf": s.block("integrations/databases.md", "[mariadb]") + own,
+		"haproxy.cfg": s.block("integrations/databases.md", "mode tcp")} {
 		if text = strings.NewReplacer(names...).Replace(text); strings.Contains(text, "example.com") {
 			t.Fatalf("%s names a host that is not the test's", name)
 		}
@@ -216,7 +219,9 @@ func TestMariaDB(t *testing.T) {
 	works("the database has crashed, too")
 	c.Restart(t, leader)
 
-	s.shell("lockstep key rotate alias/kv/mariadb\n" + strings.Repeat(s.block("integrations/databases.md", "--random data\n"), 11)) // more than Vault keeps
+	// more versions than Vault would keep
+	s.shell("lockstep key rotate alias/kv/mariadb\n" +
+		strings.Repeat(s.block("integrations/databases.md", "--random data\n"), 11))
 	s.await("the rotation", func() bool {
 		return strings.Contains(s.sql(s.block("integrations/databases.md", "MIN_KEY_VERSION")), "shop/orders\t12\t12")
 	})
@@ -225,7 +230,7 @@ func TestMariaDB(t *testing.T) {
 
 	s.server.stop(syscall.SIGTERM)
 	s.shell("lockstep key disable alias/kv/mariadb --wait all")
-	if s.starts() {
+	if s.tryStart() {
 		t.Fatal("MariaDB starts without key 1")
 	}
 	s.shell("lockstep key enable alias/kv/mariadb; lockstep key disable alias/cards --wait all")
@@ -249,7 +254,7 @@ func TestMariaDB(t *testing.T) {
 	rows = 100
 	works("from a backup that needs the first version")
 
-	// Straight to one node, as if the load balancer had not noticed yet that it is sealed.
+	// Connect directly to one node, as if the load balancer had not yet noticed that it is sealed.
 	s.must(os.WriteFile(s.path("my.cnf"), []byte(strings.Replace(s.read(s.path("my.cnf")), "https://"+s.balancer, c.Vault[0], 1)), 0o600))
 	s.restart(syscall.SIGTERM)
 	works("without the load balancer")
@@ -257,7 +262,7 @@ func TestMariaDB(t *testing.T) {
 	s.sql("SET GLOBAL hashicorp_key_management_cache_version_timeout = 0")
 	works("the cluster is sealed")
 	s.server.stop(os.Kill)
-	if s.starts() {
+	if s.tryStart() {
 		t.Fatal("MariaDB starts while the cluster is sealed")
 	}
 }

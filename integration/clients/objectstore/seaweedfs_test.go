@@ -12,7 +12,7 @@ import (
 
 func TestMain(m *testing.M) { cluster.Main(m) }
 
-// weed returns the path of SeaweedFS's server, which neither Debian nor 'go install' can provide.
+// weed returns the path of the SeaweedFS server, which is available neither from Debian nor through 'go install'.
 func weed(t *testing.T) string {
 	path := os.Getenv("LOCKSTEP_WEED")
 	if path == "" {
@@ -21,7 +21,8 @@ func weed(t *testing.T) string {
 	return path
 }
 
-// startStore starts SeaweedFS on loopback with the page's settings, and returns the environment of its client.
+// startStore starts SeaweedFS on loopback with the settings from the documentation, and returns the environment for its
+// client.
 func startStore(t *testing.T, program string, c *cluster.Cluster, m *cluster.Manual) []string {
 	m.Write("s3.json", m.Block("default_provider", "https://kms.example.com:8200", c.URL,
 		"ACCESS-KEY-ID", m.Run("jq -r .access_key.access_key_id credentials"), "SECRET-ACCESS-KEY", m.Run("jq -r .secret_access_key credentials"),
@@ -60,7 +61,7 @@ func TestSeaweedFS(t *testing.T) {
 	for _, name := range []string{"plain", "before", "after", "refused"} {
 		m.Write(name, "content-of-"+name)
 	}
-	m.Write("large", strings.Repeat("content-of-large", 1<<20)) // uploaded in parts
+	m.Write("large", strings.Repeat("content-of-large", 1<<20)) // large enough for a multipart upload
 
 	run("s3 mb s3://shop; put plain")
 	run(m.Block("put-bucket-encryption"))

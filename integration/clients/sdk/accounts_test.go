@@ -21,12 +21,12 @@ func asAPI(err error) smithy.APIError {
 	return nil
 }
 
-// as has a client sign with an access key.
-func as(id, secret, session string) func(*kms.Options) {
+// withCredentials returns an option that makes a client sign with the given access key.
+func withCredentials(id, secret, session string) func(*kms.Options) {
 	return func(o *kms.Options) { o.Credentials = credentials.NewStaticCredentialsProvider(id, secret, session) }
 }
 
-// newAccount makes another account and returns its id and what makes clients its root's.
+// newAccount creates another account. It returns the account's id and an option that makes a client act as its root.
 func newAccount(t *testing.T) (id string, signs func(*kms.Options)) {
 	t.Helper()
 	c := cluster.Get(t)
@@ -38,10 +38,11 @@ func newAccount(t *testing.T) (id string, signs func(*kms.Options)) {
 	if len(id) != 12 || key == "" || secret == "" {
 		t.Fatalf("the account is %v", answer)
 	}
-	return id, as(key, secret, "")
+	return id, withCredentials(key, secret, "")
 }
 
-// TestAccounts shows that the credential decides the account: nothing of one is another's, until a policy says so.
+// TestAccounts checks that the credentials determine the account. One account cannot access another account's resources
+// unless a policy allows it.
 func TestAccounts(t *testing.T) {
 	mine, _ := client(t)
 	id, signs := newAccount(t)
@@ -49,7 +50,8 @@ func TestAccounts(t *testing.T) {
 	k, own := newKey(t, mine), newKey(t, theirs)
 	equal(t, "the account", []string{*own.AWSAccountId, *own.Arn}, []string{id, keyARN(home, id, *own.KeyId)})
 	name := newAlias(t, mine, k)
-	call(t, theirs.CreateAlias, &kms.CreateAliasInput{AliasName: &name, TargetKeyId: own.KeyId}) // each account has its names
+	// Each account has its own alias names.
+	call(t, theirs.CreateAlias, &kms.CreateAliasInput{AliasName: &name, TargetKeyId: own.KeyId})
 	equal(t, "keys", len(call(t, theirs.ListKeys, &kms.ListKeysInput{}).Keys), 1)
 
 	blob := call(t, mine.Encrypt, &kms.EncryptInput{KeyId: &name, Plaintext: []byte("mine")}).CiphertextBlob
@@ -61,13 +63,13 @@ func TestAccounts(t *testing.T) {
 		refusedAs(t, "AccessDeniedException", theirs.Encrypt, &kms.EncryptInput{KeyId: k.Arn, Plaintext: []byte("x")}, denied("Encrypt"))
 		refusedAs(t, "AccessDeniedException", theirs.DescribeKey, &kms.DescribeKeyInput{KeyId: k.Arn}, denied("DescribeKey"))
 		refusedAs(t, "AccessDeniedException", theirs.DisableKey, &kms.DisableKeyInput{KeyId: k.Arn}, denied("DisableKey"))
-		// Whether a key is there is not told.
+		// The error does not reveal whether a key exists.
 		none := keyARN(home, account(t), noKey())
 		refusedAs(t, "AccessDeniedException", theirs.DescribeKey, &kms.DescribeKeyInput{KeyId: &none}, "User: arn:aws:iam::"+id+":root is not authorized to perform: kms:DescribeKey on resource: "+none)
 		refusedAs(t, "AccessDeniedException", theirs.Decrypt, &kms.DecryptInput{CiphertextBlob: blob},
 			"The ciphertext refers to a customer master key that does not exist, does not exist in this region, or you are not allowed to access.")
 	}
-	// A policy lets them in.
+	// A key policy gives the other account access.
 	policy := `{"Version":"2012-10-17","Statement":[
 		{"Effect":"Allow","Principal":{"AWS":"` + root(t) + `"},"Action":"kms:*","Resource":"*"},
 		{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::` + id + `:root"},"Action":["kms:Decrypt","kms:DescribeKey"],"Resource":"*"}]}`
@@ -77,7 +79,7 @@ func TestAccounts(t *testing.T) {
 		equal(t, "the key", *call(t, theirs.DescribeKey, &kms.DescribeKeyInput{KeyId: k.Arn}).KeyMetadata.AWSAccountId, account(t))
 		refusedAs(t, "AccessDeniedException", theirs.Encrypt, &kms.EncryptInput{KeyId: k.Arn, Plaintext: []byte("x")}, denied("Encrypt"))
 	}
-	// Or a grant does.
+	// A grant gives access too.
 	g := call(t, mine.CreateGrant, &kms.CreateGrantInput{KeyId: k.KeyId, GranteePrincipal: aws.String("arn:aws:iam::" + id + ":root"), Operations: []types.GrantOperation{"Encrypt"},
 		Constraints: &types.GrantConstraints{EncryptionContextEquals: map[string]string{"for": "them"}}})
 	for range 3 {
@@ -90,7 +92,7 @@ func TestAccounts(t *testing.T) {
 	}
 }
 
-// TestRegions shows that the region that a request is signed for decides where its keys are.
+// TestRegions checks that the region a request is signed for determines which keys it sees.
 func TestRegions(t *testing.T) {
 	here, _ := client(t)
 	there, _ := client(t, in(away))
@@ -112,24 +114,26 @@ func TestRegions(t *testing.T) {
 	}
 }
 
-// TestIdentities shows how proofs of an identity are refused, in AWS's words.
+// TestIdentities checks that invalid credentials are refused with AWS's error codes and messages.
 func TestIdentities(t *testing.T) {
 	cl := cluster.Get(t)
 	for what, test := range map[string]struct {
 		signs         func(*kms.Options)
 		code, message string
 	}{
-		"an unknown access key": {as("AKIAAAAAAAAAAAAAAAAA", "secret", ""), "UnrecognizedClientException", "The security token included in the request is invalid."},
-		"a wrong secret": {as(cl.AccessKeyID, "secret", ""), "InvalidSignatureException",
+		"an unknown access key": {withCredentials("AKIAAAAAAAAAAAAAAAAA", "secret", ""), "UnrecognizedClientException",
+			"The security token included in the request is invalid."},
+		"a wrong secret": {withCredentials(cl.AccessKeyID, "secret", ""), "InvalidSignatureException",
 			"The request signature we calculated does not match the signature you provided. Check your AWS Secret Access Key and signing method. Consult the service documentation for details."},
-		"a session token": {as(cl.AccessKeyID, cl.SecretAccessKey, "token"), "UnrecognizedClientException", "The security token included in the request is invalid."},
-		"none":            {func(o *kms.Options) { o.Credentials = aws.AnonymousCredentials{} }, "MissingAuthenticationTokenException", "Missing Authentication Token"},
+		"a session token": {withCredentials(cl.AccessKeyID, cl.SecretAccessKey, "token"), "UnrecognizedClientException",
+			"The security token included in the request is invalid."},
+		"none": {func(o *kms.Options) { o.Credentials = aws.AnonymousCredentials{} }, "MissingAuthenticationTokenException", "Missing Authentication Token"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			c, rec := client(t, test.signs)
 			refusedAs(t, test.code, c.ListKeys, &kms.ListKeysInput{}, test.message)
 			refusedAs(t, test.code, c.Encrypt, &kms.EncryptInput{KeyId: aws.String(noKey()), Plaintext: []byte("x")}, test.message)
-			// What is wrong with a request is not told to strangers.
+			// Unauthenticated callers do not get validation errors.
 			refusedAs(t, test.code, c.Encrypt, &kms.EncryptInput{KeyId: aws.String("no key"), Plaintext: make([]byte, 5000)}, test.message)
 			equal(t, "attempts", len(rec.verdicts("Encrypt")), 2)
 		})

@@ -56,7 +56,7 @@ func aliases(t *testing.T, c *kms.Client) {
 	for range 3 {
 		equal(t, "aliases", len(aliasesOf(t, c, to)), 0)
 	}
-	// The list of all has those of managed keys, which every account has, and the other one.
+	// The full listing includes the aliases of managed keys, which every account has, and the other alias.
 	var all []string
 	pages := kms.NewListAliasesPaginator(c, &kms.ListAliasesInput{})
 	for pages.HasMorePages() {
@@ -104,7 +104,7 @@ func rotation(t *testing.T, c *kms.Client) {
 	if s := status(); s.KeyRotationEnabled {
 		t.Errorf("after it was turned off: %+v", s)
 	}
-	// Of an asymmetric key it is not an error to ask.
+	// Asking for the rotation status of an asymmetric key is not an error.
 	k = newKey(t, c, spec(types.KeySpecEccNistP256, types.KeyUsageTypeSignVerify))
 	if s := status(); s.KeyRotationEnabled {
 		t.Errorf("of an asymmetric key: %+v", s)
@@ -155,7 +155,7 @@ func rotateOnDemand(t *testing.T, c *kms.Client) {
 			if want[i] == materials[2] {
 				entry.KeyMaterialState = types.KeyMaterialStateCurrent
 			}
-			if want[i] == materials[0] { // was not rotated to
+			if want[i] == materials[0] { // The first material did not come from a rotation.
 				entry.RotationType = ""
 			} else {
 				recent(t, "RotationDate", r.RotationDate)
@@ -164,7 +164,7 @@ func rotateOnDemand(t *testing.T, c *kms.Client) {
 		}
 	}
 
-	// A key of imported material rotates to what was announced.
+	// A key with imported material rotates to the material that was imported in advance.
 	k = newKey(t, c, external)
 	until := time.Now().Add(time.Hour).Truncate(time.Millisecond).UTC()
 	first := importMaterial(t, c, k, symmetricMaterial())

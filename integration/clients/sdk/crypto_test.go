@@ -116,7 +116,8 @@ func keyPairs(t *testing.T, c *kms.Client) {
 	k := newKey(t, c)
 	context := map[string]string{"a": "b"}
 	for _, s := range types.DataKeyPairSpec("").Values() {
-		if s == types.DataKeyPairSpecSm2 || s == types.DataKeyPairSpecRsa4096 { // China only; takes long
+		// SM2 is only available in China, and RSA 4096 is slow.
+		if s == types.DataKeyPairSpecSm2 || s == types.DataKeyPairSpecRsa4096 {
 			continue
 		}
 		out := call(t, c.GenerateDataKeyPair, &kms.GenerateDataKeyPairInput{KeyId: k.KeyId, KeyPairSpec: s, EncryptionContext: context})
@@ -132,7 +133,7 @@ func keyPairs(t *testing.T, c *kms.Client) {
 	}
 }
 
-// checkPair checks that a private key is PKCS#8 and a public key the SPKI of it.
+// checkPair checks that the private key is PKCS#8 and that the public key is the matching SPKI.
 func checkPair(t *testing.T, s types.DataKeyPairSpec, private, public []byte) {
 	t.Helper()
 	var pkcs8 struct {
@@ -158,7 +159,7 @@ func checkPair(t *testing.T, s types.DataKeyPairSpec, private, public []byte) {
 	key, err := x509.ParsePKCS8PrivateKey(private)
 	if err != nil {
 		if s == types.DataKeyPairSpecEccSecgP256k1 || s == types.DataKeyPairSpecMlKem512 || s == types.DataKeyPairSpecMlKem768 || s == types.DataKeyPairSpecMlKem1024 {
-			return // package x509 does not know them
+			return // Package x509 does not support these specs.
 		}
 		t.Errorf("the private %s key: %v", s, err)
 		return
@@ -228,7 +229,7 @@ func encapsulate(t *testing.T, c *kms.Client) {
 		opened := call(t, c.Decapsulate, &kms.DecapsulateInput{KeyId: k.KeyId, EncapsulationAlgorithm: types.EncapsulationAlgorithmSpecMlKem, SharedSecretCiphertextBlob: out.SharedSecretCiphertextBlob})
 		equal(t, "answer", []any{aws.ToString(opened.KeyId), opened.EncapsulationAlgorithm, opened.SharedSecret}, []any{*k.Arn, types.EncapsulationAlgorithmSpecMlKem, out.SharedSecret})
 	}
-	// What is encapsulated to the public key outside of the cluster is opened in it.
+	// A secret that was encapsulated to the public key outside the cluster can be decapsulated in the cluster.
 	k := newKey(t, c, spec(types.KeySpecMlKem768, types.KeyUsageTypeEncapsulateDecapsulate))
 	var spki struct {
 		Algorithm asn1.RawValue

@@ -1,7 +1,7 @@
-// Package sdk shows that aws-sdk-go-v2's KMS client works against a cluster as it works against AWS KMS: every operation,
-// every field of the answers, every error that AWS KMS has and this product can give, and what the SDK repeats.
+// Package sdk checks that the KMS client of aws-sdk-go-v2 works against a cluster as it does against AWS KMS. It covers
+// every operation, every response field, every AWS KMS error that Lockstep can return, and the SDK's retries.
 //
-// What an answer may hold and what a request may ask is taken from the SDK's own golden documents (the directories
-// request_snapshot and response_snapshot of its module), so nobody here decides it. Each call goes to the next of
-// three nodes.
+// The allowed fields of requests and responses come from the SDK's own golden documents, in the directories
+// request_snapshot and response_snapshot of its module, so they are independent of Lockstep. Each call goes to the next
+// of three nodes.
 package sdk

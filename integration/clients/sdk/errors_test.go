@@ -15,9 +15,9 @@ import (
 	"github.com/aws/smithy-go"
 )
 
-// modelled are the errors of each operation, as the API reference lists them, without those that need a key store outside of
-// the cluster and without the three that every operation can have and that TestExceptions is about
-// (https://docs.aws.amazon.com/kms/latest/APIReference/API_Operations.html).
+// modelled lists the errors of each operation according to the API reference
+// (https://docs.aws.amazon.com/kms/latest/APIReference/API_Operations.html). It leaves out the errors that need a key
+// store outside the cluster, and the three errors common to all operations, which TestExceptions covers.
 var modelled = map[string]string{
 	"CancelKeyDeletion":                   "NotFound InvalidArn KMSInvalidState",
 	"CreateAlias":                         "AlreadyExists NotFound InvalidAliasName LimitExceeded KMSInvalidState",
@@ -72,7 +72,7 @@ var modelled = map[string]string{
 	"VerifyMac":                           "NotFound Disabled InvalidKeyUsage InvalidGrantToken KMSInvalidMac KMSInvalidState DryRunOperation",
 }
 
-// notGiven says why this product does not give an error that AWS KMS has for an operation.
+// notGiven explains, for each operation and error of AWS KMS that is not tested, why Lockstep does not return it.
 var notGiven = map[string]string{
 	"CreateAlias/InvalidAliasName":              "AWS KMS answers ValidationException or NotAuthorizedException, and so does this",
 	"CreateGrant/LimitExceeded":                 "50,000 grants are too many for a test here; service has one",
@@ -95,7 +95,7 @@ var notGiven = map[string]string{
 	"RotateKeyOnDemand/Conflict":                "a rotation is done when it is answered, so none is under way",
 }
 
-// A kind of keys that operations work with.
+// kind is a kind of key that operations work with.
 type kind int
 
 const (
@@ -105,11 +105,11 @@ const (
 	agreeing
 	macKey
 	encapsulating
-	imported // pending import
+	imported // in the state PendingImport
 	regional
 )
 
-// fixtures are keys that all errors share, made when they are first asked for.
+// fixtures holds the keys that all error tests share. Each key is created on first use.
 type fixtures struct {
 	t    *testing.T
 	c    *kms.Client
@@ -117,7 +117,7 @@ type fixtures struct {
 	made map[string]*fixture // guarded by mu
 }
 
-// fixture is a key, with what was encrypted under it while it could be.
+// fixture is a key, with a ciphertext that was made while the key was still usable.
 type fixture struct {
 	*types.KeyMetadata
 	blob []byte
@@ -129,7 +129,7 @@ const (
 	leaving  = "pending deletion"
 )
 
-// key returns the key of a kind in a state.
+// key returns the fixture of the given kind and state.
 func (f *fixtures) key(k kind, state string) *fixture {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -183,7 +183,7 @@ func (f *fixtures) make(k kind, state string) *fixture {
 	return made
 }
 
-// set sets a member of an input.
+// set sets a field of an input.
 func set(in any, member string, value any) {
 	field := reflect.ValueOf(in).Elem().FieldByName(member)
 	v := reflect.ValueOf(value)
@@ -195,15 +195,15 @@ func set(in any, member string, value any) {
 	field.Set(v)
 }
 
-// provoke makes the error of an operation out of a request that would succeed, and returns the message that AWS KMS has
-// for it, or anything.
+// provoke modifies a valid request so that it fails with the given exception. It returns the message that AWS KMS would
+// give, or the wildcard anything.
 func provoke(f *fixtures, operation, exception string, s subject, in any) string {
 	if special := specials[operation+"/"+exception]; special != nil {
 		return special(f, in)
 	}
 	member := "KeyId"
-	if s.member != "" {
-		member = s.member
+	if s.field != "" {
+		member = s.field
 	}
 	switch exception {
 	case "NotFound":
@@ -227,7 +227,7 @@ func provoke(f *fixtures, operation, exception string, s subject, in any) string
 		k := f.key(other, ready)
 		set(in, member, k.KeyId)
 		return fmt.Sprintf("%s key usage is %s which is not valid for %s.", *k.Arn, k.KeyUsage, operation)
-	case "UnsupportedOperation": // what is for symmetric keys, or for those of another origin
+	case "UnsupportedOperation": // The operation needs a symmetric key or a key of another origin.
 		set(in, member, f.key(macKey, ready).KeyId)
 		return anything
 	case "InvalidGrantToken":
@@ -245,7 +245,7 @@ func provoke(f *fixtures, operation, exception string, s subject, in any) string
 	case "MalformedPolicyDocument":
 		set(in, "Policy", `{"Version":"2012-10-17","Statement":[`)
 		return anything
-	case "LimitExceeded": // of policies
+	case "LimitExceeded": // the size limit of policies
 		set(in, "Policy", policyOf(root(f.t), strings.Repeat("x", 32<<10)))
 		return anything
 	case "Tag":
@@ -264,7 +264,7 @@ func do(t *testing.T, c *kms.Client, operation string, in any) error {
 	return err
 }
 
-// checkException checks that an error is of a modelled type, by errors.As.
+// checkException uses errors.As to check that err has the SDK's type for an exception.
 func checkException(t *testing.T, err error, exception, message string) {
 	t.Helper()
 	at := slices.IndexFunc(exceptions, func(e smithy.APIError) bool { return e.ErrorCode() == exception+"Exception" })
@@ -282,10 +282,10 @@ func checkException(t *testing.T, err error, exception, message string) {
 	compareMessage(t, target.Elem().Interface().(smithy.APIError), message)
 }
 
-// silent are the exceptions of which AWS KMS tells nothing.
+// silent lists the exceptions for which AWS KMS sends no message.
 var silent = map[string]bool{"InvalidCiphertext": true, "KMSInvalidSignature": true, "KMSInvalidMac": true}
 
-// TestErrors provokes every error of every operation that this product can give.
+// TestErrors triggers every error that Lockstep can return, for every operation.
 func TestErrors(t *testing.T) {
 	c, _ := client(t)
 	f := &fixtures{t: t, c: c, made: map[string]*fixture{}}
@@ -314,7 +314,7 @@ func TestErrors(t *testing.T) {
 				in := s.in(f)
 				message := provoke(f, operation, exception, s, in)
 				c, _ := client(t)
-				for range 3 { // each node says the same
+				for range 3 { // Every node must return the same error.
 					checkException(t, do(t, c, operation, in), exception, message)
 				}
 			})

@@ -9,7 +9,7 @@ import (
 	"github.com/aws/smithy-go"
 )
 
-// exceptions are all that the SDK knows; TestExceptions holds them against the golden ones.
+// exceptions lists all exceptions that the SDK knows. TestExceptions compares the list with the golden documents.
 var exceptions = []smithy.APIError{
 	&types.AlreadyExistsException{},
 	&types.CloudHsmClusterInUseException{},
@@ -61,7 +61,7 @@ var exceptions = []smithy.APIError{
 	&types.XksProxyVpcEndpointServiceNotFoundException{},
 }
 
-// neverGiven are the exceptions that this product does not give, or not to a test that cannot wait, and why.
+// neverGiven lists, with the reason, the exceptions that Lockstep never returns or that would take too long to trigger.
 var neverGiven = map[string]string{
 	"CloudHsm":                   "there are no key stores outside of the cluster",
 	"CustomKeyStoreHasCMKs":      "there are no key stores outside of the cluster",
@@ -75,13 +75,13 @@ var neverGiven = map[string]string{
 	"ExpiredImportToken":         "a token is good for 24 hours; service has a test with a clock",
 }
 
-// elsewhere are those that no operation of TestErrors has, with the tests that provoke them.
-var elsewhere = map[string]func(*testing.T){
+// testedElsewhere maps the exceptions that TestErrors does not cover to the tests that trigger them.
+var testedElsewhere = map[string]func(*testing.T){
 	"DependencyTimeout": refusesWhileSealed,
 	"Conflict":          otherRequestOfAnInvocation,
 }
 
-// TestExceptions shows that each exception of the SDK is provoked, or that there is a reason not to.
+// TestExceptions checks that each exception of the SDK is either triggered by a test or has a stated reason why not.
 func TestExceptions(t *testing.T) {
 	given := map[string]bool{}
 	for operation, list := range modelled {
@@ -106,7 +106,7 @@ func TestExceptions(t *testing.T) {
 				reason = why
 			}
 		}
-		switch test := elsewhere[name]; {
+		switch test := testedElsewhere[name]; {
 		case given[name] == (reason != "") && test == nil:
 			t.Errorf("%s is provoked: %v; is not given because %q", e.ErrorCode(), given[name], reason)
 		case test != nil:

@@ -21,14 +21,14 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
 
-// golden is one of the SDK's golden documents: an operation or an exception, and the body with every member that the
-// SDK knows.
+// golden is one of the SDK's golden documents: the name of an operation or exception, and a body with every field that
+// the SDK knows.
 type golden struct {
 	name string
 	body []byte
 }
 
-// snapshots reads the golden documents of a directory of the SDK's module that end in a suffix.
+// snapshots reads the golden documents with a given suffix from a directory of the SDK's module.
 func snapshots(t *testing.T, directory, suffix string) []golden {
 	t.Helper()
 	module, err := moduleDirectory()
@@ -45,8 +45,8 @@ func snapshots(t *testing.T, directory, suffix string) []golden {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// A first line, then headers of which one names the operation, an empty line, and the body, as in HTTP; a request
-		// has an empty line behind the first one, too.
+		// As in HTTP, a file has a first line, headers, an empty line and the body. One header names the operation. A
+		// request also has an empty line after its first line.
 		at := bytes.Index(raw, []byte("X-Amz-Target: "))
 		if at < 0 {
 			t.Fatalf("%s names no operation", file)
@@ -62,8 +62,8 @@ var moduleDirectory = sync.OnceValues(func() (string, error) {
 	return strings.TrimSpace(string(out)), err
 })
 
-// document is what members JSON has, by their path, and of which type they are: "Keys[].KeyId" is a string. A member
-// that is a map of text is one path, whatever its keys.
+// document maps the path of each JSON field to its type. For example, "Keys[].KeyId" is a string. A map of strings
+// counts as one path, whatever its keys are.
 type document map[string]string
 
 func (d document) add(path string, v any) {
@@ -88,8 +88,8 @@ func (d document) add(path string, v any) {
 	}
 }
 
-// read returns the members of a body.
-func read(body []byte) (document, error) {
+// parseDocument returns the fields of a JSON body.
+func parseDocument(body []byte) (document, error) {
 	d := document{}
 	if len(body) == 0 {
 		return d, nil
@@ -108,13 +108,13 @@ var goldenOnce struct {
 	responses map[string]document
 }
 
-// goldenResponses returns the members of each operation's answer.
+// goldenResponses returns the fields of each operation's response.
 func goldenResponses(t *testing.T) map[string]document {
 	t.Helper()
 	goldenOnce.Do(func() {
 		all := map[string]document{}
 		for _, g := range snapshots(t, "response_snapshot", ".response.snap") {
-			d, err := read(g.body)
+			d, err := parseDocument(g.body)
 			if err != nil {
 				t.Fatalf("%s: %v", g.name, err)
 			}
@@ -125,25 +125,27 @@ func goldenResponses(t *testing.T) map[string]document {
 	return goldenOnce.responses
 }
 
-// recorder is the HTTP client of the SDK's clients. It fails its test when an answer is not one that AWS KMS could give:
-// a member or a type that the golden documents do not have, another status, a header that is missing. It keeps what was
-// answered.
+// recorder is the HTTP client of the SDK's clients. It records the responses, and fails the test on any response that
+// AWS KMS could not have sent. That includes a field or type that is not in the golden documents, a wrong status, and a
+// missing header.
 type recorder struct {
 	t      *testing.T
-	http   aws.HTTPClient // that sends the requests
+	http   aws.HTTPClient // the underlying client
 	golden map[string]document
 
-	mu         sync.Mutex
-	seen       map[string]map[string]bool // guarded by mu: by operation, the members of its answers; one that answered has an entry
-	exceptions []string                   // guarded by mu: OPERATION/EXCEPTION
-	sent       []sent                     // guarded by mu: every attempt
+	mu sync.Mutex
+	// seen holds the fields seen in each operation's responses. Every operation that succeeded has an entry. Guarded by
+	// mu.
+	seen       map[string]map[string]bool
+	exceptions []string // guarded by mu: OPERATION/EXCEPTION
+	sent       []sent   // guarded by mu: every attempt
 }
 
 // sent is one HTTP request.
 type sent struct {
 	operation  string
 	invocation string // amz-sdk-invocation-id: the same for every attempt of a call
-	attempt    string // amz-sdk-request
+	attempt    string // the amz-sdk-request header
 	status     int
 }
 
@@ -169,7 +171,7 @@ func (r *recorder) Do(q *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// inspect returns what AWS KMS would not have answered. r.mu is held.
+// inspect returns an error if AWS KMS would not have sent the response. r.mu must be held.
 func (r *recorder) inspect(operation string, resp *http.Response, body []byte) error {
 	if got := resp.Header.Get("Content-Type"); got != "application/x-amz-json-1.1" {
 		return fmt.Errorf("the content type is %q", got)
@@ -180,7 +182,7 @@ func (r *recorder) inspect(operation string, resp *http.Response, body []byte) e
 	if resp.StatusCode != http.StatusOK {
 		return r.inspectError(operation, resp, body)
 	}
-	got, err := read(body)
+	got, err := parseDocument(body)
 	if err != nil {
 		return err
 	}
@@ -213,7 +215,8 @@ func (r *recorder) inspectError(operation string, resp *http.Response, body []by
 		resp.StatusCode == http.StatusInternalServerError && name != "KMSInternalException",
 		resp.StatusCode != http.StatusServiceUnavailable && resp.StatusCode != http.StatusInternalServerError && resp.StatusCode != http.StatusBadRequest:
 		return fmt.Errorf("the status of %s", name)
-	case silent == said && name != "UnsupportedOperationException": // which says something for some operations
+	case silent == said && name != "UnsupportedOperationException":
+		// That exception has a message for some operations only.
 		return fmt.Errorf("the message of %s", name)
 	}
 	r.exceptions = append(r.exceptions, operation+"/"+name)
@@ -227,24 +230,24 @@ func (r *recorder) answered(operation string) bool {
 	return r.seen[operation] != nil
 }
 
-// attempts returns what was sent for an operation.
+// attempts returns the requests that were sent for an operation.
 func (r *recorder) attempts(operation string) []sent {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(r.sent), func(s sent) bool { return s.operation != operation })
 }
 
-// verdicts is attempts without those that a node refused for the state that it was in.
+// verdicts is like attempts, but leaves out the requests that a node refused because it was unavailable.
 func (r *recorder) verdicts(operation string) []sent {
 	return slices.DeleteFunc(r.attempts(operation), func(s sent) bool { return s.status == http.StatusServiceUnavailable })
 }
 
-// raw sends a body as it is, signed by the SDK, and returns how it was answered: a status and the name of the exception.
-// It calls operation with an empty input and puts the body in place of the SDK's.
-func raw(t *testing.T, operation string, body []byte) (status int, exception string) {
+// sendRaw sends a body unchanged, signed by the SDK, and returns the response's status and exception name. It makes an
+// SDK call with an empty input and substitutes the operation and the body.
+func sendRaw(t *testing.T, operation string, body []byte) (status int, exception string) {
 	t.Helper()
 	c, rec := client(t, func(o *kms.Options) { o.APIOptions = append(o.APIOptions, withBody(operation, body)) })
-	// Any operation will do: its target and body are replaced before they are signed.
+	// Any operation works, because its target and body are replaced before signing.
 	_, err := c.ListKeys(t.Context(), &kms.ListKeysInput{})
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
@@ -257,10 +260,10 @@ func raw(t *testing.T, operation string, body []byte) (status int, exception str
 	return rec.sent[len(rec.sent)-1].status, exception
 }
 
-// TestGoldenRequests sends every golden request of the SDK as it is, over HTTP and signed, since the door's module has
-// nothing to do with the SDK's: the door reads every member of it, with its type. The
-// values are placeholders, so nothing succeeds; but only a body that cannot be read is answered with
-// SerializationException, and it is when a member is added or is of another type, wherever it stands.
+// TestGoldenRequests sends every golden request of the SDK unchanged, signed and over HTTP, because the door's module
+// does not depend on the SDK. The door must parse every field with the right type. The values are placeholders, so no
+// request succeeds, but only an unparsable body may get a SerializationException. Adding a field or changing a field's
+// type, at any depth, must cause that exception.
 func TestGoldenRequests(t *testing.T) {
 	all := snapshots(t, "request_snapshot", ".request.snap")
 	if n := len(operations()); len(all) != n {
@@ -272,12 +275,12 @@ func TestGoldenRequests(t *testing.T) {
 			if len(g.body) == 0 {
 				g.body = []byte("{}")
 			}
-			status, exception := raw(t, g.name, g.body)
+			status, exception := sendRaw(t, g.name, g.body)
 			if exception == "SerializationException" || exception == "UnknownOperationException" || status != http.StatusOK && status != http.StatusBadRequest {
 				t.Errorf("answered %d %s", status, exception)
 			}
-			for _, broken := range breaks(t, g.body) {
-				if _, exception := raw(t, g.name, broken); exception != "SerializationException" {
+			for _, broken := range invalidVariants(t, g.body) {
+				if _, exception := sendRaw(t, g.name, broken); exception != "SerializationException" {
 					t.Errorf("answered %q to %s", exception, broken)
 				}
 			}
@@ -285,9 +288,9 @@ func TestGoldenRequests(t *testing.T) {
 	}
 }
 
-// breaks returns bodies that the door must not read: with a member that nobody knows, in the body and in each structure
-// inside, and with each member of another type.
-func breaks(t *testing.T, body []byte) (all [][]byte) {
+// invalidVariants returns variants of body that the door must reject. They have an unknown field at the top level or in
+// a nested structure, or one field with the wrong type.
+func invalidVariants(t *testing.T, body []byte) (all [][]byte) {
 	t.Helper()
 	var whole map[string]any
 	if err := json.Unmarshal(body, &whole); err != nil {
@@ -330,10 +333,10 @@ func breaks(t *testing.T, body []byte) (all [][]byte) {
 	return all
 }
 
-// isMap reports whether a member is a map of text and no structure.
+// isMap reports whether a field is a map of strings instead of a structure.
 func isMap(member string) bool { return strings.Contains(member, "EncryptionContext") }
 
-// withBody replaces what is sent, before it is signed.
+// withBody replaces a request's operation and body before the request is signed.
 func withBody(operation string, body []byte) func(*middleware.Stack) error {
 	return func(s *middleware.Stack) error {
 		return s.Build.Add(middleware.BuildMiddlewareFunc("withBody", func(ctx context.Context, in middleware.BuildInput, next middleware.BuildHandler) (middleware.BuildOutput, middleware.Metadata, error) {

@@ -17,7 +17,7 @@ var grantCases = map[string]func(*testing.T, *kms.Client){
 	"RevokeGrant":         grants,
 }
 
-// byID compares grants in the order of their ids.
+// byID sorts grants by their ids.
 func byID(all []types.GrantListEntry) []types.GrantListEntry {
 	slices.SortFunc(all, func(a, b types.GrantListEntry) int {
 		if *a.GrantId < *b.GrantId {
@@ -78,7 +78,7 @@ func grants(t *testing.T, c *kms.Client) {
 	}
 	equal(t, "retirable", byID(checkDates(t, retirable)), byID(slices.Clone(want[1:])))
 
-	// The root of the issuing account retires and revokes.
+	// The root of the issuing account may retire and revoke grants.
 	call(t, c.RetireGrant, &kms.RetireGrantInput{GrantToken: tokens[*want[0].GrantId]})
 	call(t, c.RetireGrant, &kms.RetireGrantInput{KeyId: k.Arn, GrantId: want[1].GrantId})
 	call(t, c.RevokeGrant, &kms.RevokeGrantInput{KeyId: k.KeyId, GrantId: want[2].GrantId})
@@ -87,7 +87,7 @@ func grants(t *testing.T, c *kms.Client) {
 	}
 }
 
-// checkDates checks when grants were made and takes it off them, to compare the rest.
+// checkDates checks the grants' creation dates and then clears them, so that the other fields can be compared.
 func checkDates(t *testing.T, all []types.GrantListEntry) []types.GrantListEntry {
 	t.Helper()
 	for i := range all {
@@ -98,7 +98,8 @@ func checkDates(t *testing.T, all []types.GrantListEntry) []types.GrantListEntry
 	return all
 }
 
-// TestGrantNames shows that the same name and parameters make one grant with a new token each time, and others another.
+// TestGrantNames checks that the same name and parameters give the same grant, with a new token each time. Different
+// parameters give a different grant.
 func TestGrantNames(t *testing.T) {
 	c, _ := client(t)
 	k := newKey(t, c)

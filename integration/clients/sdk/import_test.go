@@ -33,7 +33,7 @@ func symmetricMaterial() []byte {
 	return b
 }
 
-// wrap wraps material as the importer of a key does.
+// wrap wraps key material as a user who imports a key would.
 func wrap(t *testing.T, algorithm types.AlgorithmSpec, public, material []byte) []byte {
 	t.Helper()
 	key, err := x509.ParsePKIXPublicKey(public)
@@ -58,7 +58,7 @@ func wrap(t *testing.T, algorithm types.AlgorithmSpec, public, material []byte) 
 	return append(oaep(h, kek), wrapAES(t, kek, material)...)
 }
 
-// wrapAES is the key wrap with padding of RFC 5649, of more than 8 bytes.
+// wrapAES implements the key wrap with padding of RFC 5649, for more than 8 bytes.
 func wrapAES(t *testing.T, kek, plain []byte) []byte {
 	t.Helper()
 	block, err := aes.NewCipher(kek)
@@ -85,14 +85,17 @@ func step(block cipher.Block, out []byte, i int, count uint64) {
 	copy(out[8*i:], b[8:])
 }
 
-// importMaterial imports material into a key, not to expire unless edit says when, and returns its id.
+// importMaterial imports material into a key and returns the material's id. The material does not expire unless edit
+// sets an expiry.
 func importMaterial(t *testing.T, c *kms.Client, k *types.KeyMetadata, material []byte, edit ...func(*kms.ImportKeyMaterialInput)) string {
 	t.Helper()
-	return *call(t, c.ImportKeyMaterial, importOf(t, c, k, types.AlgorithmSpecRsaesOaepSha256, material, edit...)).KeyMaterialId
+	return *call(t, c.ImportKeyMaterial, importRequest(t, c, k, types.AlgorithmSpecRsaesOaepSha256, material,
+		edit...)).KeyMaterialId
 }
 
-// importOf gets parameters for an import and returns its request.
-func importOf(t *testing.T, c *kms.Client, k *types.KeyMetadata, algorithm types.AlgorithmSpec, material []byte, edit ...func(*kms.ImportKeyMaterialInput)) *kms.ImportKeyMaterialInput {
+// importRequest fetches the parameters for an import and returns the import request.
+func importRequest(t *testing.T, c *kms.Client, k *types.KeyMetadata, algorithm types.AlgorithmSpec, material []byte,
+	edit ...func(*kms.ImportKeyMaterialInput)) *kms.ImportKeyMaterialInput {
 	t.Helper()
 	p := call(t, c.GetParametersForImport, &kms.GetParametersForImportInput{KeyId: k.KeyId, WrappingAlgorithm: algorithm, WrappingKeySpec: types.WrappingKeySpecRsa2048})
 	equal(t, "KeyId", aws.ToString(p.KeyId), *k.Arn)
@@ -112,7 +115,7 @@ func importOf(t *testing.T, c *kms.Client, k *types.KeyMetadata, algorithm types
 func importing(t *testing.T, c *kms.Client) {
 	k := newKey(t, c, external)
 	material := symmetricMaterial()
-	out := call(t, c.ImportKeyMaterial, importOf(t, c, k, types.AlgorithmSpecRsaAesKeyWrapSha256, material))
+	out := call(t, c.ImportKeyMaterial, importRequest(t, c, k, types.AlgorithmSpecRsaAesKeyWrapSha256, material))
 	if *out.KeyId != *k.Arn || len(aws.ToString(out.KeyMaterialId)) != 64 {
 		t.Errorf("the import answered %+v", out)
 	}
@@ -126,7 +129,7 @@ func importing(t *testing.T, c *kms.Client) {
 	for range 3 {
 		refused[*types.KMSInvalidStateException](t, c.Decrypt, &kms.DecryptInput{CiphertextBlob: sealed}, *k.Arn+" is pending import.")
 	}
-	// The same material has the same id and opens what it sealed.
+	// Importing the same material again gives the same id and decrypts the earlier ciphertext.
 	equal(t, "the id", importMaterial(t, c, k, material, func(q *kms.ImportKeyMaterialInput) { q.KeyMaterialId = out.KeyMaterialId }), *out.KeyMaterialId)
 	equal(t, "Plaintext", string(call(t, c.Decrypt, &kms.DecryptInput{CiphertextBlob: sealed}).Plaintext), "x")
 
@@ -143,7 +146,7 @@ func importing(t *testing.T, c *kms.Client) {
 		types.AlgorithmSpecRsaesOaepSha1, types.AlgorithmSpecRsaesOaepSha256, types.AlgorithmSpecRsaAesKeyWrapSha1, types.AlgorithmSpecRsaAesKeyWrapSha256)
 }
 
-// importPrivate imports a private key, PKCS#8, in every way that it can be wrapped.
+// importPrivate imports a PKCS#8 private key with each of the given wrapping algorithms.
 func importPrivate(t *testing.T, c *kms.Client, s types.KeySpec, private, public any, algorithms ...types.AlgorithmSpec) {
 	t.Helper()
 	der, err := x509.MarshalPKCS8PrivateKey(private)
@@ -156,14 +159,14 @@ func importPrivate(t *testing.T, c *kms.Client, s types.KeySpec, private, public
 	}
 	for _, a := range algorithms {
 		k := newKey(t, c, external, spec(s, types.KeyUsageTypeSignVerify))
-		call(t, c.ImportKeyMaterial, importOf(t, c, k, a, der))
+		call(t, c.ImportKeyMaterial, importRequest(t, c, k, a, der))
 		if got := call(t, c.GetPublicKey, &kms.GetPublicKeyInput{KeyId: k.KeyId}); !bytes.Equal(got.PublicKey, want) {
 			t.Errorf("%s by %s: the public key is another", s, a)
 		}
 	}
 }
 
-// TestImports shows what of an import is refused, and that material that expires does.
+// TestImports checks which imports are refused, and that imported material expires.
 func TestImports(t *testing.T) {
 	c, _ := client(t)
 	k := newKey(t, c, external)
@@ -182,16 +185,19 @@ func TestImports(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			c, _ := client(t)
-			refusedAs(t, "ValidationException", c.ImportKeyMaterial, importOf(t, c, k, algorithm, symmetricMaterial(), edit), anything)
+			refusedAs(t, "ValidationException", c.ImportKeyMaterial,
+				importRequest(t, c, k, algorithm, symmetricMaterial(), edit), anything)
 		})
 	}
-	both := importOf(t, c, k, algorithm, symmetricMaterial(), at(time.Hour))
+	both := importRequest(t, c, k, algorithm, symmetricMaterial(), at(time.Hour))
 	both.ExpirationModel = types.ExpirationModelTypeKeyMaterialDoesNotExpire
 	refusedAs(t, "ValidationException", c.ImportKeyMaterial, both, anything)
-	refused[*types.IncorrectKeyMaterialException](t, c.ImportKeyMaterial, importOf(t, c, k, algorithm, symmetricMaterial()[:31]), anything)
-	other := importOf(t, c, newKey(t, c, external), algorithm, symmetricMaterial())
+	refused[*types.IncorrectKeyMaterialException](t, c.ImportKeyMaterial,
+		importRequest(t, c, k, algorithm, symmetricMaterial()[:31]), anything)
+	other := importRequest(t, c, newKey(t, c, external), algorithm, symmetricMaterial())
 	other.KeyId = k.KeyId
-	refused[*types.InvalidImportTokenException](t, c.ImportKeyMaterial, other, anything) // a token of another key
+	// a token that belongs to another key
+	refused[*types.InvalidImportTokenException](t, c.ImportKeyMaterial, other, anything)
 
 	private := newKey(t, c, external, spec(types.KeySpecRsa2048, types.KeyUsageTypeSignVerify))
 	refused[*types.UnsupportedOperationException](t, c.GetParametersForImport, &kms.GetParametersForImportInput{KeyId: private.KeyId, WrappingAlgorithm: algorithm, WrappingKeySpec: types.WrappingKeySpecRsa4096}, anything)

@@ -14,7 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 )
 
-// keyCases are those of keys themselves: their lifecycle, policies, tags and regions.
+// keyCases holds the test cases for keys and their lifecycle, policies, tags and regions.
 var keyCases = map[string]func(*testing.T, *kms.Client){
 	"CreateKey":            createKey,
 	"DescribeKey":          describeKey,
@@ -35,7 +35,7 @@ var keyCases = map[string]func(*testing.T, *kms.Client){
 	"UpdatePrimaryRegion":  updatePrimaryRegion,
 }
 
-// kinds are all kinds of keys that AWS KMS has outside China, with the algorithms of their metadata.
+// kinds lists all kinds of keys that AWS KMS has outside China, with the algorithms in their metadata.
 var kinds = []types.KeyMetadata{
 	{KeySpec: types.KeySpecSymmetricDefault, KeyUsage: types.KeyUsageTypeEncryptDecrypt, EncryptionAlgorithms: []types.EncryptionAlgorithmSpec{"SYMMETRIC_DEFAULT"}},
 	{KeySpec: types.KeySpecRsa2048, KeyUsage: types.KeyUsageTypeEncryptDecrypt, EncryptionAlgorithms: []types.EncryptionAlgorithmSpec{"RSAES_OAEP_SHA_1", "RSAES_OAEP_SHA_256"}},
@@ -60,20 +60,23 @@ var kinds = []types.KeyMetadata{
 	{KeySpec: types.KeySpecMlKem1024, KeyUsage: types.KeyUsageTypeEncapsulateDecapsulate, EncapsulationAlgorithms: []types.EncapsulationAlgorithmSpec{"ML_KEM"}},
 }
 
-// oneOfEach is a kind for each usage.
+// oneOfEach has one kind of key for each usage.
 var oneOfEach = []types.KeyMetadata{kinds[0], kinds[4], kinds[9], kinds[12], kinds[19]}
 
 var rsaAlgorithms = []types.SigningAlgorithmSpec{"RSASSA_PKCS1_V1_5_SHA_256", "RSASSA_PKCS1_V1_5_SHA_384", "RSASSA_PKCS1_V1_5_SHA_512",
 	"RSASSA_PSS_SHA_256", "RSASSA_PSS_SHA_384", "RSASSA_PSS_SHA_512"}
 
-// checkKey checks the whole of a new key's metadata: want has what does not follow from the key being new.
+// checkKey checks all metadata of a new key. want needs to hold only the fields that are not the same for every new
+// key.
 func checkKey(t *testing.T, got *types.KeyMetadata, region string, want types.KeyMetadata) {
 	t.Helper()
 	if got == nil {
 		t.Fatal("no metadata")
 	}
 	recent(t, "CreationDate", got.CreationDate)
-	replica := want.MultiRegionConfiguration != nil && want.MultiRegionConfiguration.MultiRegionKeyType == types.MultiRegionKeyTypeReplica // told by DescribeKey
+	// For a replica key, the material id is checked through DescribeKey.
+	replica := want.MultiRegionConfiguration != nil &&
+		want.MultiRegionConfiguration.MultiRegionKeyType == types.MultiRegionKeyTypeReplica
 	if symmetric := want.KeySpec == types.KeySpecSymmetricDefault && want.Origin != types.OriginTypeExternal && !replica; symmetric != (got.CurrentKeyMaterialId != nil) || symmetric && len(*got.CurrentKeyMaterialId) != 64 {
 		t.Errorf("the material's id is %v", got.CurrentKeyMaterialId)
 	}
@@ -93,7 +96,7 @@ func checkKey(t *testing.T, got *types.KeyMetadata, region string, want types.Ke
 		want.KeyState = types.KeyStateEnabled
 	}
 	want.Enabled = want.KeyState == types.KeyStateEnabled
-	switch want.KeySpec { // specs that are younger than the deprecated member do not have it
+	switch want.KeySpec { // Specs that are newer than the deprecated field do not set it.
 	case types.KeySpecEccNistEdwards25519, types.KeySpecMlDsa44, types.KeySpecMlDsa65, types.KeySpecMlDsa87, types.KeySpecMlKem512, types.KeySpecMlKem768, types.KeySpecMlKem1024:
 	default:
 		want.CustomerMasterKeySpec = types.CustomerMasterKeySpec(want.KeySpec)
@@ -126,7 +129,7 @@ func createKey(t *testing.T, c *kms.Client) {
 	want.MultiRegionConfiguration = &types.MultiRegionConfiguration{MultiRegionKeyType: types.MultiRegionKeyTypePrimary,
 		PrimaryKey: &types.MultiRegionKey{Arn: k.Arn, Region: aws.String(home)}, ReplicaKeys: []types.MultiRegionKey{}}
 	checkKey(t, k, home, want)
-	// The deprecated member is taken, too.
+	// The deprecated field is also accepted.
 	k = newKey(t, c, func(q *kms.CreateKeyInput) {
 		q.CustomerMasterKeySpec, q.KeyUsage = types.CustomerMasterKeySpecHmac256, types.KeyUsageTypeGenerateVerifyMac
 	})
@@ -137,18 +140,18 @@ func describeKey(t *testing.T, c *kms.Client) {
 	k := newKey(t, c)
 	name := newAlias(t, c, k)
 	ids := []string{*k.KeyId, *k.Arn, name, "arn:aws:kms:" + home + ":" + account(t) + ":" + name}
-	for range 3 { // each form of an identifier at each node
+	for range 3 { // Try each form of identifier at each node.
 		for _, id := range ids {
 			equal(t, id, call(t, c.DescribeKey, &kms.DescribeKeyInput{KeyId: &id}).KeyMetadata, k)
 		}
 	}
-	everyMember(t, c, func(k *types.KeyMetadata) *types.KeyMetadata {
+	describeAllFields(t, c, func(k *types.KeyMetadata) *types.KeyMetadata {
 		return call(t, c.DescribeKey, &kms.DescribeKeyInput{KeyId: k.KeyId}).KeyMetadata
 	})
 }
 
-// everyMember has keys described that have between them all members of a key's metadata.
-func everyMember(t *testing.T, c *kms.Client, describe func(*types.KeyMetadata) *types.KeyMetadata) {
+// describeAllFields describes a set of keys that together have every field of the key metadata.
+func describeAllFields(t *testing.T, c *kms.Client, describe func(*types.KeyMetadata) *types.KeyMetadata) {
 	for _, kind := range oneOfEach {
 		checkKey(t, describe(newKey(t, c, spec(kind.KeySpec, kind.KeyUsage))), home, kind)
 	}
@@ -184,7 +187,7 @@ func listKeys(t *testing.T, c *kms.Client) {
 		var all []types.KeyListEntry
 		pages := kms.NewListKeysPaginator(c, &kms.ListKeysInput{Limit: &size})
 		for pages.HasMorePages() {
-			if size < 4 && len(all) > 3*int(size) { // other tests make keys meanwhile
+			if size < 4 && len(all) > 3*int(size) { // Other tests create keys concurrently.
 				break
 			}
 			page, err := pages.NextPage(t.Context())
@@ -287,7 +290,7 @@ func keyPolicy(t *testing.T, c *kms.Client) {
 	}
 }
 
-// policyOf returns a key policy that lets a principal do everything.
+// policyOf returns a key policy that allows a principal to do everything.
 func policyOf(principal, sid string) string {
 	return `{"Version":"2012-10-17","Statement":[{"Sid":"` + sid + `","Effect":"Allow","Principal":{"AWS":"` + principal + `"},"Action":"kms:*","Resource":"*"}]}`
 }

@@ -23,48 +23,49 @@ import (
 func TestMain(m *testing.M) { cluster.Main(m) }
 
 const (
-	home = "us-east-1" // the regions that the cluster serves
+	home = "us-east-1" // home and away are the regions that the cluster serves.
 	away = "eu-west-1"
 )
 
-// client returns the SDK's client of the cluster, as the root of the operator account in the region home, whose answers
-// are all held against the SDK's golden documents. A busy machine makes it try longer than by default.
+// client returns an SDK client for the cluster, acting as the operator account's root in the region home. All of its
+// responses are checked against the SDK's golden documents. It retries for longer than the default, because the machine
+// may be busy.
 func client(t *testing.T, options ...func(*kms.Options)) (*kms.Client, *recorder) {
 	t.Helper()
 	rec := &recorder{t: t, http: http.DefaultClient, golden: goldenResponses(t), seen: map[string]map[string]bool{}}
 	patient := func(o *kms.Options) {
 		o.HTTPClient = rec
 		o.Retryer = retry.NewStandard(func(o *retry.StandardOptions) {
-			o.MaxAttempts, o.MaxBackoff, o.RateLimiter = 20, time.Second/4, nothingLimits{}
-			o.Retryables = append([]retry.IsErrorRetryable{retry.IsErrorRetryableFunc(notLimits)}, o.Retryables...)
+			o.MaxAttempts, o.MaxBackoff, o.RateLimiter = 20, time.Second/4, unlimitedRetries{}
+			o.Retryables = append([]retry.IsErrorRetryable{retry.IsErrorRetryableFunc(noRetryOnLimit)}, o.Retryables...)
 		})
 	}
 	cfg := cluster.Get(t).Config(t)
 	return kms.NewFromConfig(cfg, append([]func(*kms.Options){patient}, options...)...), rec
 }
 
-// notLimits keeps the SDK from its habit to try again what exceeds a limit.
-func notLimits(err error) aws.Ternary {
+// noRetryOnLimit keeps the SDK from retrying a LimitExceededException, which it does by default.
+func noRetryOnLimit(err error) aws.Ternary {
 	if e := (*types.LimitExceededException)(nil); errors.As(err, &e) {
 		return aws.FalseTernary
 	}
 	return aws.UnknownTernary
 }
 
-// nothingLimits lets every retry through.
-type nothingLimits struct{}
+// unlimitedRetries is a rate limiter that allows every retry.
+type unlimitedRetries struct{}
 
-func (nothingLimits) GetToken(context.Context, uint) (func() error, error) {
+func (unlimitedRetries) GetToken(context.Context, uint) (func() error, error) {
 	return func() error { return nil }, nil
 }
-func (nothingLimits) AddTokens(uint) error { return nil }
+func (unlimitedRetries) AddTokens(uint) error { return nil }
 
 func in(region string) func(*kms.Options) { return func(o *kms.Options) { o.Region = region } }
 
 // operation is a method of the client.
 type operation[I, O any] = func(context.Context, *I, ...func(*kms.Options)) (*O, error)
 
-// call does what must succeed.
+// call makes a call that must succeed.
 func call[I, O any](t *testing.T, do operation[I, O], in *I) *O {
 	t.Helper()
 	out, err := do(t.Context(), in)
@@ -74,7 +75,8 @@ func call[I, O any](t *testing.T, do operation[I, O], in *I) *O {
 	return out
 }
 
-// refused does what must be refused with a modelled error. Its message is compared unless it is anything.
+// refused makes a call that must fail with an error of the SDK's type E. The message is compared unless it is the
+// wildcard anything.
 func refused[E smithy.APIError, I, O any](t *testing.T, do operation[I, O], in *I, message string) {
 	t.Helper()
 	_, err := do(t.Context(), in)
@@ -86,7 +88,7 @@ func refused[E smithy.APIError, I, O any](t *testing.T, do operation[I, O], in *
 	compareMessage(t, want, message)
 }
 
-// refusedAs does what must be refused with an error that the SDK's model does not have.
+// refusedAs makes a call that must fail with an error code for which the SDK has no type.
 func refusedAs[I, O any](t *testing.T, code string, do operation[I, O], in *I, message string) {
 	t.Helper()
 	_, err := do(t.Context(), in)
@@ -107,7 +109,7 @@ func compareMessage(t *testing.T, err smithy.APIError, message string) {
 	}
 }
 
-// equal compares a whole value.
+// equal fails the test unless got and want are deeply equal.
 func equal(t *testing.T, what string, got, want any) {
 	t.Helper()
 	if !reflect.DeepEqual(got, want) {
@@ -115,7 +117,7 @@ func equal(t *testing.T, what string, got, want any) {
 	}
 }
 
-// recent checks a time that the cluster took just now, on this machine's clock but rounded to milliseconds.
+// recent checks that a timestamp from the cluster is close to the current time.
 func recent(t *testing.T, what string, at *time.Time) {
 	t.Helper()
 	if at == nil || time.Since(*at).Abs() > time.Hour {
@@ -123,7 +125,7 @@ func recent(t *testing.T, what string, at *time.Time) {
 	}
 }
 
-// newKey makes a symmetric key, or what edit makes of it.
+// newKey creates a key, which is symmetric unless edit changes the request.
 func newKey(t *testing.T, c *kms.Client, edit ...func(*kms.CreateKeyInput)) *types.KeyMetadata {
 	t.Helper()
 	var q kms.CreateKeyInput
@@ -140,7 +142,7 @@ func spec(s types.KeySpec, u types.KeyUsageType) func(*kms.CreateKeyInput) {
 func external(q *kms.CreateKeyInput)    { q.Origin = types.OriginTypeExternal }
 func multiRegion(q *kms.CreateKeyInput) { q.MultiRegion = aws.Bool(true) }
 
-// newAlias names a key and returns the name.
+// newAlias creates an alias for a key and returns its name.
 func newAlias(t *testing.T, c *kms.Client, key *types.KeyMetadata) string {
 	t.Helper()
 	name := "alias/" + unique()
@@ -148,7 +150,7 @@ func newAlias(t *testing.T, c *kms.Client, key *types.KeyMetadata) string {
 	return name
 }
 
-// unique returns a word that nobody used.
+// unique returns a random, unique word.
 func unique() string { return strings.ToLower(rand.Text()) }
 
 // noKey returns a well-formed key id that no key has.

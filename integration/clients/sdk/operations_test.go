@@ -23,11 +23,12 @@ func operations() []string {
 	return all
 }
 
-// cases do each operation as it is meant to be done, and check every member of its answer.
+// cases holds a test for each operation. Each test uses the operation as intended and checks every field of its
+// response.
 var cases = []map[string]func(*testing.T, *kms.Client){keyCases, aliasCases, rotationCases, importCases, grantCases, cryptoCases, signCases, storeCases}
 
-// neverAnswered are the members of golden answers that this product does not give, and why: of one operation, or of all
-// that have them.
+// neverAnswered lists, with the reason, the fields of the golden responses that Lockstep never returns. An entry
+// applies to one operation, or to all operations that have the field.
 var neverAnswered = map[string]string{
 	"CiphertextForRecipient":             "delivery to enclaves is refused",
 	"KeyMetadata.CustomKeyStoreId":       "keys have their material in the cluster",
@@ -57,12 +58,12 @@ var neverAnswered = map[string]string{
 }
 
 func isAnswered(operation, path string) bool {
-	path = strings.TrimPrefix(path, "Replica") // ReplicateKey's ReplicaKeyMetadata is KeyMetadata
+	path = strings.TrimPrefix(path, "Replica") // ReplicateKey's ReplicaKeyMetadata has the same fields as KeyMetadata.
 	return neverAnswered[path] == "" && neverAnswered[operation+" "+path] == ""
 }
 
-// TestOperations does every operation of the SDK's client, and holds the answers against the SDK's golden ones: no
-// operation is without a case, and no member of a golden answer without having been answered.
+// TestOperations runs every operation of the SDK's client and compares the responses with the SDK's golden documents.
+// Every operation must have a test case, and every golden field must appear in some response.
 func TestOperations(t *testing.T) {
 	all, answered := map[string]func(*testing.T, *kms.Client){}, map[string]map[string]bool{}
 	for _, some := range cases {
@@ -94,7 +95,7 @@ func TestOperations(t *testing.T) {
 	})
 	close(recorders)
 	if t.Failed() || len(recorders) < len(operations()) {
-		return // a case did not get to its end, or was not asked for: what it would have answered is not known
+		return // A case failed or was filtered out, so the set of returned fields is incomplete.
 	}
 	for rec := range recorders {
 		for operation, members := range rec.seen {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestRecorder shows that the recorder notices what AWS KMS would not have answered: every other test leans on it.
+// TestRecorder checks that the recorder detects responses that AWS KMS would not send. All other tests rely on that.
 func TestRecorder(t *testing.T) {
 	const id = "0b2c6c1e-4f57-4f0e-9d3a-3e1d6b0a7c55"
 	json := "application/x-amz-json-1.1"

@@ -23,7 +23,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 )
 
-// post sends JSON to the REST door of a node and returns the answer.
+// post sends JSON to the REST door of a node and returns the response.
 func post(t *testing.T, c *cluster.Cluster, url, body string) map[string]any {
 	t.Helper()
 	q, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, strings.NewReader(body))
@@ -44,7 +44,8 @@ func post(t *testing.T, c *cluster.Cluster, url, body string) map[string]any {
 	return answer
 }
 
-// onCluster has a client talk to another cluster, or to one node, with the SDK's own retryer.
+// onCluster returns an option that points a client at another cluster, or at a single node, and uses the SDK's standard
+// retryer.
 func onCluster(t *testing.T, c *cluster.Cluster, url string) func(*kms.Options) {
 	cfg := c.ConfigFor(t, url)
 	return func(o *kms.Options) {
@@ -52,8 +53,8 @@ func onCluster(t *testing.T, c *cluster.Cluster, url string) func(*kms.Options) 
 	}
 }
 
-// refusesWhileSealed shows that a node that is sealed says so in an error that the SDK tries again: on that node in vain, and
-// where requests go from node to node until one serves it.
+// refusesWhileSealed checks that a sealed node returns an error that the SDK retries. The retries fail against that
+// node alone, and succeed when requests rotate between nodes.
 func refusesWhileSealed(t *testing.T) {
 	c := cluster.Start(t, cluster.Options{})
 	through, _ := client(t, onCluster(t, c, c.URL))
@@ -89,7 +90,7 @@ func refusesWhileSealed(t *testing.T) {
 	}
 }
 
-// TestNothingIsTriedAgain shows that the SDK takes what is wrong with a request for what it is.
+// TestNothingIsTriedAgain checks that the SDK does not retry errors that are caused by the request itself.
 func TestNothingIsTriedAgain(t *testing.T) {
 	c, rec := client(t)
 	k := newKey(t, c)
@@ -110,10 +111,10 @@ func TestNothingIsTriedAgain(t *testing.T) {
 	}
 }
 
-// lossy is an HTTP client whose first good answer does not arrive.
+// lossy is an HTTP client that drops its first successful response.
 type lossy struct {
 	*recorder
-	answers []string // the good ones, the lost one first
+	answers []string // the successful responses, starting with the lost response
 }
 
 // Do implements the SDK's HTTPClient.
@@ -133,8 +134,8 @@ func (l *lossy) Do(q *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// TestLostAnswers shows that a change whose answer was lost, and that the SDK sends again under the same invocation id, to
-// another node, is made once, and answered as the first time.
+// TestLostAnswers drops the response to a change, so that the SDK retries it at another node with the same invocation
+// id. The change must be applied once, and the retry must get the same response.
 func TestLostAnswers(t *testing.T) {
 	alias := func(t *testing.T, c *kms.Client, k *types.KeyMetadata) *string { return aws.String(newAlias(t, c, k)) }
 	for operation, in := range map[string]func(*testing.T, *kms.Client, *types.KeyMetadata) any{
@@ -174,7 +175,7 @@ func TestLostAnswers(t *testing.T) {
 				t.Fatalf("the call was sent as %v", tries)
 			}
 			switch operation {
-			case "CreateGrant": // whose token is another in each answer
+			case "CreateGrant": // Each response has a different grant token.
 				equal(t, "grants", len(call(t, steady.ListGrants, &kms.ListGrantsInput{KeyId: k.KeyId}).Grants), 1)
 			case "RotateKeyOnDemand":
 				equal(t, "rotations", len(call(t, steady.ListKeyRotations, &kms.ListKeyRotationsInput{KeyId: k.KeyId}).Rotations), 1)
@@ -186,8 +187,8 @@ func TestLostAnswers(t *testing.T) {
 	}
 }
 
-// invocation has a client send everything under one invocation id.
-func invocation(id string) func(*kms.Options) {
+// withInvocationID returns an option that makes a client send every request with the same invocation id.
+func withInvocationID(id string) func(*kms.Options) {
 	return func(o *kms.Options) {
 		o.APIOptions = append(o.APIOptions, func(s *middleware.Stack) error {
 			return s.Build.Add(middleware.BuildMiddlewareFunc("invocation", func(ctx context.Context, in middleware.BuildInput, next middleware.BuildHandler) (middleware.BuildOutput, middleware.Metadata, error) {
@@ -198,20 +199,19 @@ func invocation(id string) func(*kms.Options) {
 	}
 }
 
-// otherRequestOfAnInvocation shows that an invocation id stands for one request.
+// otherRequestOfAnInvocation checks that an invocation id cannot be reused for a different request.
 func otherRequestOfAnInvocation(t *testing.T) {
-	c, _ := client(t, invocation(noKey()))
+	c, _ := client(t, withInvocationID(noKey()))
 	first := newKey(t, c)
 	equal(t, "the key of the same request", *newKey(t, c).KeyId, *first.KeyId)
 	refused[*types.ConflictException](t, c.CreateKey, &kms.CreateKeyInput{Description: aws.String("another")}, anything)
-	other, _ := client(t, invocation(noKey()))
+	other, _ := client(t, withInvocationID(noKey()))
 	if k := newKey(t, other); *k.KeyId == *first.KeyId {
 		t.Error("another invocation made the same key")
 	}
 }
 
-// TestThrottling shows that who asks a node for more than it does at a time is throttled, and that the SDK knows to come
-// again.
+// TestThrottling checks that a node throttles a caller who exceeds its concurrency limit, and that the SDK retries.
 func TestThrottling(t *testing.T) {
 	cl := cluster.Get(t)
 	c, _ := client(t)

@@ -11,7 +11,8 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 )
 
-// TestDecryptFindsItsKey shows that a ciphertext knows its key, whatever name the key had when it was made.
+// TestDecryptFindsItsKey checks that a ciphertext identifies its key, whichever name was used for the key when
+// encrypting.
 func TestDecryptFindsItsKey(t *testing.T) {
 	c, _ := client(t)
 	k, other := newKey(t, c), newKey(t, c)
@@ -39,7 +40,7 @@ func TestDecryptFindsItsKey(t *testing.T) {
 	call(t, c.DeleteAlias, &kms.DeleteAliasInput{AliasName: &name})
 	opens("after the alias was deleted", nil)
 
-	for range 3 { // what is no ciphertext is no fault
+	for range 3 { // A malformed ciphertext is a client error, not a server fault.
 		for _, bad := range map[string][]byte{"garbage": []byte("garbage"), "cut": blob[:len(blob)-1], "tampered": append(append([]byte{}, blob[:len(blob)-1]...), blob[len(blob)-1]^1), "longer": append(append([]byte{}, blob...), 0)} {
 			refused[*types.InvalidCiphertextException](t, c.Decrypt, &kms.DecryptInput{CiphertextBlob: bad}, "")
 			refused[*types.InvalidCiphertextException](t, c.Decrypt, &kms.DecryptInput{CiphertextBlob: bad, KeyId: k.KeyId}, "")
@@ -48,14 +49,15 @@ func TestDecryptFindsItsKey(t *testing.T) {
 	}
 }
 
-// TestEncryptionContexts shows that a context is bound to a ciphertext exactly: case, pairs, no order.
+// TestEncryptionContexts checks that a context must match exactly in case and pairs, and that its order does not
+// matter.
 func TestEncryptionContexts(t *testing.T) {
 	c, _ := client(t)
 	k := newKey(t, c)
 	context := map[string]string{"a": "1", "b": "2", "c": "3"}
 	sealed := call(t, c.Encrypt, &kms.EncryptInput{KeyId: k.KeyId, Plaintext: []byte("x"), EncryptionContext: context}).CiphertextBlob
 	key := call(t, c.GenerateDataKey, &kms.GenerateDataKeyInput{KeyId: k.KeyId, KeySpec: "AES_128", EncryptionContext: context}).CiphertextBlob
-	for range 10 { // maps are in another order each time
+	for range 10 { // Map order differs on each iteration.
 		call(t, c.Decrypt, &kms.DecryptInput{CiphertextBlob: sealed, EncryptionContext: map[string]string{"c": "3", "b": "2", "a": "1"}})
 	}
 	for what, other := range map[string]map[string]string{
@@ -75,7 +77,7 @@ func TestEncryptionContexts(t *testing.T) {
 	refused[*types.InvalidCiphertextException](t, c.Decrypt, &kms.DecryptInput{CiphertextBlob: blob, EncryptionContext: map[string]string{"": ""}}, "")
 }
 
-// TestDisabledKeys shows that a key that is disabled is, whatever it is called and whichever node is asked.
+// TestDisabledKeys checks that a disabled key is refused under every name and on every node.
 func TestDisabledKeys(t *testing.T) {
 	c, _ := client(t)
 	k := newKey(t, c)
@@ -99,7 +101,7 @@ func TestDisabledKeys(t *testing.T) {
 	}
 }
 
-// TestDryRuns shows that a dry run tells what is wrong before it tells that nothing is, and that it does nothing.
+// TestDryRuns checks that a dry run reports any real error instead of success, and that it changes nothing.
 func TestDryRuns(t *testing.T) {
 	c, _ := client(t)
 	f := &fixtures{t: t, c: c, made: map[string]*fixture{}}
@@ -130,7 +132,7 @@ func TestDryRuns(t *testing.T) {
 	refused[*types.DryRunOperationException](t, c.ReEncrypt, &kms.ReEncryptInput{SourceKeyId: k.KeyId, DestinationKeyId: own.KeyId, DryRun: yes, DryRunModifiers: []types.DryRunModifierType{"IGNORE_CIPHERTEXT"}}, would)
 }
 
-// TestKeysOnTheirWayOut shows what can be done with a key that is pending deletion, and with its aliases.
+// TestKeysOnTheirWayOut checks what can be done with a key that is pending deletion, and with its aliases.
 func TestKeysOnTheirWayOut(t *testing.T) {
 	c, _ := client(t)
 	k, other := newKey(t, c), newKey(t, c)
@@ -155,7 +157,7 @@ func TestKeysOnTheirWayOut(t *testing.T) {
 	call(t, c.RevokeGrant, &kms.RevokeGrantInput{KeyId: k.KeyId, GrantId: second.GrantId})
 }
 
-// TestAlgorithms shows that an algorithm belongs to a key.
+// TestAlgorithms checks that the algorithm must suit the key.
 func TestAlgorithms(t *testing.T) {
 	c, _ := client(t)
 	f := &fixtures{t: t, c: c, made: map[string]*fixture{}}
@@ -166,7 +168,7 @@ func TestAlgorithms(t *testing.T) {
 	refused[*types.InvalidKeyUsageException](t, c.Sign, &kms.SignInput{KeyId: f.key(rsaEncryption, ready).KeyId, Message: []byte("x"), SigningAlgorithm: "RSASSA_PSS_SHA_256"}, *f.key(rsaEncryption, ready).Arn+" key usage is ENCRYPT_DECRYPT which is not valid for Sign.")
 }
 
-// TestTags shows the limits of tags.
+// TestTags checks the limits on tags.
 func TestTags(t *testing.T) {
 	c, _ := client(t)
 	k := newKey(t, c)
@@ -182,13 +184,15 @@ func TestTags(t *testing.T) {
 	refused[*types.TagException](t, c.TagResource, &kms.TagResourceInput{KeyId: k.KeyId, Tags: []types.Tag{tag("AwS:x", "1")}}, "Tags beginning with aws: are reserved")
 }
 
-// TestPolicies shows which key policies are refused.
+// TestPolicies checks which key policies are refused.
 func TestPolicies(t *testing.T) {
 	c, _ := client(t)
 	k := newKey(t, c)
 	nobody := policyOf("arn:aws:iam::"+account(t)+":user/"+unique(), "x")
 	locked := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"` + root(t) + `"},"Action":"kms:Encrypt","Resource":"*"}]}`
-	refused[*types.MalformedPolicyDocumentException](t, c.PutKeyPolicy, &kms.PutKeyPolicyInput{KeyId: k.KeyId, Policy: &nobody}, anything) // a principal that is not there
+	// The principal does not exist.
+	refused[*types.MalformedPolicyDocumentException](t, c.PutKeyPolicy,
+		&kms.PutKeyPolicyInput{KeyId: k.KeyId, Policy: &nobody}, anything)
 	refused[*types.MalformedPolicyDocumentException](t, c.PutKeyPolicy, &kms.PutKeyPolicyInput{KeyId: k.KeyId, Policy: &locked}, "The new key policy will not allow you to update the key policy in the future.")
 	refused[*types.MalformedPolicyDocumentException](t, c.CreateKey, &kms.CreateKeyInput{Policy: &locked}, "The new key policy will not allow you to update the key policy in the future.")
 	refusedAs(t, "ValidationException", c.PutKeyPolicy, &kms.PutKeyPolicyInput{KeyId: k.KeyId, Policy: aws.String(policyOf(root(t), "€"))}, anything)
@@ -200,7 +204,7 @@ func TestPolicies(t *testing.T) {
 	}
 }
 
-// TestManagedKeys shows the keys behind the names that every account has.
+// TestManagedKeys checks the AWS managed keys behind the alias/aws/ names that every account has.
 func TestManagedKeys(t *testing.T) {
 	c, _ := client(t)
 	name := "alias/aws/" + unique()[:8]
@@ -218,7 +222,7 @@ func TestManagedKeys(t *testing.T) {
 	refusedAs(t, "NotAuthorizedException", c.CreateAlias, &kms.CreateAliasInput{AliasName: aws.String("alias/aws/mine"), TargetKeyId: k.KeyId}, anything)
 }
 
-// TestReplicas shows how keys of several regions end: a primary key waits for its replicas.
+// TestReplicas checks the deletion of multi-Region keys: a primary key waits for its replica keys.
 func TestReplicas(t *testing.T) {
 	c, _ := client(t)
 	there, _ := client(t, in(away))
@@ -234,7 +238,7 @@ func TestReplicas(t *testing.T) {
 	equal(t, "KeyId", *call(t, c.CancelKeyDeletion, &kms.CancelKeyDeletionInput{KeyId: k.KeyId}).KeyId, *k.Arn)
 }
 
-// TestTLS shows the same over TLS, as the SDK is configured for a private certificate authority.
+// TestTLS uses the SDK over TLS, configured for a private certificate authority.
 func TestTLS(t *testing.T) {
 	cl := cluster.GetTLS(t)
 	cfg := cl.Config(t)
@@ -245,7 +249,7 @@ func TestTLS(t *testing.T) {
 	name := newAlias(t, c, k)
 	for range 3 {
 		sealed := call(t, c.Encrypt, &kms.EncryptInput{KeyId: &name, Plaintext: []byte("text")})
-		cfg.HTTPClient.(*http.Client).CloseIdleConnections() // the next one goes to the next node
+		cfg.HTTPClient.(*http.Client).CloseIdleConnections() // The next request goes to the next node.
 		equal(t, "Plaintext", string(call(t, c.Decrypt, &kms.DecryptInput{CiphertextBlob: sealed.CiphertextBlob}).Plaintext), "text")
 		cfg.HTTPClient.(*http.Client).CloseIdleConnections()
 	}

@@ -29,7 +29,7 @@ var signCases = map[string]func(*testing.T, *kms.Client){
 	"GetPublicKey": publicKeys,
 }
 
-// publicKey returns the public key of a key, as package x509 reads it.
+// publicKey returns a key's public key, parsed by package x509.
 func publicKey[K any](t *testing.T, c *kms.Client, k *types.KeyMetadata) K {
 	t.Helper()
 	key, err := x509.ParsePKIXPublicKey(call(t, c.GetPublicKey, &kms.GetPublicKeyInput{KeyId: k.KeyId}).PublicKey)
@@ -62,7 +62,7 @@ func publicKeys(t *testing.T, c *kms.Client) {
 	}
 }
 
-// signer is an algorithm and how package crypto verifies its signatures; hash is that of its digests.
+// signer pairs a signing algorithm with its digest hash and a verifier from package crypto.
 type signer struct {
 	algorithm types.SigningAlgorithmSpec
 	hash      crypto.Hash
@@ -91,9 +91,9 @@ var signers = map[types.KeySpec][]signer{
 	types.KeySpecEccNistP521: {{types.SigningAlgorithmSpecEcdsaSha512, crypto.SHA512, ecdsaASN1}},
 }
 
-// sign signs with every algorithm; what package crypto can verify it verifies. MessageType says what the message is: a
-// digest is not hashed again, and both ways of saying the same verify each other's signatures. The salt of PSS is as long
-// as the digest.
+// sign signs with every algorithm, and verifies with package crypto where that is possible. A message whose MessageType
+// is a digest is not hashed again, so the signatures of a message and of its digest are interchangeable. The PSS salt
+// is as long as the digest.
 func sign(t *testing.T, c *kms.Client) {
 	message := []byte("the message")
 	for s, all := range signers {
@@ -124,7 +124,9 @@ func sign(t *testing.T, c *kms.Client) {
 		t.Error("ED25519_SHA_512 is not a signature of the message")
 	}
 	digest := sha512.Sum512(message)
-	twice := sha512.Sum512(digest[:]) // the one exception: Ed25519ph takes the digest for its message, as the SDK's documentation of MessageType says
+	// Ed25519ph is the only exception: it treats the digest as its message, as the SDK's documentation of MessageType
+	// says.
+	twice := sha512.Sum512(digest[:])
 	out = call(t, c.Sign, &kms.SignInput{KeyId: k.KeyId, Message: digest[:], MessageType: types.MessageTypeDigest, SigningAlgorithm: types.SigningAlgorithmSpecEd25519PhSha512})
 	if err := ed25519.VerifyWithOptions(public, twice[:], out.Signature, &ed25519.Options{Hash: crypto.SHA512}); err != nil {
 		t.Errorf("ED25519_PH_SHA_512: %v", err)
@@ -138,8 +140,7 @@ func sign(t *testing.T, c *kms.Client) {
 	}
 }
 
-// TestDigests shows that a digest has to be as long as the algorithm's, and that the digest of a digest is not what is
-// signed.
+// TestDigests checks that a digest must have the algorithm's length, and that it is not hashed again before signing.
 func TestDigests(t *testing.T) {
 	c, _ := client(t)
 	k := newKey(t, c, spec(types.KeySpecEccNistP256, types.KeyUsageTypeSignVerify))
@@ -170,8 +171,8 @@ func mac(t *testing.T, c *kms.Client) {
 	}
 }
 
-// TestExternalMu shows that a message of type EXTERNAL_MU is the representative of FIPS 204, section 6.2, of the message: the
-// signature is one of the message itself.
+// TestExternalMu checks that a message of type EXTERNAL_MU is the message representative of FIPS 204, section 6.2. The
+// signature verifies against the original message.
 func TestExternalMu(t *testing.T) {
 	c, _ := client(t)
 	message := []byte("the message")

@@ -8,8 +8,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 )
 
-// storeCases are the operations on key stores outside the cluster: there are none, and none can be made. What is wrong with a
-// request is said first, as AWS KMS says it.
+// storeCases covers the operations on custom key stores outside the cluster. None exist and none can be created.
+// Validation errors are reported first, in AWS KMS's wording.
 var storeCases = map[string]func(*testing.T, *kms.Client){
 	"DescribeCustomKeyStores": func(t *testing.T, c *kms.Client) {
 		out := call(t, c.DescribeCustomKeyStores, &kms.DescribeCustomKeyStoresInput{Limit: aws.Int32(1000)})

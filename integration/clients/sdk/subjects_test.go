@@ -8,16 +8,16 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 )
 
-// subject is an operation's request that succeeds, and what of it names the key.
+// subject is a valid request for an operation, together with the field that names its key.
 type subject struct {
-	kind   kind   // of the key
-	member string // that names it; KeyId where it is empty
-	in     func(*fixtures) any
+	kind  kind   // kind of key that the operation needs
+	field string // field that names the key; KeyId if empty
+	in    func(*fixtures) any
 }
 
 var subjects = map[string]subject{
 	"CancelKeyDeletion": {in: func(f *fixtures) any { return &kms.CancelKeyDeletionInput{KeyId: f.key(symmetric, leaving).KeyId} }},
-	"CreateAlias": {member: "TargetKeyId", in: func(f *fixtures) any {
+	"CreateAlias": {field: "TargetKeyId", in: func(f *fixtures) any {
 		return &kms.CreateAliasInput{AliasName: aws.String("alias/" + unique()), TargetKeyId: f.key(symmetric, ready).KeyId}
 	}},
 	"CreateGrant": {in: func(f *fixtures) any {
@@ -71,7 +71,7 @@ var subjects = map[string]subject{
 	}},
 	"GetPublicKey": {kind: rsaSigning, in: func(f *fixtures) any { return &kms.GetPublicKeyInput{KeyId: f.key(rsaSigning, ready).KeyId} }},
 	"ImportKeyMaterial": {kind: imported, in: func(f *fixtures) any {
-		return importOf(f.t, f.c, f.key(imported, ready).KeyMetadata, "RSAES_OAEP_SHA_256", symmetricMaterial())
+		return importRequest(f.t, f.c, f.key(imported, ready).KeyMetadata, "RSAES_OAEP_SHA_256", symmetricMaterial())
 	}},
 	"ListAliases":      {in: func(f *fixtures) any { return &kms.ListAliasesInput{KeyId: f.key(symmetric, ready).KeyId} }},
 	"ListGrants":       {in: func(f *fixtures) any { return &kms.ListGrantsInput{KeyId: f.key(symmetric, ready).KeyId} }},
@@ -79,13 +79,13 @@ var subjects = map[string]subject{
 	"ListKeyRotations": {in: func(f *fixtures) any { return &kms.ListKeyRotationsInput{KeyId: f.key(symmetric, ready).KeyId} }},
 	"ListKeys":         {in: func(*fixtures) any { return &kms.ListKeysInput{} }},
 	"ListResourceTags": {in: func(f *fixtures) any { return &kms.ListResourceTagsInput{KeyId: f.key(symmetric, ready).KeyId} }},
-	"ListRetirableGrants": {member: "RetiringPrincipal", in: func(f *fixtures) any {
+	"ListRetirableGrants": {field: "RetiringPrincipal", in: func(f *fixtures) any {
 		return &kms.ListRetirableGrantsInput{RetiringPrincipal: aws.String(root(f.t))}
 	}},
 	"PutKeyPolicy": {in: func(f *fixtures) any {
 		return &kms.PutKeyPolicyInput{KeyId: f.key(symmetric, ready).KeyId, Policy: aws.String(policyOf(root(f.t), "x"))}
 	}},
-	"ReEncrypt": {member: "DestinationKeyId", in: func(f *fixtures) any {
+	"ReEncrypt": {field: "DestinationKeyId", in: func(f *fixtures) any {
 		return &kms.ReEncryptInput{CiphertextBlob: f.key(symmetric, ready).blob, DestinationKeyId: f.key(symmetric, ready).KeyId}
 	}},
 	"ReplicateKey": {kind: regional, in: func(f *fixtures) any {
@@ -110,7 +110,7 @@ var subjects = map[string]subject{
 	"UntagResource": {in: func(f *fixtures) any {
 		return &kms.UntagResourceInput{KeyId: f.key(symmetric, ready).KeyId, TagKeys: []string{"a"}}
 	}},
-	"UpdateAlias": {member: "TargetKeyId", in: func(f *fixtures) any {
+	"UpdateAlias": {field: "TargetKeyId", in: func(f *fixtures) any {
 		return &kms.UpdateAliasInput{AliasName: aws.String(newAlias(f.t, f.c, newKey(f.t, f.c))), TargetKeyId: f.key(symmetric, ready).KeyId}
 	}},
 	"UpdateKeyDescription": {in: func(f *fixtures) any {
@@ -133,7 +133,8 @@ func newGrant(f *fixtures) *kms.CreateGrantInput {
 	return &kms.CreateGrantInput{KeyId: f.key(symmetric, ready).KeyId, GranteePrincipal: aws.String(root(f.t)), Operations: []types.GrantOperation{"Decrypt"}}
 }
 
-// specials are the errors that come about in another way than those of their name do. They return the message.
+// specials holds the errors that are provoked differently from other errors of the same name. Each function returns the
+// expected message.
 var specials = map[string]func(f *fixtures, in any) string{
 	"CancelKeyDeletion/KMSInvalidState": func(f *fixtures, in any) string {
 		set(in, "KeyId", f.key(symmetric, ready).KeyId)
@@ -155,10 +156,10 @@ var specials = map[string]func(f *fixtures, in any) string{
 		set(in, "SharedSecretCiphertextBlob", []byte("x"))
 		return ""
 	},
-	"Decrypt/Disabled":          sealedBy("CiphertextBlob", disabled),
-	"ReEncrypt/Disabled":        sealedBy("CiphertextBlob", disabled),
-	"Decrypt/KMSInvalidState":   sealedBy("CiphertextBlob", leaving),
-	"ReEncrypt/KMSInvalidState": sealedBy("CiphertextBlob", leaving),
+	"Decrypt/Disabled":          encryptedByKeyIn("CiphertextBlob", disabled),
+	"ReEncrypt/Disabled":        encryptedByKeyIn("CiphertextBlob", disabled),
+	"Decrypt/KMSInvalidState":   encryptedByKeyIn("CiphertextBlob", leaving),
+	"ReEncrypt/KMSInvalidState": encryptedByKeyIn("CiphertextBlob", leaving),
 	"Decrypt/InvalidCiphertext": func(f *fixtures, in any) string {
 		set(in, "CiphertextBlob", []byte("no ciphertext"))
 		return ""
@@ -205,7 +206,7 @@ var specials = map[string]func(f *fixtures, in any) string{
 	"ImportKeyMaterial/IncorrectKeyMaterial": func(f *fixtures, in any) string {
 		k := newKey(f.t, f.c, external)
 		importMaterial(f.t, f.c, k, symmetricMaterial())
-		*in.(*kms.ImportKeyMaterialInput) = *importOf(f.t, f.c, k, "RSAES_OAEP_SHA_256", symmetricMaterial())
+		*in.(*kms.ImportKeyMaterialInput) = *importRequest(f.t, f.c, k, "RSAES_OAEP_SHA_256", symmetricMaterial())
 		return anything
 	},
 	"ImportKeyMaterial/InvalidImportToken": func(f *fixtures, in any) string {
@@ -249,7 +250,8 @@ var specials = map[string]func(f *fixtures, in any) string{
 		set(in, "KeyId", k.KeyId)
 		return "The on-demand rotations limit has been reached for the given keyId. No more on-demand rotations can be performed for this key: " + *k.Arn
 	},
-	"TagResource/LimitExceeded": func(f *fixtures, in any) string { // of bytes, with characters of four
+	// the limit in bytes, reached with 4-byte characters
+	"TagResource/LimitExceeded": func(f *fixtures, in any) string {
 		set(in, "KeyId", newKey(f.t, f.c).KeyId)
 		var all []types.Tag
 		for i := range 50 {
@@ -272,8 +274,8 @@ var specials = map[string]func(f *fixtures, in any) string{
 	},
 }
 
-// sealedBy has what a key sealed that is no longer ready opened.
-func sealedBy(member, state string) func(*fixtures, any) string {
+// encryptedByKeyIn returns a special case that passes a ciphertext whose key is in the given unusable state.
+func encryptedByKeyIn(member, state string) func(*fixtures, any) string {
 	return func(f *fixtures, in any) string {
 		set(in, member, f.key(symmetric, state).blob)
 		return *f.key(symmetric, state).Arn + map[string]string{disabled: " is disabled.", leaving: " is pending deletion."}[state]
@@ -290,7 +292,7 @@ func noGrant(f *fixtures, in any) string {
 	return anything
 }
 
-// manyAliases names a key that has as many aliases as it may have.
+// manyAliases makes the request name a key that has the maximum number of aliases.
 func manyAliases(f *fixtures, in any) string {
 	k := newKey(f.t, f.c)
 	for range 50 {

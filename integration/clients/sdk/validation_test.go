@@ -19,7 +19,7 @@ const (
 	least  = " failed to satisfy constraint: Member must have value greater than or equal to "
 )
 
-// TestValidation shows what is outside of AWS KMS's limits, in AWS KMS's words.
+// TestValidation checks that values outside AWS KMS's limits are refused in AWS KMS's wording.
 func TestValidation(t *testing.T) {
 	c, _ := client(t)
 	k := newKey(t, c)
@@ -65,10 +65,13 @@ func TestValidation(t *testing.T) {
 		{"CreateAlias", &kms.CreateAliasInput{AliasName: aws.String("alias/a"), TargetKeyId: aws.String("alias/b")}, "Aliases must refer to keys. Not aliases"},
 		{"ImportKeyMaterial", &kms.ImportKeyMaterialInput{KeyId: k.KeyId, ImportToken: []byte("x"), EncryptedKeyMaterial: []byte("x")}, "A validTo date must be set if the ExpirationModel is KEY_MATERIAL_EXPIRES"},
 		{"CreateGrant", &kms.CreateGrantInput{KeyId: k.KeyId, GranteePrincipal: aws.String(root(t)), Operations: []types.GrantOperation{"Fly"}}, anything},
-		{"CreateGrant", &kms.CreateGrantInput{KeyId: k.KeyId, GranteePrincipal: aws.String(root(t)), Operations: []types.GrantOperation{"Sign"}}, anything}, // of a key that cannot sign
+		// The key cannot sign.
+		{"CreateGrant", &kms.CreateGrantInput{KeyId: k.KeyId, GranteePrincipal: aws.String(root(t)),
+			Operations: []types.GrantOperation{"Sign"}}, anything},
 		{"CreateGrant", &kms.CreateGrantInput{KeyId: signing.KeyId, GranteePrincipal: aws.String(root(t)), Operations: []types.GrantOperation{"Decrypt"},
-			Constraints: &types.GrantConstraints{EncryptionContextEquals: map[string]string{"a": "b"}}}, anything}, // of a key without contexts
-		// Everything that is wrong, in one message.
+			// The key does not support encryption contexts.
+			Constraints: &types.GrantConstraints{EncryptionContextEquals: map[string]string{"a": "b"}}}, anything},
+		// All validation errors are reported in one message.
 		{"Encrypt", &kms.EncryptInput{KeyId: repeat("x", 2049), Plaintext: make([]byte, 5000), EncryptionAlgorithm: "ROT13"}, "3 validation errors detected: " +
 			"Value '" + strings.Repeat("x", 2049) + "' at 'keyId'" + longer + "2048; Value at 'plaintext'" + longer + "4096; " +
 			"Value 'ROT13' at 'encryptionAlgorithm' failed to satisfy constraint: Member must satisfy enum value set: [SYMMETRIC_DEFAULT, RSAES_OAEP_SHA_1, RSAES_OAEP_SHA_256, SM2PKE]"},
@@ -89,7 +92,7 @@ func TestValidation(t *testing.T) {
 	}
 }
 
-// TestMarkers shows that a marker is one of the same listing, or none.
+// TestMarkers checks that a marker is valid only for the listing that it came from.
 func TestMarkers(t *testing.T) {
 	c, _ := client(t)
 	k := newKey(t, c)
@@ -106,8 +109,8 @@ func TestMarkers(t *testing.T) {
 	}
 }
 
-// TestIdentifiers shows what is no identifier, and which identifiers an operation takes: those that work with a key take
-// aliases, those that manage one do not.
+// TestIdentifiers checks invalid key identifiers, and which identifiers each operation accepts. Operations that use a
+// key accept aliases, and operations that manage a key do not.
 func TestIdentifiers(t *testing.T) {
 	c, _ := client(t)
 	f := &fixtures{t: t, c: c, made: map[string]*fixture{}}
@@ -128,12 +131,13 @@ func TestIdentifiers(t *testing.T) {
 		"GenerateDataKey": true, "GenerateDataKeyWithoutPlaintext": true, "GenerateDataKeyPair": true, "GenerateDataKeyPairWithoutPlaintext": true,
 		"DeriveSharedSecret": true, "Encapsulate": true, "Decapsulate": true}
 	for operation, s := range subjects {
-		member := s.member
+		member := s.field
 		if member == "" {
 			member = "KeyId"
 		}
 		if operation == "CreateKey" || operation == "GenerateRandom" || operation == "ListKeys" || operation == "ListRetirableGrants" || operation == "DeleteAlias" || operation == "DescribeCustomKeyStores" ||
-			operation == "CreateAlias" || operation == "UpdateAlias" { // what names no key, and targets of aliases, which TestValidation has
+			// These name no key, or an alias target, which TestValidation covers.
+			operation == "CreateAlias" || operation == "UpdateAlias" {
 			continue
 		}
 		t.Run(operation, func(t *testing.T) {
@@ -159,13 +163,14 @@ func TestIdentifiers(t *testing.T) {
 	}
 }
 
-// TestUnknown shows what is no operation of AWS KMS, and no JSON.
+// TestUnknown checks the responses to an unknown operation and to invalid JSON.
 func TestUnknown(t *testing.T) {
-	if status, exception := raw(t, "NoSuchOperation", []byte("{}")); status != http.StatusBadRequest || exception != "UnknownOperationException" {
+	if status, exception := sendRaw(t, "NoSuchOperation", []byte("{}")); status != http.StatusBadRequest ||
+		exception != "UnknownOperationException" {
 		t.Errorf("an unknown operation is answered with %d %s", status, exception)
 	}
 	for _, body := range []string{"", "null", "[]", `{"Limit":1`, `{"Limit":1}x`, `{"Limit":1,"Limit":2}`, `{"limit":1}`, "\xff"} {
-		status, exception := raw(t, "ListKeys", []byte(body))
+		status, exception := sendRaw(t, "ListKeys", []byte(body))
 		want := "SerializationException"
 		if body == "" {
 			want = ""

@@ -15,7 +15,8 @@ import (
 	taggingtypes "github.com/aws/aws-sdk-go-v2/service/resourcegroupstaggingapi/types"
 )
 
-// TestDataKey reads keys as the data source aws_kms_key does: by id, ARN, alias and alias ARN, and those that go.
+// TestDataKey reads keys as the data source aws_kms_key does: by id, ARN, alias and alias ARN, and also while they are
+// pending deletion.
 func TestDataKey(t *testing.T) {
 	p := newProvider(t)
 	id := p.createKey(keyConfig{enabled: true, multiRegion: true, description: "to be found"})
@@ -38,7 +39,8 @@ func TestDataKey(t *testing.T) {
 	}
 	p.deleteAlias(alias)
 	p.deleteKey(id, 7)
-	out, err := p.kms.DescribeKey(p.ctx, &kms.DescribeKeyInput{KeyId: &id}) // a data source shows a key that goes
+	// A data source shows a key that is pending deletion.
+	out, err := p.kms.DescribeKey(p.ctx, &kms.DescribeKeyInput{KeyId: &id})
 	p.check("DescribeKey", err)
 	if k := out.KeyMetadata; k.KeyState != types.KeyStatePendingDeletion || k.DeletionDate == nil || k.Enabled {
 		t.Errorf("%+v", k)
@@ -49,7 +51,7 @@ func TestDataKey(t *testing.T) {
 	}
 }
 
-// TestManagedAlias finds the key of an alias/aws/NAME, which there is once somebody asks for it.
+// TestManagedAlias finds the key of an alias/aws/NAME, which is created on first request.
 func TestManagedAlias(t *testing.T) {
 	p := newProvider(t)
 	name := unique("alias/aws/t-")
@@ -82,8 +84,8 @@ func TestDataPublicKey(t *testing.T) {
 	p.deleteKey(id, 7)
 }
 
-// TestDataCustomKeyStore looks for key stores outside the cluster, of which there are none: not found, as the provider sees
-// it, and a key in one is refused.
+// TestDataCustomKeyStore looks for custom key stores outside the cluster, of which there are none. The provider must
+// see "not found", and a key in such a store is refused.
 func TestDataCustomKeyStore(t *testing.T) {
 	p := newProvider(t)
 	for _, in := range []*kms.DescribeCustomKeyStoresInput{{CustomKeyStoreId: aws.String("cks-1234567890abcdef0")}, {CustomKeyStoreName: aws.String("store")}} {
@@ -120,8 +122,8 @@ func TestListKeys(t *testing.T) {
 	}
 }
 
-// found returns the ARNs that a question answers, page by page.
-func (p *provider) found(client *tagging.Client, in *tagging.GetResourcesInput) (arns []string) {
+// resourceARNs returns the ARNs from all pages of a GetResources query.
+func (p *provider) resourceARNs(client *tagging.Client, in *tagging.GetResourcesInput) (arns []string) {
 	p.Helper()
 	pages := tagging.NewGetResourcesPaginator(client, in)
 	for pages.HasMorePages() {
@@ -165,7 +167,7 @@ func TestTaggedResources(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			slices.Sort(tt.want)
-			if got := p.of(t).found(client, &tt.in); !slices.Equal(got, tt.want) {
+			if got := p.forSubtest(t).resourceARNs(client, &tt.in); !slices.Equal(got, tt.want) {
 				t.Errorf("%v, want %v", got, tt.want)
 			}
 		})

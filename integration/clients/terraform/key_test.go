@@ -14,13 +14,14 @@ import (
 	awspolicy "github.com/hashicorp/awspolicyequivalence"
 )
 
-// keyConfig is an aws_kms_key as its user writes it; the zero value is one without arguments, but for Enabled.
+// keyConfig is the configuration of an aws_kms_key. The zero value is a resource without arguments, except that enabled
+// is false.
 type keyConfig struct {
 	description, policy string
 	spec                types.KeySpec
 	usage               types.KeyUsageType
 	enabled, rotates    bool
-	period              int32 // days; 0: not given
+	period              int32 // in days; 0 if not given
 	tags                map[string]string
 	multiRegion, bypass bool
 }
@@ -32,7 +33,7 @@ func (c *keyConfig) kmsTags() (tags []types.Tag) {
 	return tags
 }
 
-// normalize is what the provider does to a policy before it sends it.
+// normalize rewrites a policy as the provider does before sending it.
 func (p *provider) normalize(policy string) string {
 	p.Helper()
 	var v any
@@ -125,7 +126,7 @@ func (p *provider) updatePolicy(id, policy string, bypass bool) {
 	p.waitPolicy(id, policy)
 }
 
-// updateTags takes away what is not there any more, then sets what is new or different.
+// updateTags removes the tags that are gone, and then sets those that are new or changed.
 func (p *provider) updateTags(id string, from, to map[string]string) {
 	p.Helper()
 	var removed []string
@@ -194,7 +195,8 @@ func (p *provider) planKey(id string, c keyConfig) keyInfo {
 	return k
 }
 
-// rootPolicy is a policy such as people write: with blanks, single values for lists, and members in any order.
+// rootPolicy returns a policy as people write it: with spaces, single values in place of lists, and fields in any
+// order.
 func (p *provider) rootPolicy(more ...string) string {
 	return `{ "Version": "2012-10-17", "Id": "by-hand",
 	"Statement": [` + strings.Join(append([]string{`{"Sid": "root", "Effect": "Allow", "Principal": {"AWS": ["arn:aws:iam::` + p.c.Account + `:root"]}, "Resource": ["*"], "Action": "kms:*"}`}, more...), ",") + `] }`
@@ -242,7 +244,7 @@ func TestKey(t *testing.T) {
 		}},
 	} {
 		t.Run(step.name, func(t *testing.T) {
-			q, to := p.of(t), is
+			q, to := p.forSubtest(t), is
 			step.change(&to)
 			q.updateKey(id, is, to)
 			is = to
@@ -257,16 +259,17 @@ func TestKey(t *testing.T) {
 		t.Errorf("by its ARN the key is %+v", imported.KeyMetadata)
 	}
 	p.deleteKey(id, 7)
-	p.deleteKey(id, 7) // somebody was faster
+	p.deleteKey(id, 7) // The key was already deleted by someone else.
 	if _, err := p.findKeyInfo(id); err != errNotFound {
 		t.Errorf("after its deletion: %v", err)
 	}
 	p.deleteKey(p.createKey(keyConfig{enabled: true}), 0)
-	p.deleteKey(p.createKey(keyConfig{rotates: true, period: 2560}), 30) // rotation on, then disabled
+	// Rotation is turned on, and then the key is disabled.
+	p.deleteKey(p.createKey(keyConfig{rotates: true, period: 2560}), 30)
 	p.deleteKey("00000000-0000-4000-8000-000000000000", 7)
 }
 
-// TestKeySpecs creates a key of every kind: reading the rotation of those that cannot rotate is no error.
+// TestKeySpecs creates a key of every kind. Reading the rotation status of a key that cannot rotate is not an error.
 func TestKeySpecs(t *testing.T) {
 	p := newProvider(t)
 	for _, c := range []keyConfig{
@@ -280,7 +283,7 @@ func TestKeySpecs(t *testing.T) {
 		{spec: types.KeySpecMlDsa44, usage: types.KeyUsageTypeSignVerify},
 	} {
 		t.Run(string(c.spec)+" "+string(c.usage), func(t *testing.T) {
-			q := p.of(t)
+			q := p.forSubtest(t)
 			c.enabled = true
 			id := q.createKey(c)
 			k := q.planKey(id, c)
@@ -308,7 +311,7 @@ func TestKeyDefaultPolicy(t *testing.T) {
 	}
 	p.updatePolicy(id, policy, false)
 
-	// aws_kms_key_policy: put on a key of its own, changed, imported, and taken away again for the default policy.
+	// An aws_kms_key_policy is set on a key, changed, imported, and then destroyed, which restores the default policy.
 	p.updatePolicy(id, p.rootPolicy(), false)
 	p.updatePolicy(id, p.rootPolicy(`{"Effect":"Deny","Principal":"*","Action":"kms:Sign","Resource":"*"}`), false)
 	p.planKey(id, keyConfig{enabled: true, policy: p.rootPolicy(`{"Effect":"Deny","Principal":"*","Action":"kms:Sign","Resource":"*"}`)})
@@ -316,8 +319,8 @@ func TestKeyDefaultPolicy(t *testing.T) {
 	p.deleteKey(id, 7)
 }
 
-// TestDeletedPrincipal deletes a role that a key's policy and a grant name: both read as they were written, so that the
-// plan is empty, the next change to the policy is refused, and the grant can be destroyed.
+// TestDeletedPrincipal deletes a role that is named in a key policy and in a grant. Both still read as they were
+// written, so the plan is empty. The next change to the policy is refused, and the grant can be destroyed.
 func TestDeletedPrincipal(t *testing.T) {
 	p := newProvider(t)
 	name := unique("leaver-")
@@ -340,20 +343,20 @@ func TestDeletedPrincipal(t *testing.T) {
 	p.deleteKey(id, 7)
 }
 
-// TestKeyRefusals holds the refusals to the types that the provider waits out, or tells its user.
+// TestKeyRefusals checks that refusals have the exception types that the provider retries or reports to its user.
 func TestKeyRefusals(t *testing.T) {
 	p := newProvider(t)
 	id := p.createKey(keyConfig{enabled: true})
 	disabled := p.createKey(keyConfig{})
 
-	// DisabledException is waited out by rotation; every read of the provider works meanwhile.
+	// The provider retries DisabledException when it sets rotation. All of its reads work meanwhile.
 	_, err := p.kms.EnableKeyRotation(p.ctx, &kms.EnableKeyRotationInput{KeyId: &disabled})
 	if !is[*types.DisabledException](err) {
 		t.Errorf("rotation of a disabled key: %v", err)
 	}
 	p.planKey(disabled, keyConfig{})
 
-	// MalformedPolicyDocumentException is waited out for principals that IAM does not know yet.
+	// The provider retries MalformedPolicyDocumentException, for principals that IAM does not know yet.
 	name := unique("later-")
 	policy := p.rootPolicy(`{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::` + p.c.Account + `:role/` + name + `"},"Action":"kms:Decrypt","Resource":"*"}`)
 	create := func() (*kms.CreateKeyOutput, error) {
@@ -365,12 +368,12 @@ func TestKeyRefusals(t *testing.T) {
 		t.Errorf("a policy for nobody: %v, %v", err, put)
 	}
 	p.role(name)
-	out, err := create() // the next node, at once
+	out, err := create() // This succeeds at once, on the next node.
 	p.check("CreateKey for a new role", err)
 	p.updatePolicy(id, policy, false)
 	p.deleteKey(aws.ToString(out.KeyMetadata.KeyId), 7)
 
-	// A policy that locks its writer out is refused, unless that is what is asked for.
+	// A policy that locks out its author is refused, unless the check is bypassed.
 	locked := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::` + p.c.Account + `:role/` + name + `"},"Action":"kms:*","Resource":"*"}]}`
 	if err := p.putPolicy(id, locked, false); !is[*types.MalformedPolicyDocumentException](err) || !tfawserr.ErrMessageContains(err, "MalformedPolicyDocumentException", "will not allow you to update the key policy") {
 		t.Errorf("a policy that locks out: %v", err)
@@ -386,7 +389,8 @@ func TestKeyRefusals(t *testing.T) {
 		t.Errorf("enabling a key that goes: %v", err)
 	}
 	unknown := "11111111-2222-4333-8444-555555555555"
-	// Tags whose keys differ in case only are taken by AWS KMS; to policies they would be one. Terraform shows the refusal.
+	// AWS KMS accepts tag keys that differ only in case, but policies could not tell them apart. They are refused here,
+	// and Terraform shows the refusal.
 	_, err = p.kms.TagResource(p.ctx, &kms.TagResourceInput{KeyId: &disabled, Tags: (&keyConfig{tags: map[string]string{"team": "a", "Team": "b"}}).kmsTags()})
 	if !is[*types.TagException](err) {
 		t.Errorf("tags that differ in case only: %v", err)

@@ -1,9 +1,10 @@
 // Package terraform makes the calls that the Terraform AWS provider makes for its aws_kms_* resources and data sources:
-// the same operations in the same order, with the SDK and the libraries of HashiCorp that the provider is built from, and
-// tells answers apart as the provider does, by the types of errors and by words in their messages.
+// the same operations in the same order, with the SDK and the HashiCorp libraries that the provider is built from. It
+// classifies responses as the provider does, by error type and by words in the messages.
 //
-// It is stricter in one thing. After a change the provider polls until it has read the new value up to 15 times in a row,
-// because AWS KMS is eventually consistent. Here the very first read has to show it, on whichever node it lands.
+// The tests are stricter in one respect. After a change the provider polls until it has read the new value up to 15
+// times in a row, because AWS KMS is eventually consistent. Here the very first read must show the new value, whichever
+// node serves it.
 package terraform
 
 import (
@@ -26,7 +27,7 @@ import (
 
 func TestMain(m *testing.M) { cluster.Main(m) }
 
-// errNotFound is what the provider makes of everything that it takes out of its state.
+// errNotFound is the provider's error for any resource that it removes from its state.
 var errNotFound = errors.New("not found")
 
 // provider is the configured provider of one region.
@@ -49,8 +50,8 @@ func providerIn(t *testing.T, region string) *provider {
 	return &provider{t, t.Context(), c, region, kms.NewFromConfig(cfg), iam.NewFromConfig(cfg)}
 }
 
-// of is the same provider in a subtest.
-func (p *provider) of(t *testing.T) *provider {
+// forSubtest returns a copy of the provider for a subtest.
+func (p *provider) forSubtest(t *testing.T) *provider {
 	q := *p
 	q.T, q.ctx = t, t.Context()
 	return &q
@@ -63,20 +64,20 @@ func (p *provider) check(what string, err error) {
 	}
 }
 
-// is reports whether err is an exception of the type, as the SDK reads it from the answer.
+// is reports whether the SDK decoded err as an exception of type E.
 func is[E error](err error) bool {
 	var e E
 	return errors.As(err, &e)
 }
 
-// unique returns a name that nothing else has.
+// unique returns a random name with the given prefix.
 func unique(prefix string) string {
 	raw := make([]byte, 6)
 	rand.Read(raw)
 	return prefix + hex.EncodeToString(raw)
 }
 
-// notFound turns the exception into the provider's own error.
+// notFound converts a NotFoundException to errNotFound.
 func notFound(err error) error {
 	if is[*types.NotFoundException](err) {
 		return errNotFound
@@ -84,7 +85,7 @@ func notFound(err error) error {
 	return err
 }
 
-// findKey describes a key; one that waits for its deletion is gone, as the provider sees it.
+// findKey describes a key. Like the provider, it treats a key that is pending deletion as not found.
 func (p *provider) findKey(id string) (*types.KeyMetadata, error) {
 	out, err := p.kms.DescribeKey(p.ctx, &kms.DescribeKeyInput{KeyId: &id})
 	if err != nil {
@@ -130,7 +131,7 @@ func (p *provider) findTags(id string) (map[string]string, error) {
 	return tags, nil
 }
 
-// keyInfo is all that the provider reads of a key.
+// keyInfo holds everything that the provider reads about a key.
 type keyInfo struct {
 	*types.KeyMetadata
 	policy  string
@@ -155,7 +156,7 @@ func (p *provider) findKeyInfo(id string) (k keyInfo, err error) {
 	return k, err
 }
 
-// propagated is the provider's wait for a change: times reads in a row that show it.
+// propagated imitates the provider's wait for a change: times consecutive reads must show the change.
 func (p *provider) propagated(what string, times int, shows func() (bool, error)) {
 	p.Helper()
 	for i := range times {
@@ -209,7 +210,8 @@ func (p *provider) waitTags(id string, tags map[string]string) {
 	})
 }
 
-// waitDeleted is the end of a deletion: nothing but enabled and disabled may be read on the way to not found.
+// waitDeleted imitates the provider's wait after a deletion, which tolerates only the states enabled and disabled
+// before "not found".
 func (p *provider) waitDeleted(id string) {
 	p.Helper()
 	if k, err := p.findKey(id); err != errNotFound {
@@ -217,7 +219,7 @@ func (p *provider) waitDeleted(id string) {
 	}
 }
 
-// deleteKey is the deletion of every kind of key. One that is gone or going is no error.
+// deleteKey deletes any kind of key. It is not an error if the key is already deleted or pending deletion.
 func (p *provider) deleteKey(id string, window int32) {
 	p.Helper()
 	in := &kms.ScheduleKeyDeletionInput{KeyId: &id}

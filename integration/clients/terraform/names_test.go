@@ -31,7 +31,7 @@ func (p *provider) findAlias(name string) (*types.AliasListEntry, error) {
 	return nil, errNotFound
 }
 
-// planAlias reads an alias and fails unless it leads to the key.
+// planAlias reads an alias and fails unless it points to the key.
 func (p *provider) planAlias(name, key string) {
 	p.Helper()
 	a, err := p.findAlias(name)
@@ -42,7 +42,7 @@ func (p *provider) planAlias(name, key string) {
 		p.Errorf("%s is %+v, want it to lead to %s", name, a, key)
 	}
 	parsed.Resource = "key/" + aws.ToString(a.TargetKeyId)
-	// The data source has the target from the key itself.
+	// The data source gets the target by describing the key.
 	if k, err := p.findKey(name); err != nil || aws.ToString(k.Arn) != parsed.String() || aws.ToString(k.KeyId) != key {
 		p.Errorf("the key of %s is %+v, %v; its ARN should be %s", name, k, err, parsed)
 	}
@@ -69,7 +69,8 @@ func TestAlias(t *testing.T) {
 	p.check("UpdateAlias to an ARN", err)
 	p.planAlias(name, second)
 
-	// The key is replaced: with create_before_destroy the alias moves first, without it the old key is going already.
+	// The key is replaced. With create_before_destroy the alias moves first. Without it, the old key is already pending
+	// deletion.
 	p.deleteKey(second, 7)
 	if _, err := p.findAlias(name); err != nil {
 		t.Errorf("the alias of a key that goes: %v", err)
@@ -82,7 +83,7 @@ func TestAlias(t *testing.T) {
 	if !is[*types.AlreadyExistsException](err) {
 		t.Errorf("an alias twice: %v", err)
 	}
-	// The provider waits this one out, since the key may only not be known yet.
+	// The provider retries this error, because the key may just not be visible yet.
 	_, err = p.kms.CreateAlias(p.ctx, &kms.CreateAliasInput{AliasName: aws.String(unique("alias/")), TargetKeyId: aws.String("11111111-2222-4333-8444-555555555555")})
 	if !is[*types.NotFoundException](err) {
 		t.Errorf("an alias of no key: %v", err)
@@ -138,7 +139,8 @@ func (p *provider) deleteGrant(key, id string, retire bool) {
 	}
 }
 
-// TestGrant creates aws_kms_grants of all arguments, for a role of the same apply, reads them back and destroys them.
+// TestGrant creates aws_kms_grant resources with all arguments, for a role from the same apply, reads them back and
+// destroys them.
 func TestGrant(t *testing.T) {
 	p := newProvider(t)
 	key := p.createKey(keyConfig{enabled: true})
@@ -162,9 +164,9 @@ func TestGrant(t *testing.T) {
 			Constraints: &types.GrantConstraints{EncryptionContextSubset: map[string]string{"foo": "bar"}}}, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			q := p.of(t)
+			q := p.forSubtest(t)
 			if tt.in.GranteePrincipal == nil {
-				tt.in.GranteePrincipal = aws.String(q.role(unique("grantee-"))) // known to the next node at once
+				tt.in.GranteePrincipal = aws.String(q.role(unique("grantee-"))) // The next node knows the role at once.
 			}
 			out, err := q.kms.CreateGrant(q.ctx, &tt.in)
 			q.check("CreateGrant", err)
@@ -185,7 +187,7 @@ func TestGrant(t *testing.T) {
 				t.Errorf("constraints %v %v, want %+v", equals, subset, want)
 			}
 			q.deleteGrant(on, id, tt.retire)
-			q.deleteGrant(on, id, tt.retire) // somebody was faster
+			q.deleteGrant(on, id, tt.retire) // The grant was already deleted by someone else.
 		})
 	}
 	if _, err := p.findGrant("11111111-2222-4333-8444-555555555555", "x"); err != errNotFound {
@@ -198,7 +200,7 @@ func TestGrant(t *testing.T) {
 	p.deleteKey(key, 7)
 }
 
-// TestGrantPages finds a grant behind the first page of 100, and a grant is a plan without changes for each of them.
+// TestGrantPages finds grants beyond the first page of 100, so that the plan is empty for each of them.
 func TestGrantPages(t *testing.T) {
 	p := newProvider(t)
 	key, grantee := p.createKey(keyConfig{enabled: true}), p.role(unique("grantee-"))

@@ -12,7 +12,8 @@ import (
 	tagging "github.com/aws/aws-sdk-go-v2/service/resourcegroupstaggingapi"
 )
 
-// TestRightsOfThePage makes a user of the policy in docs/integrations/terraform.md and does as that user what the page says it is for.
+// TestRightsOfThePage creates a user with the policy in docs/integrations/terraform.md, and does as that user
+// everything that the page says the policy allows.
 func TestRightsOfThePage(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/integrations/terraform.md")
 	if err != nil {
@@ -63,7 +64,8 @@ func TestRightsOfThePage(t *testing.T) {
 	q.check("GetPublicKey", err)
 	cfg := p.c.Config(t)
 	cfg.Credentials = credentials.NewStaticCredentialsProvider(id, secret, "")
-	if arns := q.found(tagging.NewFromConfig(cfg), &tagging.GetResourcesInput{ResourceTypeFilters: []string{"kms"}}); len(arns) == 0 {
+	if arns := q.resourceARNs(tagging.NewFromConfig(cfg),
+		&tagging.GetResourcesInput{ResourceTypeFilters: []string{"kms"}}); len(arns) == 0 {
 		t.Error("no tagged key is found")
 	}
 	for _, k := range []string{key, external, signs} {

@@ -18,7 +18,7 @@ import (
 
 const elsewhere = "eu-west-1"
 
-// importMaterial wraps material for a key, brings it in and waits until the key has it. validTo is RFC 3339, or "".
+// importMaterial wraps key material, imports it and waits until the key has it. validTo is an RFC 3339 time, or "".
 func (p *provider) importMaterial(id string, material []byte, validTo string) {
 	p.Helper()
 	parameters, err := p.kms.GetParametersForImport(p.ctx, &kms.GetParametersForImportInput{KeyId: &id,
@@ -68,7 +68,7 @@ func (p *provider) createExternal(multiRegion bool, c keyConfig) string {
 	return aws.ToString(out.KeyMetadata.KeyId)
 }
 
-// planExternal reads a key of imported material.
+// planExternal reads and checks a key with imported material.
 func (p *provider) planExternal(id string, state types.KeyState, model types.ExpirationModelType, validTo string, c keyConfig) {
 	p.Helper()
 	c.enabled = state == types.KeyStateEnabled
@@ -82,7 +82,7 @@ func (p *provider) planExternal(id string, state types.KeyState, model types.Exp
 	}
 }
 
-// planKeyOf is planKey of a key that may be a replica.
+// planKeyOf is planKey for a key that may be a replica key.
 func (p *provider) planKeyOf(id string, c keyConfig) keyInfo {
 	p.Helper()
 	k, err := p.findKey(id)
@@ -98,8 +98,8 @@ func (p *provider) planKeyOf(id string, c keyConfig) keyInfo {
 	return p.planKey(id, c)
 }
 
-// TestExternalKey creates an aws_kms_external_key without material, gives it some, changes how long it is valid, and
-// destroys it.
+// TestExternalKey creates an aws_kms_external_key without material, imports material, changes its expiry, and destroys
+// the key.
 func TestExternalKey(t *testing.T) {
 	p := newProvider(t)
 	c := keyConfig{description: "waits", tags: map[string]string{"a": "b"}}
@@ -107,7 +107,7 @@ func TestExternalKey(t *testing.T) {
 	p.waitTags(id, c.tags)
 	p.planExternal(id, types.KeyStatePendingImport, "", "", c)
 
-	// Without material its description, policy and tags can be changed; whether it is enabled cannot.
+	// Without material, the description, policy and tags can be changed, but the key cannot be enabled or disabled.
 	p.updateDescription(id, "still waits")
 	p.updatePolicy(id, p.rootPolicy(), false)
 	p.updateTags(id, c.tags, map[string]string{"a": "c"})
@@ -125,7 +125,7 @@ func TestExternalKey(t *testing.T) {
 	p.planExternal(id, types.KeyStateEnabled, types.ExpirationModelTypeKeyMaterialExpires, validTo, c)
 	p.updateEnabled(id, false)
 	later := time.Now().UTC().Add(72 * time.Hour).Format(time.RFC3339)
-	p.importMaterial(id, material, later) // of a disabled key, which stays disabled
+	p.importMaterial(id, material, later) // The key is disabled and stays disabled.
 	p.planExternal(id, types.KeyStateDisabled, types.ExpirationModelTypeKeyMaterialExpires, later, c)
 	p.updateEnabled(id, true)
 	p.importMaterial(id, material, "")
@@ -137,7 +137,8 @@ func TestExternalKey(t *testing.T) {
 	p.deleteKey(without, 30)
 }
 
-// replicate makes a replica of a primary key in the provider's own region, asking the primary's, and waits for its state.
+// replicate creates a replica key in the provider's own region by calling the primary key's region, and waits for the
+// given state.
 func (p *provider) replicate(primary string, c keyConfig, becomes types.KeyState) string {
 	p.Helper()
 	parsed, err := arn.Parse(primary)
@@ -164,7 +165,7 @@ func (p *provider) replicate(primary string, c keyConfig, becomes types.KeyState
 	return id
 }
 
-// planReplica reads a replica and fails unless it is one of the primary key.
+// planReplica reads a replica key and fails unless it belongs to the primary key.
 func (p *provider) planReplica(id, primary string, c keyConfig) keyInfo {
 	p.Helper()
 	k := p.planKeyOf(id, c)
@@ -188,7 +189,7 @@ func TestReplicaKey(t *testing.T) {
 		t.Errorf("the replica's id is %s, the primary's %s", replica, id)
 	}
 	k := away.planReplica(replica, primary, c)
-	if !k.rotates { // key_rotation_enabled is the primary's
+	if !k.rotates { // key_rotation_enabled comes from the primary key.
 		t.Error("the replica does not rotate")
 	}
 	away.updateTags(replica, c.tags, map[string]string{"where": "here", "and": "there"})
@@ -197,7 +198,8 @@ func TestReplicaKey(t *testing.T) {
 	away.updateEnabled(replica, false)
 	away.planReplica(replica, primary, keyConfig{description: "changed", tags: map[string]string{"where": "here", "and": "there"}})
 	away.updateEnabled(replica, true)
-	home.planKey(id, keyConfig{enabled: true, multiRegion: true, description: "primary", rotates: true}) // nothing of it reached the primary
+	// None of the changes reached the primary key.
+	home.planKey(id, keyConfig{enabled: true, multiRegion: true, description: "primary", rotates: true})
 
 	_, err := home.kms.ReplicateKey(home.ctx, &kms.ReplicateKeyInput{KeyId: &id, ReplicaRegion: aws.String(elsewhere)})
 	if !is[*types.AlreadyExistsException](err) {
@@ -206,7 +208,7 @@ func TestReplicaKey(t *testing.T) {
 	away.deleteKey(replica, 7)
 	home.deleteKey(id, 7)
 
-	// The primary first: it waits for its replica, which is gone for Terraform.
+	// The primary key is destroyed first. It waits for its replica key, and Terraform treats it as gone.
 	id = home.createKey(keyConfig{enabled: true, multiRegion: true})
 	primary = aws.ToString(home.planKey(id, keyConfig{enabled: true, multiRegion: true}).Arn)
 	replica = away.replicate(primary, keyConfig{enabled: true}, types.KeyStateEnabled)

@@ -12,13 +12,14 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 )
 
-// configuration is what a provider block with these credentials and the endpoints of docs/integrations/terraform.md becomes.
+// configuration returns the settings of a provider block with these credentials and the endpoints of
+// docs/integrations/terraform.md.
 func configuration(c *cluster.Cluster, id, secret string) *awsbase.Config {
 	return &awsbase.Config{AccessKey: id, SecretKey: secret, Region: c.Region, StsEndpoint: c.URL, IamEndpoint: c.URL,
 		CallerName: "Terraform AWS Provider", CallerDocumentationURL: "docs/integrations/terraform.md", MaxRetries: 25}
 }
 
-// configure does what the provider does when it starts: it takes the credentials, assumes the roles, and asks who it is.
+// configure imitates the provider's startup: it loads the credentials, assumes the roles, and looks up its identity.
 func configure(t *testing.T, c *awsbase.Config) (cfg aws.Config, account, partition string) {
 	t.Helper()
 	ctx, cfg, diags := awsbase.GetAwsConfig(t.Context(), c)
@@ -47,8 +48,8 @@ func (p *provider) user(policy string) (arn, id, secret string) {
 	return aws.ToString(out.User.Arn), aws.ToString(key.AccessKey.AccessKeyId), aws.ToString(key.AccessKey.SecretAccessKey)
 }
 
-// TestStartUp starts the provider with and without the flags that spare it requests. Without, which is the default, it is
-// told its account by sts:GetCallerIdentity, which needs no rights.
+// TestStartUp starts the provider with and without the flags that skip requests. By default the provider learns its
+// account from sts:GetCallerIdentity, which needs no permissions.
 func TestStartUp(t *testing.T) {
 	p := newProvider(t)
 	_, id, secret := p.user("")
@@ -59,7 +60,7 @@ func TestStartUp(t *testing.T) {
 		for flag, skip := range map[string]bool{"": false, ", skip_credentials_validation": true} {
 			t.Run(name+flag, func(t *testing.T) {
 				c := configuration(p.c, credentials[0], credentials[1])
-				c.SkipCredsValidation = skip // then it asks iam:GetUser first, and iam:ListRoles last
+				c.SkipCredsValidation = skip // With skip, the provider tries iam:GetUser first and iam:ListRoles last.
 				if _, account, partition := configure(t, c); account != p.c.Account || partition != "aws" {
 					t.Errorf("account %q, partition %q", account, partition)
 				}
@@ -72,7 +73,7 @@ func TestStartUp(t *testing.T) {
 	}
 }
 
-// TestAssumeRole starts the provider with an assume_role block; the session is in force on every node at once.
+// TestAssumeRole starts the provider with an assume_role block. The session is valid on every node at once.
 func TestAssumeRole(t *testing.T) {
 	p := newProvider(t)
 	user, id, secret := p.user(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["sts:AssumeRole","sts:TagSession"],"Resource":"*"}]}`)

@@ -27,14 +27,15 @@ func TestCosign(t *testing.T) {
 		t.Errorf("another node gives the public key %s", got)
 	}
 
-	u.write("blob", strings.Repeat("what is signed\n", 1000)) // more than a message to sign may be long: a digest is signed
+	// The blob exceeds the message size limit, so a digest must be signed.
+	u.write("blob", strings.Repeat("what is signed\n", 1000))
 	u.write("other", "something else")
 	u.run("sign-blob", "--yes", "--tlog-upload=false", "--key", ref(1), "--output-signature", "blob.sig", "blob")
 	for _, key := range []string{ref(0), ref(1), ref(2), "awskms:///" + alias, "cosign.pub"} {
 		u.run("verify-blob", "--insecure-ignore-tlog", "--key", key, "--signature", "blob.sig", "blob")
 		u.refused([]string{"invalid signature"}, "verify-blob", "--insecure-ignore-tlog", "--key", key, "--signature", "blob.sig", "other")
 	}
-	// A signature of another key.
+	// The signature does not verify with a different key.
 	other := newUser(t, cosignProgram, c.Env())
 	other.run("generate-key-pair", "--kms", ref(2)+"-other")
 	u.write("other.pub", other.read("cosign.pub"))

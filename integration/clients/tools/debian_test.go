@@ -48,7 +48,8 @@ func sample(t *testing.T, c *cluster.Cluster, pageName, marker string) string {
 	return ""
 }
 
-// disable disables a key and waits until every node has applied that: DescribeKey is linearizable.
+// disable disables a key and waits until every node has applied the change. It relies on DescribeKey being
+// linearizable.
 func disable(t *testing.T, c *cluster.Cluster, key string) {
 	t.Helper()
 	if _, err := kms.NewFromConfig(c.Config(t)).DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: &key}); err != nil {
@@ -61,7 +62,7 @@ func disable(t *testing.T, c *cluster.Cluster, key string) {
 	}
 }
 
-// The playbook creates the key, and a second run finds nothing to change.
+// TestAnsible checks that the playbook creates the key, and that a second run finds nothing to change.
 func TestAnsible(t *testing.T) {
 	need(t, "ansible and python3-boto3", "/usr/bin/python3", "-c", "import boto3, ansible_collections.amazon.aws")
 	c := cluster.GetTLS(t)
@@ -137,7 +138,8 @@ s3 = Aws::S3::Client.new(endpoint: ARGV.fetch(0), force_path_style: true)
 	u.refused([]string{"DisabledException"}, "objects.rb", s3.URL)
 }
 
-// libmongocrypt has its own HTTP client code and SigV4 signer, which no AWS SDK shares.
+// TestMongoFieldEncryption exercises libmongocrypt, which has its own HTTP client code and SigV4 signer that no AWS SDK
+// shares.
 func TestMongoFieldEncryption(t *testing.T) {
 	need(t, "python3-bson and libmongocrypt0", "/usr/bin/python3", "-c", `import bson, ctypes; ctypes.CDLL("libmongocrypt.so.0")`)
 	c := cluster.GetTLS(t)

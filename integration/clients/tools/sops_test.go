@@ -32,7 +32,7 @@ func newKey(t *testing.T, c *cluster.Cluster, region string) string {
 	return *out.KeyMetadata.Arn
 }
 
-// wrapped finds the data key that a file of sops carries.
+// wrapped matches the wrapped data key in a sops file.
 var wrapped = regexp.MustCompile(`(?m)^ *enc: (\S+)$`)
 
 func dataKey(t *testing.T, file string) string {
@@ -44,7 +44,7 @@ func dataKey(t *testing.T, file string) string {
 	return found[1]
 }
 
-// TestSops takes a file through its life: encrypted, read with each node, edited, rotated, with an encryption context.
+// TestSops encrypts a file, reads it through each node, edits it, rotates it, and uses an encryption context.
 func TestSops(t *testing.T) {
 	c := cluster.Get(t)
 	key := newKey(t, c, c.Region)
@@ -96,8 +96,8 @@ func TestSops(t *testing.T) {
 	}
 }
 
-// TestSopsKeyOutOfUse shows what a user of sops reads when the key is disabled, and that the rotation of the key itself
-// keeps files readable.
+// TestSopsKeyOutOfUse checks the message that a sops user sees when the key is disabled, and that files stay readable
+// after the KMS key is rotated.
 func TestSopsKeyOutOfUse(t *testing.T) {
 	c := cluster.Get(t)
 	client, key := kms.NewFromConfig(c.Config(t)), newKey(t, c, c.Region)
@@ -138,7 +138,7 @@ func TestSopsTwoRegions(t *testing.T) {
 	}
 }
 
-// TestSopsRole encrypts and decrypts with ARN+ROLE: sops assumes the role, which alone may use the key.
+// TestSopsRole encrypts and decrypts with ARN+ROLE. sops assumes the role, and only the role may use the key.
 func TestSopsRole(t *testing.T) {
 	c := cluster.Get(t)
 	key := newKey(t, c, c.Region)
@@ -150,13 +150,13 @@ func TestSopsRole(t *testing.T) {
 	if got := u.read("secret.yaml"); strings.Contains(got, "hunter2") || !strings.Contains(got, "role: "+role) {
 		t.Fatalf("the encrypted file is %s", got)
 	}
-	for range c.Nodes { // each time another node assumes and another decrypts
+	for range c.Nodes { // Each time, different nodes serve AssumeRole and Decrypt.
 		if got := u.run("decrypt", "secret.yaml"); got != secretFile {
 			t.Errorf("with the role the file is %q", got)
 		}
 	}
 	u.run("rotate", "--in-place", "secret.yaml")
-	other := newKey(t, c, c.Region) // which the role may not use
+	other := newKey(t, c, c.Region) // The role may not use this key.
 	u.write("plain.yaml", secretFile)
 	u.refused([]string{"AccessDeniedException"}, "encrypt", "--kms", other+"+"+role, "plain.yaml")
 }

@@ -1,4 +1,4 @@
-// Package tools runs programs of others against a real cluster, as their users do. The programs are built from the
+// Package tools runs third-party programs against a real cluster, as their users do. The programs are built from the
 // released sources, with the modules that their authors chose, or come from Debian.
 package tools
 
@@ -23,7 +23,7 @@ const (
 
 var builds sync.Mutex
 
-// program returns the path of a program, built when this version of it was not built before.
+// program returns the path of a program, and builds it first if this version has not been built yet.
 func program(t *testing.T, source string) string {
 	t.Helper()
 	builds.Lock()
@@ -46,7 +46,7 @@ func program(t *testing.T, source string) string {
 	return name
 }
 
-// user is someone who runs a program in a directory of their own.
+// user runs a program in a private directory.
 type user struct {
 	t    *testing.T
 	dir  string
@@ -65,7 +65,7 @@ func userOf(t *testing.T, path string, env []string) *user {
 	return u
 }
 
-// with is the same user, in the same directory, with another environment.
+// with returns a copy of u that has the same directory and additional environment variables.
 func (u *user) with(env ...string) *user {
 	other := *u
 	other.env = append(u.env[:len(u.env):len(u.env)], env...)
@@ -95,7 +95,7 @@ func (u *user) run(args ...string) string {
 	return out
 }
 
-// refused runs the program, which must fail and say all of the words.
+// refused runs the program, which must fail and print all of the words.
 func (u *user) refused(words []string, args ...string) {
 	u.t.Helper()
 	out, ok := u.try(args...)

@@ -15,7 +15,7 @@ func vaultEnv(c *cluster.Cluster) []string {
 	return []string{"VAULT_ADDR=" + c.Vault[0], "VAULT_TOKEN=" + c.VaultToken(), "VAULT_CACERT=" + c.CAFile}
 }
 
-// TestSopsWithTransit has sops use a key as Vault's, while it is managed as AWS's.
+// TestSopsWithTransit has sops use a key through the Vault API while the key is managed through the AWS KMS API.
 func TestSopsWithTransit(t *testing.T) {
 	c := cluster.GetTLS(t)
 	key, admin := newKey(t, c, c.Region), kms.NewFromConfig(c.ConfigFor(t, c.Nodes[0]))

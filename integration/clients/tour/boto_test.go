@@ -17,7 +17,7 @@ import (
 
 func TestMain(m *testing.M) { cluster.Main(m) }
 
-// missing skips the test, but not where every client has to be there.
+// missing skips the test. In CI, where every client must be installed, it fails the test instead.
 func missing(t *testing.T, what string) {
 	t.Helper()
 	if os.Getenv("CI") == "true" {
@@ -29,7 +29,8 @@ func missing(t *testing.T, what string) {
 // python is an interpreter that has boto3.
 type python struct{ path, version string }
 
-// pythons returns those of this machine that have different versions of boto3: the one of PATH, and Debian's.
+// pythons returns the interpreters on this machine that have distinct versions of boto3. It tries the one on PATH and
+// Debian's.
 func pythons(t *testing.T) (all []python) {
 	seen := map[string]bool{}
 	for _, path := range []string{"python3", "/usr/bin/python3"} {
@@ -45,7 +46,7 @@ func pythons(t *testing.T) (all []python) {
 	return all
 }
 
-// run runs one of the scripts to its end.
+// run runs one of the scripts to completion.
 func (p python) run(t *testing.T, env []string, script string, arguments ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
@@ -59,8 +60,8 @@ func (p python) run(t *testing.T, env []string, script string, arguments ...stri
 	t.Logf("%s", out)
 }
 
-// environment is what a user of boto3 sets, and nothing that would stand in for it: an endpoint for each service, and the
-// region under the only name that boto3 reads.
+// environment returns only the variables that a boto3 user sets, without fallbacks: an endpoint for each service, and
+// the region under the only name that boto3 reads.
 func environment(c *cluster.Cluster) []string {
 	var env []string
 	for _, kv := range append(os.Environ(), c.Env()...) {
@@ -71,7 +72,7 @@ func environment(c *cluster.Cluster) []string {
 	return env
 }
 
-// TestBoto3 has each version of boto3 ask for everything it knows.
+// TestBoto3 has each version of boto3 call every operation that it knows.
 func TestBoto3(t *testing.T) {
 	all := pythons(t)
 	c := cluster.Get(t)
@@ -82,7 +83,7 @@ func TestBoto3(t *testing.T) {
 	}
 }
 
-// TestBoto3MeetsASealedNode shows that boto3 tries again what a sealed node refuses.
+// TestBoto3MeetsASealedNode checks that boto3 retries a request that a sealed node refuses.
 func TestBoto3MeetsASealedNode(t *testing.T) {
 	all := pythons(t)
 	c := cluster.Start(t, cluster.Options{})
@@ -92,7 +93,7 @@ func TestBoto3MeetsASealedNode(t *testing.T) {
 	}
 }
 
-// seal seals one node, and returns when it says so.
+// seal seals one node, and waits until the node reports that it is sealed.
 func seal(t *testing.T, c *cluster.Cluster, node string) {
 	t.Helper()
 	sealed := func() error {

@@ -23,16 +23,17 @@ type shell struct {
 	t    *testing.T
 	path string
 	dir  string   // for files that commands read and write
-	env  []string // endpoints are given as options, which every version knows
+	env  []string // without endpoints, which are passed as options that every version knows
 	url  string
 	ran  map[string]bool // "SERVICE COMMAND", and for waiters "SERVICE wait"
 }
 
-// shells returns those of this machine that have different versions: the one of PATH, and Debian's.
+// shells returns the distinct versions of the CLI on this machine. It tries the one on PATH and Debian's.
 func shells(t *testing.T, c *cluster.Cluster) map[string]*shell {
 	all := map[string]*shell{}
 	for _, path := range []string{"aws", "/usr/bin/aws"} {
-		out, err := exec.Command(path, "--version").CombinedOutput() // the first ones wrote it to standard error
+		// Early versions wrote the version to standard error.
+		out, err := exec.Command(path, "--version").CombinedOutput()
 		version, _, _ := strings.Cut(strings.TrimPrefix(string(out), "aws-cli/"), " ")
 		if err == nil && all[version] == nil {
 			all[version] = &shell{path: path, env: append(environment(c), "AWS_PAGER="), url: c.URL, ran: map[string]bool{}}
@@ -44,10 +45,10 @@ func shells(t *testing.T, c *cluster.Cluster) map[string]*shell {
 	return all
 }
 
-// answer is what a command printed, nil when it printed nothing.
+// answer is the parsed output of a command, or nil if it printed nothing.
 type answer map[string]any
 
-// at follows names and, for lists, takes their first member.
+// at follows a path of field names, and takes the first element of any list on the way.
 func (a answer) at(names ...string) any {
 	var v any = map[string]any(a)
 	for _, name := range names {
@@ -93,8 +94,8 @@ func (s *shell) aws(args ...string) (a answer) {
 	return a
 }
 
-// says fails the test unless an answer has a text somewhere.
-func (s *shell) says(a answer, want string, names ...string) {
+// expectField fails the test unless the value at the path names equals want.
+func (s *shell) expectField(a answer, want string, names ...string) {
 	s.t.Helper()
 	if got := fmt.Sprint(a.at(names...)); got != want {
 		s.t.Errorf("%s is %s, want %s, in %v", strings.Join(names, "."), got, want, a)
@@ -111,7 +112,7 @@ func (s *shell) refused(code string, args ...string) {
 	s.ran[args[0]+" "+args[1]] = true
 }
 
-// file writes what a command reads, and returns it as the CLI takes bytes.
+// file writes content to a file and returns the CLI argument that reads its bytes.
 func (s *shell) file(content []byte) string {
 	s.t.Helper()
 	path := filepath.Join(s.dir, rand.Text())
@@ -121,7 +122,7 @@ func (s *shell) file(content []byte) string {
 	return "fileb://" + path
 }
 
-// blob is a blob of an answer as the CLI takes it.
+// blob returns a binary field of a response as a CLI argument.
 func (s *shell) blob(a answer, names ...string) string {
 	s.t.Helper()
 	raw, err := base64.StdEncoding.DecodeString(a.text(names...))
@@ -133,7 +134,7 @@ func (s *shell) blob(a answer, names ...string) string {
 
 var listed = regexp.MustCompile(`[a-z0-9]+(-[a-z0-9]+)*`)
 
-// commands returns the commands of a service as the CLI itself lists them to who asks for one that is none.
+// commands returns the commands of a service, as the CLI lists them in its error for an unknown command.
 func (s *shell) commands(service string) []string {
 	s.t.Helper()
 	_, complaint, _ := s.try(service, "no-such-command")
@@ -144,8 +145,8 @@ func (s *shell) commands(service string) []string {
 	return slices.DeleteFunc(listed.FindAllString(list, -1), func(name string) bool { return name == "help" })
 }
 
-// everything fails the test for each command of a service that was not run.
-func (s *shell) everything(service string) {
+// checkAllRan fails the test for each command of a service that was not run.
+func (s *shell) checkAllRan(service string) {
 	s.t.Helper()
 	all := s.commands(service)
 	for _, command := range all {
@@ -156,12 +157,13 @@ func (s *shell) everything(service string) {
 	s.t.Logf("%d commands of aws %s", len(all), service)
 }
 
-// knows reports whether a service has a command, which an old CLI may not have.
+// knows reports whether the CLI has a command for a service. An old CLI may lack it.
 func (s *shell) knows(service, command string) bool {
 	return slices.Contains(s.commands(service), command)
 }
 
-// TestCommandLine has each version of the AWS CLI run every command it knows of KMS and STS, and a walk through IAM.
+// TestCommandLine has each version of the AWS CLI run every KMS and STS command that it knows, and a selection of IAM
+// commands.
 func TestCommandLine(t *testing.T) {
 	c := cluster.Get(t)
 	for version, s := range shells(t, c) {
@@ -176,20 +178,20 @@ func TestCommandLine(t *testing.T) {
 				})
 			}
 			s.t, s.dir = t, t.TempDir()
-			s.everything("kms")
-			s.everything("sts")
+			s.checkAllRan("kms")
+			s.checkAllRan("sts")
 		})
 	}
 }
 
-// keys walks through what is done with keys rather than by them.
+// keys runs the key management commands.
 func (s *shell) keys() {
 	made := s.aws("kms", "create-key", "--description", "by the CLI", "--tags", "TagKey=a,TagValue=1")
 	id, arn := made.text("KeyMetadata", "KeyId"), made.text("KeyMetadata", "Arn")
 	alias := "alias/cli/" + rand.Text()
 	s.aws("kms", "create-alias", "--alias-name", alias, "--target-key-id", id)
-	s.says(s.aws("kms", "describe-key", "--key-id", alias), arn, "KeyMetadata", "Arn")
-	s.says(s.aws("kms", "list-aliases", "--key-id", id), alias, "Aliases", "AliasName")
+	s.expectField(s.aws("kms", "describe-key", "--key-id", alias), arn, "KeyMetadata", "Arn")
+	s.expectField(s.aws("kms", "list-aliases", "--key-id", id), alias, "Aliases", "AliasName")
 	pages := s.aws("kms", "list-keys", "--page-size", "1")
 	if keys, _ := pages.at("Keys").([]any); !slices.ContainsFunc(keys, func(k any) bool { return answer(k.(map[string]any)).text("KeyArn") == arn }) {
 		s.t.Errorf("list-keys lacks %s in %d keys", arn, len(keys))
@@ -203,19 +205,19 @@ func (s *shell) keys() {
 	s.aws("kms", "enable-key", "--key-id", arn)
 	s.aws("kms", "tag-resource", "--key-id", id, "--tags", "TagKey=b,TagValue=")
 	s.aws("kms", "untag-resource", "--key-id", id, "--tag-keys", "a")
-	s.says(s.aws("kms", "list-resource-tags", "--key-id", id), "b", "Tags", "TagKey")
-	s.says(s.aws("kms", "list-key-policies", "--key-id", id), "[default]", "PolicyNames")
+	s.expectField(s.aws("kms", "list-resource-tags", "--key-id", id), "b", "Tags", "TagKey")
+	s.expectField(s.aws("kms", "list-key-policies", "--key-id", id), "[default]", "PolicyNames")
 	policy := s.aws("kms", "get-key-policy", "--key-id", id, "--policy-name", "default").text("Policy")
 	s.aws("kms", "put-key-policy", "--key-id", id, "--policy-name", "default", "--policy", policy)
 	s.aws("kms", "enable-key-rotation", "--key-id", id)
-	s.says(s.aws("kms", "get-key-rotation-status", "--key-id", id), "true", "KeyRotationEnabled")
+	s.expectField(s.aws("kms", "get-key-rotation-status", "--key-id", id), "true", "KeyRotationEnabled")
 	s.aws("kms", "disable-key-rotation", "--key-id", id)
 	if s.knows("kms", "rotate-key-on-demand") {
-		s.says(s.aws("kms", "rotate-key-on-demand", "--key-id", id), arn, "KeyId")
-		s.says(s.aws("kms", "list-key-rotations", "--key-id", id), "ON_DEMAND", "Rotations", "RotationType")
+		s.expectField(s.aws("kms", "rotate-key-on-demand", "--key-id", id), arn, "KeyId")
+		s.expectField(s.aws("kms", "list-key-rotations", "--key-id", id), "ON_DEMAND", "Rotations", "RotationType")
 	}
 	if s.knows("kms", "get-key-last-usage") {
-		s.says(s.aws("kms", "get-key-last-usage", "--key-id", id), arn, "KeyId")
+		s.expectField(s.aws("kms", "get-key-last-usage", "--key-id", id), arn, "KeyId")
 	}
 
 	root := "arn:aws:iam::" + made.text("KeyMetadata", "AWSAccountId") + ":root"
@@ -224,17 +226,20 @@ func (s *shell) keys() {
 			"--operations", "Encrypt", "Decrypt", "--constraints", "EncryptionContextSubset={tenant=7}")
 	}
 	first, second := grant(), grant()
-	s.says(s.aws("kms", "list-grants", "--key-id", id, "--grant-id", first.text("GrantId")), root, "Grants", "GranteePrincipal")
+	s.expectField(s.aws("kms", "list-grants", "--key-id", id, "--grant-id", first.text("GrantId")), root, "Grants",
+		"GranteePrincipal")
 	s.aws("kms", "list-retirable-grants", "--retiring-principal", root)
 	s.aws("kms", "retire-grant", "--grant-token", first.text("GrantToken"))
 	s.aws("kms", "revoke-grant", "--key-id", id, "--grant-id", second.text("GrantId"))
 
 	regional := s.aws("kms", "create-key", "--multi-region").text("KeyMetadata", "KeyId")
-	s.says(s.aws("kms", "replicate-key", "--key-id", regional, "--replica-region", "eu-west-1"), "REPLICA", "ReplicaKeyMetadata", "MultiRegionConfiguration", "MultiRegionKeyType")
+	s.expectField(s.aws("kms", "replicate-key", "--key-id", regional, "--replica-region", "eu-west-1"), "REPLICA",
+		"ReplicaKeyMetadata", "MultiRegionConfiguration", "MultiRegionKeyType")
 	s.aws("kms", "update-primary-region", "--key-id", regional, "--primary-region", "eu-west-1")
-	s.says(s.aws("kms", "describe-key", "--key-id", regional, "--region", "eu-west-1"), "PRIMARY", "KeyMetadata", "MultiRegionConfiguration", "MultiRegionKeyType")
+	s.expectField(s.aws("kms", "describe-key", "--key-id", regional, "--region", "eu-west-1"), "PRIMARY", "KeyMetadata",
+		"MultiRegionConfiguration", "MultiRegionKeyType")
 
-	s.says(s.aws("kms", "describe-custom-key-stores"), "[]", "CustomKeyStores")
+	s.expectField(s.aws("kms", "describe-custom-key-stores"), "[]", "CustomKeyStores")
 	const unsupported, store = "UnsupportedOperationException", "cks-1234567890abcdef0"
 	s.refused(unsupported, "kms", "create-custom-key-store", "--custom-key-store-name", "a", "--cloud-hsm-cluster-id", "cluster-abcdefghijk",
 		"--key-store-password", "kmsPswd1", "--trust-anchor-certificate", "-----BEGIN CERTIFICATE-----")
@@ -246,11 +251,12 @@ func (s *shell) keys() {
 	s.aws("kms", "update-alias", "--alias-name", alias, "--target-key-id", other)
 	s.aws("kms", "delete-alias", "--alias-name", alias)
 	s.refused("NotFoundException", "kms", "describe-key", "--key-id", alias)
-	s.says(s.aws("kms", "schedule-key-deletion", "--key-id", id, "--pending-window-in-days", "7"), "PendingDeletion", "KeyState")
-	s.says(s.aws("kms", "cancel-key-deletion", "--key-id", id), arn, "KeyId")
+	s.expectField(s.aws("kms", "schedule-key-deletion", "--key-id", id, "--pending-window-in-days", "7"),
+		"PendingDeletion", "KeyState")
+	s.expectField(s.aws("kms", "cancel-key-deletion", "--key-id", id), arn, "KeyId")
 }
 
-// cryptography walks through what is done by keys.
+// cryptography runs the cryptographic commands.
 func (s *shell) cryptography() {
 	const secret = "what is secret"
 	encoded := base64.StdEncoding.EncodeToString([]byte(secret))
@@ -260,11 +266,14 @@ func (s *shell) cryptography() {
 	}
 	id, other := key(), key()
 	sealed := s.aws("kms", "encrypt", "--key-id", id, "--plaintext", message, "--encryption-context", "tenant=7,use=tour")
-	s.says(s.aws("kms", "decrypt", "--ciphertext-blob", s.blob(sealed, "CiphertextBlob"), "--encryption-context", "use=tour,tenant=7"), encoded, "Plaintext")
+	s.expectField(s.aws("kms", "decrypt", "--ciphertext-blob", s.blob(sealed, "CiphertextBlob"), "--encryption-context",
+		"use=tour,tenant=7"), encoded, "Plaintext")
 	moved := s.aws("kms", "re-encrypt", "--ciphertext-blob", s.blob(sealed, "CiphertextBlob"), "--source-encryption-context", "tenant=7,use=tour", "--destination-key-id", other)
-	s.says(s.aws("kms", "decrypt", "--ciphertext-blob", s.blob(moved, "CiphertextBlob"), "--key-id", other), encoded, "Plaintext")
+	s.expectField(s.aws("kms", "decrypt", "--ciphertext-blob", s.blob(moved, "CiphertextBlob"), "--key-id", other),
+		encoded, "Plaintext")
 	data := s.aws("kms", "generate-data-key", "--key-id", id, "--key-spec", "AES_256")
-	s.says(s.aws("kms", "decrypt", "--ciphertext-blob", s.blob(data, "CiphertextBlob")), data.text("Plaintext"), "Plaintext")
+	s.expectField(s.aws("kms", "decrypt", "--ciphertext-blob", s.blob(data, "CiphertextBlob")), data.text("Plaintext"),
+		"Plaintext")
 	s.blob(s.aws("kms", "generate-data-key-without-plaintext", "--key-id", id, "--number-of-bytes", "16"), "CiphertextBlob")
 	s.blob(s.aws("kms", "generate-data-key-pair", "--key-id", id, "--key-pair-spec", "ECC_NIST_P256"), "PrivateKeyPlaintext")
 	s.blob(s.aws("kms", "generate-data-key-pair-without-plaintext", "--key-id", id, "--key-pair-spec", "ECC_NIST_P384"), "PrivateKeyCiphertextBlob")
@@ -273,12 +282,13 @@ func (s *shell) cryptography() {
 	signer := key("--key-spec", "ECC_NIST_P256", "--key-usage", "SIGN_VERIFY")
 	signed := s.aws("kms", "sign", "--key-id", signer, "--message", message, "--signing-algorithm", "ECDSA_SHA_256")
 	verify := []string{"kms", "verify", "--key-id", signer, "--signing-algorithm", "ECDSA_SHA_256", "--signature", s.blob(signed, "Signature"), "--message"}
-	s.says(s.aws(append(verify, message)...), "true", "SignatureValid")
+	s.expectField(s.aws(append(verify, message)...), "true", "SignatureValid")
 	s.refused("KMSInvalidSignatureException", append(verify, s.file([]byte("another")))...)
 	s.blob(s.aws("kms", "get-public-key", "--key-id", signer), "PublicKey")
 	maker := key("--key-spec", "HMAC_256", "--key-usage", "GENERATE_VERIFY_MAC")
 	mac := s.aws("kms", "generate-mac", "--key-id", maker, "--message", message, "--mac-algorithm", "HMAC_SHA_256")
-	s.says(s.aws("kms", "verify-mac", "--key-id", maker, "--message", message, "--mac-algorithm", "HMAC_SHA_256", "--mac", s.blob(mac, "Mac")), "true", "MacValid")
+	s.expectField(s.aws("kms", "verify-mac", "--key-id", maker, "--message", message, "--mac-algorithm", "HMAC_SHA_256",
+		"--mac", s.blob(mac, "Mac")), "true", "MacValid")
 	if s.knows("kms", "derive-shared-secret") {
 		one, two := key("--key-spec", "ECC_NIST_P256", "--key-usage", "KEY_AGREEMENT"), key("--key-spec", "ECC_NIST_P256", "--key-usage", "KEY_AGREEMENT")
 		derive := func(own, of string) string {
@@ -302,7 +312,7 @@ func (s *shell) cryptography() {
 	}
 	s.aws("kms", "import-key-material", "--key-id", external, "--encrypted-key-material", "fileb://"+wrapped, "--import-token", s.blob(ceremony, "ImportToken"),
 		"--expiration-model", "KEY_MATERIAL_EXPIRES", "--valid-to", time.Now().Add(24*time.Hour).UTC().Format(time.RFC3339))
-	s.says(s.aws("kms", "describe-key", "--key-id", external), "Enabled", "KeyMetadata", "KeyState")
+	s.expectField(s.aws("kms", "describe-key", "--key-id", external), "Enabled", "KeyMetadata", "KeyState")
 	s.aws("kms", "delete-imported-key-material", "--key-id", external)
 }
 
@@ -310,48 +320,52 @@ func document(actions, more string) string {
 	return `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":` + actions + `,` + more + `}]}`
 }
 
-// identities walks through users, groups, roles, policies and sessions, as far as the commands differ.
+// identities runs one command of each kind for users, groups, roles, policies and sessions.
 func (s *shell) identities() {
 	who := s.aws("sts", "get-caller-identity")
 	account := who.text("Account")
-	s.says(who, "arn:aws:iam::"+account+":root", "Arn")
+	s.expectField(who, "arn:aws:iam::"+account+":root", "Arn")
 	const path = "/cli/"
 	user, group, role, name := "u"+rand.Text(), "g"+rand.Text(), "r"+rand.Text(), "p"+rand.Text()
 	allowed := document(`"kms:*"`, `"Resource":"*"`)
-	s.says(s.aws("iam", "create-user", "--user-name", user, "--path", path, "--tags", "Key=a,Value=1"), user, "User", "UserName")
+	s.expectField(s.aws("iam", "create-user", "--user-name", user, "--path", path, "--tags", "Key=a,Value=1"), user,
+		"User", "UserName")
 	s.aws("iam", "wait", "user-exists", "--user-name", user)
-	s.says(s.aws("iam", "get-user", "--user-name", user), "1", "User", "Tags", "Value")
+	s.expectField(s.aws("iam", "get-user", "--user-name", user), "1", "User", "Tags", "Value")
 	s.aws("iam", "list-users", "--path-prefix", path, "--page-size", "1")
 	s.aws("iam", "create-group", "--group-name", group)
 	s.aws("iam", "add-user-to-group", "--group-name", group, "--user-name", user)
-	s.says(s.aws("iam", "get-group", "--group-name", group), user, "Users", "UserName")
-	s.says(s.aws("iam", "list-groups-for-user", "--user-name", user), group, "Groups", "GroupName")
+	s.expectField(s.aws("iam", "get-group", "--group-name", group), user, "Users", "UserName")
+	s.expectField(s.aws("iam", "list-groups-for-user", "--user-name", user), group, "Groups", "GroupName")
 
 	policy := s.aws("iam", "create-policy", "--policy-name", name, "--policy-document", allowed).text("Policy", "Arn")
 	s.aws("iam", "wait", "policy-exists", "--policy-arn", policy)
 	s.aws("iam", "create-policy-version", "--policy-arn", policy, "--policy-document", allowed, "--set-as-default")
-	s.says(s.aws("iam", "list-policy-versions", "--policy-arn", policy), "v2", "Versions", "VersionId")
-	s.says(s.aws("iam", "get-policy-version", "--policy-arn", policy, "--version-id", "v1"), "kms:*", "PolicyVersion", "Document", "Statement", "Action")
+	s.expectField(s.aws("iam", "list-policy-versions", "--policy-arn", policy), "v2", "Versions", "VersionId")
+	s.expectField(s.aws("iam", "get-policy-version", "--policy-arn", policy, "--version-id", "v1"), "kms:*",
+		"PolicyVersion", "Document", "Statement", "Action")
 	s.aws("iam", "delete-policy-version", "--policy-arn", policy, "--version-id", "v1")
 	s.aws("iam", "attach-group-policy", "--group-name", group, "--policy-arn", policy)
-	s.says(s.aws("iam", "list-attached-group-policies", "--group-name", group), policy, "AttachedPolicies", "PolicyArn")
+	s.expectField(s.aws("iam", "list-attached-group-policies", "--group-name", group), policy, "AttachedPolicies",
+		"PolicyArn")
 	s.aws("iam", "put-user-policy", "--user-name", user, "--policy-name", "own", "--policy-document", allowed)
-	s.says(s.aws("iam", "list-user-policies", "--user-name", user), "[own]", "PolicyNames")
+	s.expectField(s.aws("iam", "list-user-policies", "--user-name", user), "[own]", "PolicyNames")
 
 	key := s.aws("iam", "create-access-key", "--user-name", user)
 	own := s.as(key.text("AccessKey", "AccessKeyId"), key.text("AccessKey", "SecretAccessKey"), "")
 	own.aws("kms", "list-keys", "--max-items", "1")
 	session := own.aws("sts", "get-session-token", "--duration-seconds", "900")
-	s.says(s.session(session).aws("sts", "get-caller-identity"), "arn:aws:iam::"+account+":user"+path+user, "Arn")
+	s.expectField(s.session(session).aws("sts", "get-caller-identity"), "arn:aws:iam::"+account+":user"+path+user,
+		"Arn")
 	own.refused("AccessDenied", "iam", "list-users")
 
 	trust := document(`"sts:AssumeRole"`, `"Principal":{"AWS":"`+account+`"}`)
 	arn := s.aws("iam", "create-role", "--role-name", role, "--assume-role-policy-document", trust).text("Role", "Arn")
 	s.aws("iam", "wait", "role-exists", "--role-name", role)
 	s.aws("iam", "attach-role-policy", "--role-name", role, "--policy-arn", policy)
-	s.says(s.aws("iam", "list-entities-for-policy", "--policy-arn", policy), role, "PolicyRoles", "RoleName")
+	s.expectField(s.aws("iam", "list-entities-for-policy", "--policy-arn", policy), role, "PolicyRoles", "RoleName")
 	assumed := s.aws("sts", "assume-role", "--role-arn", arn, "--role-session-name", "cli")
-	s.says(s.session(assumed).aws("sts", "get-caller-identity"), assumed.text("AssumedRoleUser", "Arn"), "Arn")
+	s.expectField(s.session(assumed).aws("sts", "get-caller-identity"), assumed.text("AssumedRoleUser", "Arn"), "Arn")
 	s.refused("InvalidIdentityToken", "sts", "assume-role-with-web-identity", "--role-arn", arn, "--role-session-name", "cli", "--web-identity-token", "no.token.atall")
 
 	s.aws("iam", "detach-role-policy", "--role-name", role, "--policy-arn", policy)
@@ -376,7 +390,7 @@ func (s *shell) identities() {
 	}
 }
 
-// as is the same shell with other credentials.
+// as returns a copy of the shell with other credentials.
 func (s *shell) as(id, secret, token string) *shell {
 	other := *s
 	other.env = append(slices.Clone(s.env), "AWS_ACCESS_KEY_ID="+id, "AWS_SECRET_ACCESS_KEY="+secret)

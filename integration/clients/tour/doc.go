@@ -1,3 +1,3 @@
-// Package tour has tests only: boto3 and the AWS CLI, in whatever versions this machine has, ask a cluster for everything they
-// know of KMS, IAM and STS. What a newer release of theirs knows and no step asks for fails a test.
+// Package tour contains only tests. They use the installed versions of boto3 and the AWS CLI to call every KMS, IAM and
+// STS operation that those clients know. A test fails if a newer client release knows an operation that no step calls.
 package tour

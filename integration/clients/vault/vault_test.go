@@ -1,4 +1,4 @@
-// Package vault has Go libraries that were written for Vault and OpenBao use a real cluster.
+// Package vault tests Go libraries that were written for Vault and OpenBao against a real cluster.
 package vault
 
 import (
@@ -26,7 +26,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	for _, variable := range os.Environ() { // they would lead to the Vault of whoever runs the tests
+	for _, variable := range os.Environ() { // These variables could point to the developer's own Vault.
 		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "VAULT_") || strings.HasPrefix(name, "BAO_") {
 			os.Unsetenv(name)
 		}
@@ -45,7 +45,7 @@ func must[T any](v T, err error) func(*testing.T) T {
 	}
 }
 
-// client talks to one node, over TLS.
+// client returns a client for one node, over TLS.
 func client(t *testing.T, c *cluster.Cluster, node int, token string) *api.Client {
 	t.Helper()
 	t.Setenv("VAULT_CACERT", c.CAFile)
@@ -54,7 +54,7 @@ func client(t *testing.T, c *cluster.Cluster, node int, token string) *api.Clien
 	return v
 }
 
-// TestGoClient is an application with the policy of docs/reference/vault.md, until its access key is deactivated.
+// TestGoClient acts as an application with the policy of docs/reference/vault.md, until its access key is deactivated.
 func TestGoClient(t *testing.T) {
 	c, user := cluster.GetTLS(t), aws.String("shop")
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -157,7 +157,7 @@ func TestSigstore(t *testing.T) {
 			public := must(at(0).CreateKey(t.Context(), kind))(t)
 			signed := must(at(1).SignMessage(strings.NewReader(release)))(t)
 			verifiers := []signature.Verifier{must(signature.LoadVerifier(public, hash))(t)}
-			if kind != "rsa-2048" { // which it signs with PKCS #1, and then has verified with the default, PSS
+			if kind != "rsa-2048" { // For RSA, sigstore signs with PKCS #1 but verifies with the default, PSS.
 				verifiers = append(verifiers, at(2))
 			}
 			for _, v := range verifiers {

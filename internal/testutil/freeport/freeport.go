@@ -1,4 +1,4 @@
-// Package freeport gives tests addresses on loopback that nobody else takes.
+// Package freeport reserves loopback addresses for tests, so that no other test process uses them.
 package freeport
 
 import (
@@ -10,32 +10,32 @@ import (
 	"time"
 )
 
-// Ports are handed out of a range below the one the kernel takes the ports of outgoing connections from
-// (32768 and up on Linux), so that nothing takes one while its server is down.
+// Ports come from below the kernel's ephemeral range (32768 and up on Linux), so that an outgoing connection cannot
+// take a port while its server is down.
 const (
-	first = 12000
-	last  = 30000
+	firstPort = 12000
+	lastPort  = 30000
 )
 
 var ports struct {
 	sync.Mutex
 	next int
-	held []net.PacketConn // one for each port that was given, until the process ends
+	held []net.PacketConn // one reservation per port, held until the process exits
 }
 
-// Addr returns an address on loopback where nothing listens on TCP, and where no other test process is given one: the
-// UDP port of the same number stays bound as its reservation.
+// Addr returns a loopback address on which nothing listens for TCP. It keeps the UDP port with the same number bound as
+// a reservation, so that no other test process gets the address.
 func Addr(tb testing.TB) string {
 	tb.Helper()
 	ports.Lock()
 	defer ports.Unlock()
 	var refused error
-	for range last - first {
+	for range lastPort - firstPort {
 		switch ports.next++; {
-		case ports.next < first: // each process begins elsewhere
-			ports.next = first + os.Getpid()*131%(last-first)
-		case ports.next > last:
-			ports.next = first
+		case ports.next < firstPort: // Each process starts at a different port.
+			ports.next = firstPort + os.Getpid()*131%(lastPort-firstPort)
+		case ports.next > lastPort:
+			ports.next = firstPort
 		}
 		addr := fmt.Sprintf("127.0.0.1:%d", ports.next)
 		hold, err := net.ListenPacket("udp", addr)
@@ -54,7 +54,8 @@ func Addr(tb testing.TB) string {
 	return ""
 }
 
-// Check returns an error if something listens on addr. It does not listen itself, which would take the address for a while: see Await.
+// Check returns an error if something listens on addr. It dials rather than listens, because listening could keep the
+// address busy for a while (see Await).
 func Check(addr string) error {
 	c, err := net.DialTimeout("tcp", addr, time.Second)
 	if err != nil {
@@ -64,8 +65,9 @@ func Check(addr string) error {
 	return fmt.Errorf("something listens on %s", addr)
 }
 
-// Await waits until the address of a listener that this process has closed is free. That may be later: a child that another
-// test is starting has a copy of every socket until its program is loaded. Nothing listens on the empty address.
+// Await waits until the address of a listener that this process has closed is free. That can take a moment, because a
+// child process that another test is starting holds a copy of every socket until it calls exec. An empty address counts
+// as free.
 func Await(addr string) error {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()

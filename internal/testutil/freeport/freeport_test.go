@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// A process that begins near the end of the range goes on at its beginning.
+// TestAddrGoesRound checks that a process that starts near the end of the port range wraps around to its beginning.
 func TestAddrGoesRound(t *testing.T) {
-	ports.next = last - 1
+	ports.next = lastPort - 1
 	seen := map[string]bool{}
 	for range 10 {
 		addr := Addr(t)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The texts of a release never change. What was wrong in them stands in corrected.txt.
+// TestTextsStay checks that the recorded texts of a release never change. Corrections go in corrected.txt.
 func TestTextsStay(t *testing.T) {
 	textsStay(t, "release1", "397d75ed2e55db3447a826a90c907bf7eb33ddc43331f66a67e943301064253d")
 	textsStay(t, "release2", "d87fe2353202de986a0de998cb2c52c405d52b8ef243a856aee01a25822aecb6")

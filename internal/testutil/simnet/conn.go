@@ -10,46 +10,46 @@ import (
 	"time"
 )
 
-// segment is what was written at once, or how the stream ends.
+// segment is the data of one Write, or the end of the stream.
 type segment struct {
 	due  time.Time
 	data []byte
-	end  error // when not nil: nothing follows
+	end  error // if not nil, the stream ends with this error
 }
 
-// conn is one end of a connection. Its unexported methods need net.mu.
+// conn is one end of a connection. Callers of its unexported methods must hold net.mu.
 type conn struct {
 	net  *Network
-	out  *way // of what is written here
+	out  *direction // the direction in which this end writes
 	addr address
 	peer *conn
 
-	reader          sync.Mutex
-	inbox           []segment
-	closed          error       // what calls here return from now on
-	readBy, writeBy time.Time   // deadlines
-	alarm           *time.Timer // rings when the reader has something to do
-	waiting         bool        // for the alarm
+	reader                      sync.Mutex
+	inbox                       []segment
+	closed                      error       // once closed, the error that all calls return
+	readDeadline, writeDeadline time.Time   // deadlines
+	alarm                       *time.Timer // fires when the reader should wake up
+	waiting                     bool        // a reader is waiting for the alarm
 }
 
-// next is when the first segment arrives; zero if none does.
-func (c *conn) next() time.Time {
+// nextArrival returns when the first queued segment arrives, or the zero time if no segment can arrive.
+func (c *conn) nextArrival() time.Time {
 	if len(c.inbox) == 0 || c.peer.out.blocked() {
 		return time.Time{}
 	}
 	return c.inbox[0].due
 }
 
-// arm sets the alarm of a reader who waits.
+// arm sets the alarm for a waiting reader.
 func (c *conn) arm() {
-	switch next := c.next(); {
+	switch next := c.nextArrival(); {
 	case !c.waiting:
 	case c.closed != nil:
 		c.alarm.Reset(0)
-	case !next.IsZero() && (c.readBy.IsZero() || next.Before(c.readBy)):
+	case !next.IsZero() && (c.readDeadline.IsZero() || next.Before(c.readDeadline)):
 		c.alarm.Reset(time.Until(next))
-	case !c.readBy.IsZero():
-		c.alarm.Reset(time.Until(c.readBy))
+	case !c.readDeadline.IsZero():
+		c.alarm.Reset(time.Until(c.readDeadline))
 	default:
 		c.alarm.Stop()
 	}
@@ -61,13 +61,13 @@ func (c *conn) send(s segment) {
 	if c.peer.closed != nil {
 		return
 	}
-	s.due = time.Now().Add(c.net.travel(c.out))
+	s.due = time.Now().Add(c.net.travelTime(c.out))
 	if c.peer.inbox = append(c.peer.inbox, s); len(c.peer.inbox) == 1 {
 		c.peer.arm()
 	}
 }
 
-// close ends the connection; how is what the other end reads last.
+// close ends the connection. The peer's last Read returns the error how.
 func (c *conn) close(how error) {
 	if c.closed != nil {
 		return
@@ -90,9 +90,9 @@ func (c *conn) Read(p []byte) (int, error) {
 		switch {
 		case c.closed != nil:
 			return 0, c.closed
-		case passed(c.readBy):
+		case passed(c.readDeadline):
 			return 0, os.ErrDeadlineExceeded
-		case passed(c.next()):
+		case passed(c.nextArrival()):
 			first := &c.inbox[0]
 			n := copy(p, first.data)
 			if first.data = first.data[n:]; len(first.data) == 0 && first.end == nil {
@@ -116,9 +116,9 @@ func (c *conn) Write(p []byte) (int, error) {
 	switch {
 	case c.closed != nil:
 		return 0, c.closed
-	case passed(c.writeBy):
+	case passed(c.writeDeadline):
 		return 0, os.ErrDeadlineExceeded
-	case c.peer.closed != nil && passed(c.next()) && passed(c.inbox[len(c.inbox)-1].due):
+	case c.peer.closed != nil && passed(c.nextArrival()) && passed(c.inbox[len(c.inbox)-1].due):
 		return 0, syscall.EPIPE
 	}
 	if len(p) > 0 {
@@ -154,11 +154,11 @@ func (c *conn) deadline(read, write *time.Time) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	if read != nil {
-		c.readBy = *read
+		c.readDeadline = *read
 		c.arm()
 	}
 	if write != nil {
-		c.writeBy = *write
+		c.writeDeadline = *write
 	}
 	return c.closed
 }

@@ -1,7 +1,8 @@
-// Package simnet is a network for the simulated time of a testing/synctest bubble. Its connections behave like TCP's: bytes arrive in
-// order or not at all, a lost packet is a pause, and a cut link holds back what was sent until it is healed.
+// Package simnet simulates a network inside a testing/synctest bubble. Its connections behave like TCP: bytes arrive in
+// order or not at all, a lost packet causes a delay, and a cut link holds back the data until the link is healed.
 //
-// Write never waits: crypto/tls holds a mutex meanwhile, and time stands still while a goroutine waits for a mutex.
+// Write never blocks, because crypto/tls holds a mutex during the call, and simulated time does not advance while a
+// goroutine waits for a mutex.
 package simnet
 
 import (
@@ -14,42 +15,42 @@ import (
 	"time"
 )
 
-// Network connects hosts. An address is a host, with or without ":port".
+// Network connects hosts. An address is a host name, optionally followed by ":port".
 type Network struct {
-	mu        sync.Mutex // guards everything here and in the connections; never held while waiting
-	rng       *rand.Rand
-	listeners map[string]*listener
-	hosts     map[string]*host
-	ways      map[[2]string]*way
-	conns     map[*conn]bool
+	mu         sync.Mutex // guards all fields here and in the connections; never held while waiting
+	rng        *rand.Rand
+	listeners  map[string]*listener
+	hosts      map[string]*host
+	directions map[[2]string]*direction
+	conns      map[*conn]bool
 }
 
-// Link is what happens to packets in one direction. The zero value delivers them within a millisecond.
+// Link describes the faults in one direction. The zero value delivers packets within a millisecond.
 type Link struct {
 	Cut   bool
-	Delay time.Duration // at most, in addition
+	Delay time.Duration // maximum additional delay
 	Loss  int           // percent
 }
 
 type host struct {
-	dead   bool // its process is gone: connections are refused
-	silent bool // nothing comes or goes
+	dead   bool // the process has crashed, so connections are refused
+	silent bool // the host neither sends nor receives
 }
 
-// way is one direction between two hosts.
-type way struct {
+// direction is the path from one host to another.
+type direction struct {
 	Link
 	from, to *host
 }
 
-func (w *way) blocked() bool { return w.Cut || w.from.silent || w.to.silent }
+func (w *direction) blocked() bool { return w.Cut || w.from.silent || w.to.silent }
 
-const retransmit = 200 * time.Millisecond // Linux's shortest
+const retransmit = 200 * time.Millisecond // Linux's minimum retransmission timeout
 
-// New returns a network whose delays and losses follow from seed.
+// New returns a network whose random delays and losses are determined by seed.
 func New(seed uint64) *Network {
 	return &Network{rng: rand.New(rand.NewPCG(seed, 1)), listeners: map[string]*listener{}, hosts: map[string]*host{},
-		ways: map[[2]string]*way{}, conns: map[*conn]bool{}}
+		directions: map[[2]string]*direction{}, conns: map[*conn]bool{}}
 }
 
 func (n *Network) host(name string) *host {
@@ -59,16 +60,16 @@ func (n *Network) host(name string) *host {
 	return n.hosts[name]
 }
 
-func (n *Network) way(from, to string) *way {
+func (n *Network) direction(from, to string) *direction {
 	key := [2]string{from, to}
-	if n.ways[key] == nil {
-		n.ways[key] = &way{from: n.host(from), to: n.host(to)}
+	if n.directions[key] == nil {
+		n.directions[key] = &direction{from: n.host(from), to: n.host(to)}
 	}
-	return n.ways[key]
+	return n.directions[key]
 }
 
-// travel is how long a packet takes.
-func (n *Network) travel(w *way) time.Duration {
+// travelTime returns how long a packet takes, including retransmissions.
+func (n *Network) travelTime(w *direction) time.Duration {
 	d := 200*time.Microsecond + time.Duration(n.rng.Int64N(int64(800*time.Microsecond+w.Delay)))
 	for again := retransmit; w.Loss > 0 && again < time.Minute && n.rng.IntN(100) < w.Loss; again *= 2 {
 		d += again
@@ -76,7 +77,7 @@ func (n *Network) travel(w *way) time.Duration {
 	return d
 }
 
-// change runs f and has all readers look again.
+// change runs f under the lock and then resets the alarms of all readers.
 func (n *Network) change(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -87,14 +88,14 @@ func (n *Network) change(f func()) {
 }
 
 // Set sets the link from one host to another.
-func (n *Network) Set(from, to string, l Link) { n.change(func() { n.way(from, to).Link = l }) }
+func (n *Network) Set(from, to string, l Link) { n.change(func() { n.direction(from, to).Link = l }) }
 
-// Silence has a host neither hear nor say anything, or ends that.
+// Silence stops a host from sending and receiving, or lets it resume if silent is false.
 func (n *Network) Silence(name string, silent bool) {
 	n.change(func() { n.host(name).silent = silent })
 }
 
-// Reset breaks the connections of a host. What it has sent arrives first.
+// Reset breaks a host's connections. Data that the host has already sent is delivered first.
 func (n *Network) Reset(name string) { n.change(func() { n.reset(n.host(name)) }) }
 
 func (n *Network) reset(h *host) {
@@ -105,7 +106,7 @@ func (n *Network) reset(h *host) {
 	}
 }
 
-// Crash is Reset for a host whose process dies. It has no connections until Revive.
+// Crash is like Reset, for a host whose process dies. The host has no connections until Revive is called.
 func (n *Network) Crash(name string) {
 	n.change(func() {
 		n.host(name).dead = true
@@ -113,7 +114,7 @@ func (n *Network) Crash(name string) {
 	})
 }
 
-// Revive ends a crash and a silence.
+// Revive undoes Crash and Silence.
 func (n *Network) Revive(name string) { n.change(func() { *n.host(name) = host{} }) }
 
 // Listen accepts connections at an address.
@@ -125,13 +126,14 @@ func (n *Network) Listen(addr string) net.Listener {
 	return l
 }
 
-// Dial connects a host to an address. It is refused where nobody listens, and keeps trying while the way there or back is cut.
+// Dial connects a host to an address. The connection is refused if nothing listens there. Dial keeps trying while
+// either direction is cut.
 func (n *Network) Dial(ctx context.Context, from, addr string) (net.Conn, error) {
 	to, _, _ := strings.Cut(addr, ":")
 	for {
 		n.mu.Lock()
-		there, back := n.way(from, to), n.way(to, from)
-		trip, cut := n.travel(there)+n.travel(back), (there.blocked() || back.blocked()) && !there.from.dead
+		there, back := n.direction(from, to), n.direction(to, from)
+		trip, cut := n.travelTime(there)+n.travelTime(back), (there.blocked() || back.blocked()) && !there.from.dead
 		n.mu.Unlock()
 		if cut {
 			trip = retransmit
@@ -151,7 +153,7 @@ func dialError(addr string, err error) error {
 	return &net.OpError{Op: "dial", Net: "tcp", Addr: address(addr), Err: err}
 }
 
-func (n *Network) connect(from, addr string, there, back *way) (net.Conn, error) {
+func (n *Network) connect(from, addr string, there, back *direction) (net.Conn, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	l := n.listeners[addr]

@@ -17,14 +17,14 @@ import (
 
 // Emulator is a running swtpm.
 type Emulator struct {
-	Path string // of its socket
+	Path string // path of the emulator's socket
 
 	tb    testing.TB
 	state string
 	cmd   *exec.Cmd
 }
 
-// Start runs a new TPM until the test ends. Without swtpm the test is skipped, and fails in CI.
+// Start runs a new emulated TPM until the test ends. If swtpm is not installed, the test is skipped, or fails in CI.
 func Start(tb testing.TB) *Emulator {
 	tb.Helper()
 	if _, err := exec.LookPath("swtpm"); err != nil {
@@ -33,7 +33,7 @@ func Start(tb testing.TB) *Emulator {
 		}
 		tb.Skip("swtpm is not installed")
 	}
-	dir, err := os.MkdirTemp("", "tpm") // TempDir can be too long for a socket's path
+	dir, err := os.MkdirTemp("", "tpm") // TempDir can be too long for a socket path.
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func Start(tb testing.TB) *Emulator {
 	return e
 }
 
-// Replace puts another TPM at the same path, as a new mainboard does.
+// Replace puts a different TPM at the same path, as if the mainboard were replaced.
 func (e *Emulator) Replace() {
 	e.state = e.tb.TempDir()
 	e.PowerCycle()

@@ -1,14 +1,15 @@
-// Package archive is the file format of a cluster's backups. The content is ciphertext, which the key shares of the backup's own seal
-// configuration open. In clear text it has what a data directory has, too: names and addresses of nodes, events, times.
+// Package archive implements the file format of a cluster's backups. The content is ciphertext, which the key shares of
+// the backup's own seal configuration decrypt. A backup reveals the same clear text as a data directory: node names and
+// addresses, events, and times.
 //
 //	magic "LOCKSTEP-BACKUP" 15 | version 1 | snapshot of package fsm | manifest | MAC 32 | CRC-32C of manifest and MAC 4 | length of the manifest 4
 //
-// Numbers are big-endian. The manifest is canonical CBOR and has the SHA-256 of the snapshot. The MAC is over the manifest, under a key
-// that is derived from the root key. So anybody can check that a file is complete, and whoever has a threshold of the shares can check that
-// a node of the cluster made it.
+// Numbers are big-endian. The manifest is canonical CBOR and contains the SHA-256 of the snapshot. The MAC covers the
+// manifest, under a key derived from the root key. Anyone can therefore check that a file is complete, and anyone with
+// a threshold of the shares can check that a node of the cluster made it.
 //
-// The package promises that what Write has written can be read by every later release, and that Verify finds every flipped or
-// missing bit. It decides nothing about restoring.
+// Every later release can read a backup from Write, and Verify detects every flipped or missing bit. The package makes
+// no decisions about restoring.
 package archive
 
 import (
@@ -31,38 +32,38 @@ import (
 )
 
 const (
-	magic   = "LOCKSTEP-BACKUP\x01"
-	tail    = sha256.Size + 4 + 4
-	schema  = 1
-	maxSize = 4096 // bytes of a manifest
+	magic           = "LOCKSTEP-BACKUP\x01"
+	trailerSize     = sha256.Size + 4 + 4
+	schema          = 1
+	maxManifestSize = 4096 // maximum size of a manifest, in bytes
 )
 
-// ErrFile is what every error of a file wraps that is not a whole backup.
+// ErrFile is wrapped by every error that means that a file is not a complete backup.
 var ErrFile = errors.New("this is not a whole backup")
 
-// Manifest says what is in a backup.
+// Manifest describes the contents of a backup.
 type Manifest struct {
 	Schema    uint8    `cbor:"0,keyasint"`
 	ClusterID [16]byte `cbor:"1,keyasint"`
 	Epoch     uint64   `cbor:"2,keyasint"`
-	Index     uint64   `cbor:"3,keyasint"` // of the last change in it
-	LogTime   int64    `cbor:"4,keyasint"` // when that was, ms
+	Index     uint64   `cbor:"3,keyasint"` // index of the last change in the backup
+	LogTime   int64    `cbor:"4,keyasint"` // log time of that change, in ms
 	Level     uint32   `cbor:"5,keyasint"`
 	Records   uint64   `cbor:"6,keyasint"`
 	Keys      uint64   `cbor:"7,keyasint"`
-	Digest    [32]byte `cbor:"8,keyasint"` // of the state
-	SetID     [8]byte  `cbor:"9,keyasint"` // of the shares that open it
+	Digest    [32]byte `cbor:"8,keyasint"` // digest of the state
+	SetID     [8]byte  `cbor:"9,keyasint"` // id of the share set that decrypts the backup
 	Threshold uint8    `cbor:"10,keyasint"`
 	Shares    uint8    `cbor:"11,keyasint"`
-	Made      int64    `cbor:"12,keyasint"` // by the clock of the node that made it, ms
+	Made      int64    `cbor:"12,keyasint"` // creation time in ms, by the clock of the node that made the backup
 	Node      string   `cbor:"13,keyasint"`
 	Version   string   `cbor:"14,keyasint"`
 	Size      uint64   `cbor:"15,keyasint"` // bytes of the snapshot
 	Hash      [32]byte `cbor:"16,keyasint"` // SHA-256 of the snapshot
 }
 
-// Time returns when the last change was made that is in the backup. If wrong clocks have dated that after the
-// backup itself, it returns when the backup was made.
+// Time returns the time of the last change in the backup. If wrong clocks dated that change after the backup itself,
+// Time returns the backup's creation time instead.
 func (m *Manifest) Time() time.Time {
 	if m.Made > 0 && m.LogTime-m.Made > fsm.TimeAhead {
 		return time.UnixMilli(m.Made).UTC()
@@ -70,10 +71,10 @@ func (m *Manifest) Time() time.Time {
 	return time.UnixMilli(m.LogTime).UTC()
 }
 
-// SharePrefix returns the text that the key shares begin with which open the backup.
+// SharePrefix returns the common prefix of the key shares that decrypt the backup.
 func (m *Manifest) SharePrefix() string { return seal.SharePrefix(m.ClusterID, m.SetID) }
 
-// Sign returns the MAC of an encoded manifest whose backup has that seal configuration; see seal.Barrier.BackupMAC.
+// Sign returns the MAC of an encoded manifest, for a backup with the seal configuration c. See seal.Barrier.BackupMAC.
 type Sign func(c seal.Config, manifest []byte) ([32]byte, error)
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -85,7 +86,7 @@ var decoder = must(cbor.DecOptions{
 	IndefLength: cbor.IndefLengthForbidden, TagsMd: cbor.TagsForbidden, ExtraReturnErrors: cbor.ExtraDecErrorUnknownField,
 }.DecMode())
 
-// must is for the codec options above, which are constants.
+// must panics on an error. It is used only for the constant codec options above.
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic(err)
@@ -102,7 +103,8 @@ func SealConfig(v *fsm.View) (seal.Config, error) {
 	return seal.DecodeConfig(rec.Body)
 }
 
-// Write writes a backup of v, made by node of that version, while the cluster goes on. Another backup that is being restored is not in it.
+// Write writes a backup of v while the cluster keeps running. node and version identify the node that makes the backup.
+// The staged parts of a restore in progress are left out.
 func Write(w io.Writer, v *fsm.View, made time.Time, node, version string, sign Sign) (*Manifest, error) {
 	v = v.WithoutStaged()
 	c, err := SealConfig(v)
@@ -115,7 +117,7 @@ func Write(w io.Writer, v *fsm.View, made time.Time, node, version string, sign 
 		return nil, err
 	}
 	hash := sha256.New()
-	size := &counter{}
+	size := &byteCounter{}
 	if err := v.WriteSnapshot(io.MultiWriter(w, hash, size)); err != nil {
 		return nil, err
 	}
@@ -135,7 +137,7 @@ func Write(w io.Writer, v *fsm.View, made time.Time, node, version string, sign 
 	return m, err
 }
 
-// manifestOf says what a state has. Tombstones are records, and no keys.
+// manifestOf builds the manifest of a state. Tombstones count as records, but not as keys.
 func manifestOf(v *fsm.View, c seal.Config) *Manifest {
 	m := &Manifest{Schema: schema, ClusterID: c.ClusterID, Epoch: v.Epoch(), Index: v.Index(), LogTime: v.LogTime(), Level: v.Level(), Digest: v.Digest(),
 		SetID: c.SetID, Threshold: c.Threshold, Shares: c.Shares}
@@ -146,22 +148,22 @@ func manifestOf(v *fsm.View, c seal.Config) *Manifest {
 	return m
 }
 
-type counter struct{ n int64 }
+type byteCounter struct{ n int64 }
 
-func (c *counter) Write(p []byte) (int, error) { c.n += int64(len(p)); return len(p), nil }
+func (c *byteCounter) Write(p []byte) (int, error) { c.n += int64(len(p)); return len(p), nil }
 
-// File is a backup that was opened.
+// File is an open backup.
 type File struct {
 	Manifest Manifest
-	Proof    []byte // the manifest as it was written, and its MAC
+	Proof    []byte // the encoded manifest, followed by its MAC
 
 	snapshot *io.SectionReader
 }
 
-// Open reads what a backup says of itself. Whether that is so, Verify tells.
+// Open reads the manifest of a backup. Use Verify to check the contents against it.
 func Open(r io.ReaderAt, size int64) (*File, error) {
 	head, end := make([]byte, len(magic)), make([]byte, 8)
-	if size < int64(len(magic)+tail) {
+	if size < int64(len(magic)+trailerSize) {
 		return nil, fmt.Errorf("%w: it has %d bytes", ErrFile, size)
 	}
 	if _, err := r.ReadAt(head, 0); err != nil {
@@ -177,8 +179,8 @@ func Open(r io.ReaderAt, size int64) (*File, error) {
 		return nil, err
 	}
 	length := int64(binary.BigEndian.Uint32(end[4:]))
-	at := size - tail - length
-	if length > maxSize || at < int64(len(magic)) {
+	at := size - trailerSize - length
+	if length > maxManifestSize || at < int64(len(magic)) {
 		return nil, fmt.Errorf("%w: its end is missing", ErrFile)
 	}
 	f := &File{Proof: make([]byte, length+sha256.Size), snapshot: io.NewSectionReader(r, int64(len(magic)), at-int64(len(magic)))}
@@ -199,9 +201,9 @@ func Open(r io.ReaderAt, size int64) (*File, error) {
 	return f, nil
 }
 
-// decodeManifest reads a manifest that its MAC follows.
+// decodeManifest decodes the manifest in proof, which is a manifest followed by its MAC.
 func decodeManifest(proof []byte) (*Manifest, error) {
-	if len(proof) < sha256.Size || len(proof) > maxSize+sha256.Size {
+	if len(proof) < sha256.Size || len(proof) > maxManifestSize+sha256.Size {
 		return nil, fmt.Errorf("%w: its manifest has %d bytes", ErrFile, len(proof))
 	}
 	m := new(Manifest)
@@ -211,28 +213,28 @@ func decodeManifest(proof []byte) (*Manifest, error) {
 	return m, nil
 }
 
-// Snapshot reads the state, from its beginning.
+// Snapshot returns a reader of the backup's state, starting at its beginning.
 func (f *File) Snapshot() io.Reader {
 	return io.NewSectionReader(f.snapshot, 0, f.snapshot.Size())
 }
 
-// Verify reads all of the backup and checks it, down to every record and the digest. It holds no more of it in memory than the records' ids.
+// Verify reads the whole backup and checks every record and the digest. It keeps only the records' ids in memory.
 func (f *File) Verify() error {
 	hash := sha256.New()
-	v, err := fsm.VerifySnapshot(hashed(f.Snapshot(), hash))
+	v, err := fsm.VerifySnapshot(hashingReader(f.Snapshot(), hash))
 	if err != nil {
 		return err
 	}
-	return f.Manifest.isOf(v, hash)
+	return f.Manifest.checkState(v, hash)
 }
 
-// hashed reads r in large pieces, and hashes it.
-func hashed(r io.Reader, h hash.Hash) io.Reader {
+// hashingReader returns a buffered reader of r that also writes the data to h.
+func hashingReader(r io.Reader, h hash.Hash) io.Reader {
 	return io.TeeReader(bufio.NewReaderSize(r, 1<<20), h)
 }
 
-// isOf refuses a state, with the hash of its snapshot, that is not what the manifest says.
-func (m *Manifest) isOf(v *fsm.View, h hash.Hash) error {
+// checkState returns an error unless the state v, and the hash h of its snapshot, match the manifest.
+func (m *Manifest) checkState(v *fsm.View, h hash.Hash) error {
 	c, err := SealConfig(v)
 	if err != nil {
 		return err
@@ -245,7 +247,7 @@ func (m *Manifest) isOf(v *fsm.View, h hash.Hash) error {
 	return nil
 }
 
-// Load reads the state of a backup, and refuses one that is not what the manifest in proof says.
+// Load reads the state of a backup, and rejects a state that does not match the manifest in proof.
 func Load(snapshot io.Reader, proof []byte) (*fsm.FSM, *Manifest, error) {
 	m, err := decodeManifest(proof)
 	if err != nil {
@@ -253,13 +255,14 @@ func Load(snapshot io.Reader, proof []byte) (*fsm.FSM, *Manifest, error) {
 	}
 	hash := sha256.New()
 	state := fsm.New(fsm.Options{Fatal: func(error) {}})
-	if err := state.Restore(io.NopCloser(hashed(snapshot, hash))); err != nil {
+	if err := state.Restore(io.NopCloser(hashingReader(snapshot, hash))); err != nil {
 		return nil, nil, err
 	}
-	return state, m, m.isOf(state.View(), hash)
+	return state, m, m.checkState(state.View(), hash)
 }
 
-// Prove opens the state of a backup with a threshold of its shares, and refuses one that no node of the cluster made. The caller owns the Barrier.
+// Prove unlocks the state of a backup with a threshold of its shares, and rejects a backup that was not made by a node
+// of its cluster. The caller owns the returned Barrier.
 func Prove(v *fsm.View, proof []byte, shares []string, allowUnlocked bool) (*seal.Barrier, error) {
 	c, err := SealConfig(v)
 	if err != nil {

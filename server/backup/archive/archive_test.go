@@ -68,7 +68,7 @@ func (c *cluster) save(t testing.TB) ([]byte, *Manifest) {
 	return out.Bytes(), m
 }
 
-// TestBackupHasTheState saves a cluster of the first level, as one has it that is being upgraded from release 1.
+// TestBackupHasTheState saves a cluster at the first format level, as during an upgrade from release 1.
 func TestBackupHasTheState(t *testing.T) {
 	c := newCluster(t, 40)
 	file, m := c.save(t)
@@ -98,7 +98,7 @@ func TestBackupHasTheState(t *testing.T) {
 	}
 }
 
-// TestDamage flips a bit of each byte, and cuts the file there.
+// TestDamage flips a bit of each byte in turn, and truncates the file at each byte.
 func TestDamage(t *testing.T) {
 	file, _ := newCluster(t, 2).save(t)
 	whole := func(file []byte) bool {
@@ -165,7 +165,7 @@ func FuzzOpen(f *testing.F) {
 	})
 }
 
-// TestFormat1 opens a backup of the first release that makes them: it opens for ever.
+// TestFormat1 opens a backup from the first release that makes backups. It must always remain readable.
 func TestFormat1(t *testing.T) {
 	file, err := os.ReadFile("testdata/format-1.backup")
 	if err != nil {

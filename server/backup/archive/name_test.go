@@ -9,7 +9,7 @@ import (
 
 var testName = Name{Cluster: strings.Repeat("0f", 16), Epoch: 1, Made: time.Date(2026, 12, 1, 0, 0, 7, 0, time.UTC), Node: "kms-1.a"}
 
-// Files that no node called so are nobody's to remove.
+// TestNames checks backup file names. A file whose name no node would have chosen must not be removed.
 func TestNames(t *testing.T) {
 	text := testName.String()
 	if want := "lockstep-0f0f0f0f0f0f0f0f0f0f0f0f0f0f0f0f-1-20261201T000007Z-kms-1.a.backup"; text != want {

@@ -2,11 +2,11 @@ package archive
 
 import "github.com/lockstep-kms/lockstep/fsm"
 
-// ManifestOf reads the manifest in a backup's proof. Nothing in it is verified before Prove.
+// ManifestOf decodes the manifest in a backup's proof. The manifest is not authenticated until Prove succeeds.
 func ManifestOf(proof []byte) (*Manifest, error) { return decodeManifest(proof) }
 
-// SealRecord reads all of the backup and returns its seal configuration, encoded. Single key shares can be checked
-// against it without the rest of the backup.
+// SealRecord reads the whole backup and returns its encoded seal configuration. Individual key shares can be checked
+// against that configuration without the rest of the backup.
 func (f *File) SealRecord() ([]byte, error) {
 	v, err := fsm.VerifySnapshot(f.Snapshot())
 	if err != nil {

@@ -10,11 +10,11 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/awsenv"
 )
 
-// urlScheme matches the start of a URL. A scheme has two letters at least, because C:// is a path on Windows.
+// urlScheme matches the start of a URL. A scheme must have at least two letters, because C:// is a path on Windows.
 var urlScheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]+://`)
 
-// IsBucket reports whether at is a bucket's URL and not a path. Any other URL is an error: taken as a path, it would
-// leave backups on the local disk, or nowhere, while the operator believes them to be far away.
+// IsBucket reports whether at is a bucket's URL and not a path. Any other URL is an error. Treating such a URL as a
+// path would leave backups on the local disk, or nowhere, while the operator believes that they are stored remotely.
 func IsBucket(at string) (bool, error) {
 	switch scheme := urlScheme.FindString(at); {
 	case scheme == Scheme:
@@ -30,8 +30,8 @@ func IsBucket(at string) (bool, error) {
 	return false, nil
 }
 
-// At returns the directory or bucket that at names, without touching it.
-func At(at string, env awsenv.Env) (Place, error) {
+// At returns the directory or bucket that at names, without accessing it.
+func At(at string, env awsenv.Env) (Store, error) {
 	bucket, err := IsBucket(at)
 	if err != nil {
 		return nil, err

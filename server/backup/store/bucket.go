@@ -28,28 +28,28 @@ import (
 const Scheme = "s3://"
 
 const (
-	piece    = 8 << 20         // bytes of one request; 10,000 of them are the largest file
-	patience = 5 * time.Minute // with one request, its repetitions included
-	glance   = 64 << 10        // bytes of a read that does not continue the one before
-	again    = 3               // times that a piece is asked for which arrives cut off
+	partSize        = 8 << 20         // bytes per request; a file can have at most 10,000 parts
+	requestTimeout  = 5 * time.Minute // limit for one request, including its retries
+	randomReadSize  = 64 << 10        // bytes fetched for a read that does not continue the previous read
+	maxReadAttempts = 3               // attempts to fetch a range whose response is truncated
 )
 
-// Bucket is a place in a store that speaks S3.
+// Bucket is a Store in an S3-compatible service.
 type Bucket struct {
-	client   *s3.Client
-	bucket   string
-	prefix   string // "" or ending with a slash
-	patience time.Duration
-	crc      bool // uploads carry CRC32 checksums
+	client  *s3.Client
+	bucket  string
+	prefix  string // "" or ending with a slash
+	timeout time.Duration
+	crc     bool // uploads carry CRC32 checksums
 }
 
-// NewBucket returns the place at a URL. How to reach it and with which credentials, the environment says.
+// NewBucket returns the Store for an s3:// URL. The endpoint and the credentials come from env.
 func NewBucket(at string, env awsenv.Env) (*Bucket, error) {
 	u, err := url.Parse(at)
 	if err != nil || u.Scheme+"://" != Scheme || u.Host == "" || u.Port() != "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
 		return nil, errors.New("a bucket is s3://BUCKET or s3://BUCKET/PREFIX; the store's address is in AWS_ENDPOINT_URL_S3, credentials are in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	}
-	b := &Bucket{bucket: u.Host, prefix: strings.Trim(u.Path, "/"), patience: patience}
+	b := &Bucket{bucket: u.Host, prefix: strings.Trim(u.Path, "/"), timeout: requestTimeout}
 	if b.prefix != "" {
 		b.prefix += "/"
 	}
@@ -59,7 +59,8 @@ func NewBucket(at string, env awsenv.Env) (*Bucket, error) {
 	}
 	o := s3.Options{
 		Region: env.Region(), Credentials: env.Credentials(), HTTPClient: client,
-		// Other makers' stores refuse the checksums that AWS's SDK adds by default. What is stored is read back anyway.
+		// Other vendors' services reject the checksums that AWS's SDK adds by default. Put reads the stored file back
+		// anyway.
 		RequestChecksumCalculation: aws.RequestChecksumCalculationWhenRequired, ResponseChecksumValidation: aws.ResponseChecksumValidationWhenRequired,
 	}
 	b.crc = strings.EqualFold(env("AWS_REQUEST_CHECKSUM_CALCULATION"), "when_supported")
@@ -75,26 +76,26 @@ func NewBucket(at string, env awsenv.Env) (*Bucket, error) {
 
 func (b *Bucket) key(name string) *string { return aws.String(b.prefix + name) }
 
-// refusal is an error of the store.
-type refusal struct {
-	at, says string
-	kind     error
+// bucketError is an error reported by the S3 service.
+type bucketError struct {
+	url, message string
+	kind         error
 }
 
-func (r *refusal) Error() string { return r.at + ": " + r.says }
-func (r *refusal) Unwrap() error { return r.kind }
+func (r *bucketError) Error() string { return r.url + ": " + r.message }
+func (r *bucketError) Unwrap() error { return r.kind }
 
-// explain says what was refused in the store's own words, and which error of package fs that is.
-func (b *Bucket) explain(name string, err error) error {
+// wrapError converts err to a bucketError that quotes the service's message and wraps the matching error of package fs.
+func (b *Bucket) wrapError(name string, err error) error {
 	if err == nil {
 		return nil
 	}
-	r := &refusal{at: Scheme + b.bucket + "/" + b.prefix + name, says: err.Error(), kind: err}
+	r := &bucketError{url: Scheme + b.bucket + "/" + b.prefix + name, message: err.Error(), kind: err}
 	var said smithy.APIError
 	if errors.As(err, &said) {
-		r.says = strings.TrimSuffix(said.ErrorCode()+": "+said.ErrorMessage(), ": ")
+		r.message = strings.TrimSuffix(said.ErrorCode()+": "+said.ErrorMessage(), ": ")
 		if remedy := remedies[said.ErrorCode()]; remedy != "" {
-			r.says += " (" + remedy + ")"
+			r.message += " (" + remedy + ")"
 		}
 	}
 	var answer *awshttp.ResponseError
@@ -111,19 +112,19 @@ func (b *Bucket) explain(name string, err error) error {
 	return r
 }
 
-// call makes one request, with patience.
+// call makes one request, limited by the bucket's timeout.
 func call[In, Out any](ctx context.Context, b *Bucket, name string, f func(context.Context, *In, ...func(*s3.Options)) (*Out, error), in *In) (*Out, error) {
-	ctx, cancel := context.WithTimeout(ctx, b.patience)
+	ctx, cancel := context.WithTimeout(ctx, b.timeout)
 	defer cancel()
 	out, err := f(ctx, in)
-	return out, b.explain(name, err)
+	return out, b.wrapError(name, err)
 }
 
-// Put implements Place. A file of several pieces appears when the last one is there.
+// Put implements Store. A multipart file becomes visible once its last part is uploaded.
 func (b *Bucket) Put(ctx context.Context, name string, write func(io.Writer) error, check func(io.ReaderAt, int64) error) error {
 	switch _, err := b.size(ctx, name); {
 	case err == nil:
-		return &refusal{at: Scheme + b.bucket + "/" + b.prefix + name, says: "it exists", kind: fs.ErrExist}
+		return &bucketError{url: Scheme + b.bucket + "/" + b.prefix + name, message: "it exists", kind: fs.ErrExist}
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
@@ -150,32 +151,32 @@ type upload struct {
 	*Bucket
 	ctx   context.Context
 	name  string
-	id    *string // nil until there is more than one piece
+	id    *string // multipart upload id; nil until there is more than one part
 	parts []types.CompletedPart
-	next  []byte
+	buf   []byte
 }
 
 func (u *upload) Write(p []byte) (n int, err error) {
 	for len(p) > 0 {
-		if len(u.next) == piece {
+		if len(u.buf) == partSize {
 			if err := u.send(); err != nil {
 				return n, err
 			}
 		}
-		if u.next == nil {
-			u.next = make([]byte, 0, piece)
+		if u.buf == nil {
+			u.buf = make([]byte, 0, partSize)
 		}
-		some := min(len(p), piece-len(u.next))
-		u.next, p, n = append(u.next, p[:some]...), p[some:], n+some
+		some := min(len(p), partSize-len(u.buf))
+		u.buf, p, n = append(u.buf, p[:some]...), p[some:], n+some
 	}
 	return n, nil
 }
 
-// send sends the next piece.
+// send uploads the buffered part.
 func (u *upload) send() error {
 	if u.id == nil {
 		in := &s3.CreateMultipartUploadInput{Bucket: &u.bucket, Key: u.key(u.name)}
-		if u.crc { // The store refuses a part with a checksum that the upload has not announced.
+		if u.crc { // The service rejects a part with a checksum that the upload did not announce.
 			in.ChecksumAlgorithm = types.ChecksumAlgorithmCrc32
 		}
 		begun, err := call(u.ctx, u.Bucket, u.name, u.client.CreateMultipartUpload, in)
@@ -186,22 +187,22 @@ func (u *upload) send() error {
 	}
 	number := aws.Int32(int32(len(u.parts) + 1))
 	in := &s3.UploadPartInput{Bucket: &u.bucket, Key: u.key(u.name), UploadId: u.id, PartNumber: number,
-		Body: bytes.NewReader(u.next)}
-	in.ContentMD5, in.ChecksumCRC32 = u.checksums(u.next)
+		Body: bytes.NewReader(u.buf)}
+	in.ContentMD5, in.ChecksumCRC32 = u.checksums(u.buf)
 	sent, err := call(u.ctx, u.Bucket, u.name, u.client.UploadPart, in)
 	if err != nil {
 		return err
 	}
 	u.parts = append(u.parts, types.CompletedPart{PartNumber: number, ETag: sent.ETag, ChecksumCRC32: in.ChecksumCRC32})
-	u.next = u.next[:0]
+	u.buf = u.buf[:0]
 	return nil
 }
 
 func (u *upload) finish() error {
 	if u.id == nil {
-		return ifAbsent(func(ifNoneMatch *string) error {
-			in := &s3.PutObjectInput{Bucket: &u.bucket, Key: u.key(u.name), Body: bytes.NewReader(u.next)}
-			in.ContentMD5, in.ChecksumCRC32 = u.checksums(u.next)
+		return createIfAbsent(func(ifNoneMatch *string) error {
+			in := &s3.PutObjectInput{Bucket: &u.bucket, Key: u.key(u.name), Body: bytes.NewReader(u.buf)}
+			in.ContentMD5, in.ChecksumCRC32 = u.checksums(u.buf)
 			in.IfNoneMatch = ifNoneMatch
 			_, err := call(u.ctx, u.Bucket, u.name, u.client.PutObject, in)
 			return err
@@ -210,7 +211,7 @@ func (u *upload) finish() error {
 	if err := u.send(); err != nil {
 		return err
 	}
-	return ifAbsent(func(ifNoneMatch *string) error {
+	return createIfAbsent(func(ifNoneMatch *string) error {
 		in := &s3.CompleteMultipartUploadInput{Bucket: &u.bucket, Key: u.key(u.name), UploadId: u.id,
 			MultipartUpload: &types.CompletedMultipartUpload{Parts: u.parts}, IfNoneMatch: ifNoneMatch}
 		_, err := call(u.ctx, u.Bucket, u.name, u.client.CompleteMultipartUpload, in)
@@ -218,7 +219,7 @@ func (u *upload) finish() error {
 	})
 }
 
-// abort drops the pieces that were sent, also when the node stops.
+// abort discards the parts that were uploaded. It also runs while the node is stopping.
 func (u *upload) abort() error {
 	if u.id == nil {
 		return nil
@@ -229,7 +230,7 @@ func (u *upload) abort() error {
 	return err
 }
 
-// List implements Place.
+// List implements Store.
 func (b *Bucket) List(ctx context.Context) (all []File, err error) {
 	for in := (&s3.ListObjectsV2Input{Bucket: &b.bucket, Prefix: &b.prefix, Delimiter: aws.String("/")}); ; {
 		some, err := call(ctx, b, "", b.client.ListObjectsV2, in)
@@ -250,18 +251,18 @@ func (b *Bucket) head(ctx context.Context, name string) (*s3.HeadObjectOutput, e
 	return call(ctx, b, name, b.client.HeadObject, &s3.HeadObjectInput{Bucket: &b.bucket, Key: b.key(name)})
 }
 
-// size returns the size of a file. Where only a prefix may be listed, Ceph answers 403 for a key that is missing, so
-// the listing decides then.
+// size returns the size of a file. If the credentials may list only a prefix, Ceph responds with 403 for a missing key,
+// so in that case size checks the listing.
 func (b *Bucket) size(ctx context.Context, name string) (int64, error) {
 	head, err := b.head(ctx, name)
-	if errors.Is(err, fs.ErrPermission) || unsupported(err) {
+	if errors.Is(err, fs.ErrPermission) || isUnsupported(err) {
 		files, failed := b.List(ctx)
 		if failed != nil {
-			return 0, failed // The answer to a listing has a reason, which the answer to a HEAD lacks.
+			return 0, failed // The error for a listing has a reason, which the error for a HEAD request lacks.
 		}
 		if !slices.ContainsFunc(files, func(f File) bool { return f.Name == name }) {
 			at := Scheme + b.bucket + "/" + b.prefix + name
-			return 0, &refusal{at: at, says: "it does not exist", kind: fs.ErrNotExist}
+			return 0, &bucketError{url: at, message: "it does not exist", kind: fs.ErrNotExist}
 		}
 	}
 	if err != nil {
@@ -270,7 +271,7 @@ func (b *Bucket) size(ctx context.Context, name string) (int64, error) {
 	return aws.ToInt64(head.ContentLength), nil
 }
 
-// Open implements Place.
+// Open implements Store.
 func (b *Bucket) Open(ctx context.Context, name string) (Content, error) {
 	size, err := b.size(ctx, name)
 	if err != nil {
@@ -279,16 +280,16 @@ func (b *Bucket) Open(ctx context.Context, name string) (Content, error) {
 	return &object{Bucket: b, ctx: ctx, name: name, size: size}, nil
 }
 
-// object is a file in a bucket. It is read in pieces, of which it has the last one.
+// object is a file in a bucket. It is read in ranges, and caches the most recent range.
 type object struct {
 	*Bucket
 	ctx  context.Context
 	name string
 	size int64
 
-	mu   sync.Mutex
-	at   int64  // guarded by mu: where the piece begins
-	last []byte // guarded by mu
+	mu           sync.Mutex
+	cachedOffset int64  // guarded by mu; offset of the cached range
+	cached       []byte // guarded by mu
 }
 
 func (o *object) Size() int64  { return o.size }
@@ -303,26 +304,26 @@ func (o *object) ReadAt(p []byte, off int64) (n int, err error) {
 		if from >= o.size {
 			return n, io.EOF
 		}
-		if end := o.at + int64(len(o.last)); from < o.at || from >= end {
-			start, length := from/glance*glance, int64(glance)
-			if from == end && o.last != nil {
-				start, length = from, piece
+		if end := o.cachedOffset + int64(len(o.cached)); from < o.cachedOffset || from >= end {
+			start, length := from/randomReadSize*randomReadSize, int64(randomReadSize)
+			if from == end && o.cached != nil {
+				start, length = from, partSize
 			}
-			if o.last, err = o.read(start, min(start+length, o.size)); err != nil {
+			if o.cached, err = o.read(start, min(start+length, o.size)); err != nil {
 				return n, err
 			}
-			o.at = start
+			o.cachedOffset = start
 		}
-		n += copy(p[n:], o.last[from-o.at:])
+		n += copy(p[n:], o.cached[from-o.cachedOffset:])
 	}
 	return n, nil
 }
 
-// read reads the bytes from from until to. An answer that is cut off is asked for again.
+// read fetches the bytes in the range [from, to). It retries if a response is truncated.
 func (o *object) read(from, to int64) (p []byte, err error) {
-	ctx, cancel := context.WithTimeout(o.ctx, o.patience)
+	ctx, cancel := context.WithTimeout(o.ctx, o.timeout)
 	defer cancel()
-	for range again {
+	for range maxReadAttempts {
 		var got *s3.GetObjectOutput
 		got, err = o.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &o.bucket, Key: o.key(o.name), Range: aws.String(fmt.Sprintf("bytes=%d-%d", from, to-1))})
 		if err != nil {
@@ -334,16 +335,17 @@ func (o *object) read(from, to int64) (p []byte, err error) {
 			return p, nil
 		}
 	}
-	return nil, o.explain(o.name, err)
+	return nil, o.wrapError(o.name, err)
 }
 
-// Remove implements Place.
+// Remove implements Store.
 func (b *Bucket) Remove(ctx context.Context, name string) error {
 	_, err := call(ctx, b, name, b.client.DeleteObject, &s3.DeleteObjectInput{Bucket: &b.bucket, Key: b.key(name)})
 	return err
 }
 
-// Sweep implements Place. Where the credentials do not allow it, or the store does not have it, that is left to the rules of the bucket.
+// Sweep implements Store. If the credentials or the service do not allow listing uploads, cleanup is left to the
+// bucket's lifecycle rules.
 func (b *Bucket) Sweep(ctx context.Context, mine func(string) bool) error {
 	begun, err := call(ctx, b, "", b.client.ListMultipartUploads, &s3.ListMultipartUploadsInput{Bucket: &b.bucket, Prefix: &b.prefix})
 	if err != nil {

@@ -27,14 +27,15 @@ func bucket(t *testing.T, s *s3test.Store) *Bucket {
 
 func TestBucket(t *testing.T) {
 	s := s3test.Start(t)
-	exercise(t, bucket(t, s))
+	testContract(t, bucket(t, s))
 	objects, uploads := s.Keys()
 	if !slices.Equal(objects, []string{"kms/prod/a", "kms/prod/c"}) || len(uploads) != 0 {
 		t.Errorf("the store has %q, and %q is unfinished", objects, uploads)
 	}
 }
 
-// One-piece and many-piece files alike: what the store does not take, cuts off or keeps waiting fails, and leaves nothing.
+// TestStoresThatFail checks that an upload fails and leaves nothing behind if the store rejects it, cuts it off or
+// stalls. It covers single-part and multipart uploads.
 func TestStoresThatFail(t *testing.T) {
 	is := func(q *http.Request, method, what string) bool {
 		return q.Method == method && strings.Contains(q.URL.RawQuery, what)
@@ -45,7 +46,8 @@ func TestStoresThatFail(t *testing.T) {
 	}{
 		"refuses": {func(w http.ResponseWriter, q *http.Request) bool {
 			if is(q, "PUT", "") {
-				_, _ = io.Copy(io.Discard, q.Body) // or the client may see a broken pipe before it sees the answer
+				// Otherwise the client may see a broken pipe before it sees the response.
+				_, _ = io.Copy(io.Discard, q.Body)
 				http.Error(w, "<Error><Code>AccessDenied</Code></Error>", http.StatusForbidden)
 			}
 			return is(q, "PUT", "")
@@ -54,7 +56,8 @@ func TestStoresThatFail(t *testing.T) {
 		}},
 		"hangs": {func(_ http.ResponseWriter, q *http.Request) bool {
 			if is(q, "PUT", "") {
-				_, _ = io.Copy(io.Discard, q.Body) // so that the server notices when the client goes
+				// Reading the body lets the server notice when the client disconnects.
+				_, _ = io.Copy(io.Discard, q.Body)
 				<-q.Context().Done()
 			}
 			return is(q, "PUT", "")
@@ -67,11 +70,11 @@ func TestStoresThatFail(t *testing.T) {
 			return is(q, "GET", "GetObject")
 		}, func(err error) bool { return errors.Is(err, io.ErrUnexpectedEOF) }},
 	} {
-		for _, size := range []int{5, piece + 5} {
+		for _, size := range []int{5, partSize + 5} {
 			s := s3test.Start(t)
-			s.Meddle(tt.meddle)
+			s.Intercept(tt.meddle)
 			b := bucket(t, s)
-			b.patience = 3 * time.Second
+			b.timeout = 3 * time.Second
 			err := b.Put(t.Context(), "a", func(w io.Writer) error { _, err := w.Write(make([]byte, size)); return err }, func(r io.ReaderAt, size int64) error {
 				_, err := io.Copy(io.Discard, io.NewSectionReader(r, 0, size))
 				return err
@@ -83,12 +86,12 @@ func TestStoresThatFail(t *testing.T) {
 	}
 }
 
-// An answer that is cut off once is asked for again.
+// TestTornAnswer checks that a request is retried if its response is cut off once.
 func TestTornAnswer(t *testing.T) {
 	s := s3test.Start(t)
 	b := bucket(t, s)
 	torn := 0
-	s.Meddle(func(w http.ResponseWriter, q *http.Request) bool {
+	s.Intercept(func(w http.ResponseWriter, q *http.Request) bool {
 		if q.Method != "GET" || q.Header.Get("Range") == "" || torn == 2 {
 			return false
 		}
@@ -155,14 +158,14 @@ func TestBucketWhenKilled(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		killed(t, b, true)
+		testKilledPut(t, b, true)
 	}
 	s := s3test.Start(t)
 	b, err := NewBucket("s3://"+s3test.Bucket, s.Getenv)
 	if err != nil {
 		t.Fatal(err)
 	}
-	killed(t, b, true, s.Env()...)
+	testKilledPut(t, b, true, s.Env()...)
 	if _, uploads := s.Keys(); len(uploads) != 0 {
 		t.Errorf("unfinished uploads stay: %q", uploads)
 	}

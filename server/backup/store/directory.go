@@ -13,46 +13,47 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/platform"
 )
 
-// Directory is a place on a file system. It is never made: where it is missing, a disk may not be mounted.
+// Directory is a Store on a file system. The directory is never created, because a missing directory may mean that a
+// disk is not mounted.
 type Directory struct {
 	Path  string
-	Spare uint64 // bytes of the disk that stay free: others may need them to live
+	Spare uint64 // bytes to leave free on the disk, which other files may need
 }
 
 const (
-	part    = ".part-" // in the names of files that are being written, which begin with a dot
-	between = 16 << 20 // bytes that are written between two looks at the free space
+	partialMarker      = ".part-" // marks the names of files that are being written, which also begin with a dot
+	spaceCheckInterval = 16 << 20 // bytes written between two checks of the free space
 )
 
-// ErrNoSpace is why a file is given up before the disk is full.
+// ErrNoSpace means that a file was abandoned to keep the disk from filling up.
 var ErrNoSpace = errors.New("no space is left on the disk except the reserve")
 
-// Put implements Place.
+// Put implements Store.
 func (d Directory) Put(ctx context.Context, name string, write func(io.Writer) error, check func(io.ReaderAt, int64) error) error {
 	file := filepath.Join(d.Path, name)
 	if _, err := os.Lstat(file); err == nil {
 		return &fs.PathError{Op: "save", Path: file, Err: fs.ErrExist}
 	}
-	f, err := os.CreateTemp(d.Path, "."+name+part+"*") // mode 0600
+	f, err := os.CreateTemp(d.Path, "."+name+partialMarker+"*") // CreateTemp uses mode 0600.
 	if err != nil {
 		return err
 	}
-	defer os.Remove(f.Name()) // once it is linked there is another name
-	buffered := bufio.NewWriterSize(&careful{ctx: ctx, file: f, Directory: d}, 1<<20)
+	defer os.Remove(f.Name()) // After the link, the file remains under its final name.
+	buffered := bufio.NewWriterSize(&spaceCheckingWriter{ctx: ctx, file: f, Directory: d}, 1<<20)
 	err = write(buffered)
 	if err == nil {
 		err = errors.Join(buffered.Flush(), platform.Sync(f))
 	}
-	platform.Forget(f.Fd()) // so that it is read from the disk
+	platform.DropCache(f.Fd()) // Drop the cached pages, so that check reads from the disk.
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}
 	if err := d.check(filepath.Base(f.Name()), check); err != nil {
 		return err
 	}
-	err = os.Link(f.Name(), file) // which replaces nothing, whoever came first
+	err = os.Link(f.Name(), file) // Unlike Rename, Link never replaces an existing file.
 	if err != nil && !errors.Is(err, fs.ErrExist) {
-		err = os.Rename(f.Name(), file) // file systems of memory sticks have no links
+		err = os.Rename(f.Name(), file) // Some file systems, such as those on USB sticks, have no hard links.
 	}
 	if err != nil {
 		return err
@@ -68,38 +69,38 @@ func (d Directory) check(name string, check func(io.ReaderAt, int64) error) erro
 	return errors.Join(check(c, c.Size()), c.Close())
 }
 
-// careful writes to a file until ctx ends or the disk has no more than its spare bytes.
-type careful struct {
+// spaceCheckingWriter writes to a file until ctx ends or the free space drops to Spare.
+type spaceCheckingWriter struct {
 	Directory
-	ctx  context.Context
-	file *os.File
-	room int // for so many bytes, when it last looked
+	ctx       context.Context
+	file      *os.File
+	allowance int // bytes that may be written before the next check
 }
 
-func (c *careful) Write(p []byte) (int, error) {
+func (c *spaceCheckingWriter) Write(p []byte) (int, error) {
 	if err := c.ctx.Err(); err != nil {
 		return 0, err
 	}
-	if c.Spare > 0 && c.room < len(p) {
+	if c.Spare > 0 && c.allowance < len(p) {
 		free, _, err := platform.Space(c.Path)
 		if err != nil {
 			return 0, err
 		}
-		c.room = between + len(p)
-		if free < c.Spare+uint64(c.room) {
+		c.allowance = spaceCheckInterval + len(p)
+		if free < c.Spare+uint64(c.allowance) {
 			return 0, ErrNoSpace
 		}
 	}
-	c.room -= len(p)
+	c.allowance -= len(p)
 	return c.file.Write(p)
 }
 
-// List implements Place.
+// List implements Store.
 func (d Directory) List(context.Context) (all []File, err error) {
 	entries, err := os.ReadDir(d.Path)
 	for _, e := range entries {
 		info, err := e.Info()
-		if errors.Is(err, fs.ErrNotExist) { // it was removed meanwhile
+		if errors.Is(err, fs.ErrNotExist) { // The file was removed in the meantime.
 			continue
 		}
 		if err != nil {
@@ -112,14 +113,14 @@ func (d Directory) List(context.Context) (all []File, err error) {
 	return all, err
 }
 
-type content struct {
+type fileContent struct {
 	*os.File
 	size int64
 }
 
-func (c content) Size() int64 { return c.size }
+func (c fileContent) Size() int64 { return c.size }
 
-// Open implements Place.
+// Open implements Store.
 func (d Directory) Open(_ context.Context, name string) (Content, error) {
 	f, err := os.Open(filepath.Join(d.Path, name))
 	if err != nil {
@@ -129,25 +130,25 @@ func (d Directory) Open(_ context.Context, name string) (Content, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return content{f, info.Size()}, nil
+	return fileContent{f, info.Size()}, nil
 }
 
-// Remove implements Place.
+// Remove implements Store.
 func (d Directory) Remove(_ context.Context, name string) error {
 	return os.Remove(filepath.Join(d.Path, name))
 }
 
-// Purge implements Place.
+// Purge implements Store.
 func (d Directory) Purge(ctx context.Context, name string) error { return d.Remove(ctx, name) }
 
-// Hidden implements Place.
+// Hidden implements Store.
 func (Directory) Hidden(context.Context) ([]string, error) { return nil, nil }
 
-// Sweep implements Place.
+// Sweep implements Store.
 func (d Directory) Sweep(ctx context.Context, mine func(string) bool) error {
 	all, err := d.List(ctx)
 	for _, f := range all {
-		name, _, unfinished := strings.Cut(strings.TrimPrefix(f.Name, "."), part)
+		name, _, unfinished := strings.Cut(strings.TrimPrefix(f.Name, "."), partialMarker)
 		if unfinished && f.Name[0] == '.' && mine(name) {
 			err = errors.Join(err, d.Remove(ctx, f.Name))
 		}

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// killedAt has this test's process, begun anew with a place, put a file and be killed at a step of that.
+// killedAt names the environment variable that makes a re-executed test process put a file and kill itself at the given
+// step.
 const killedAt = "LOCKSTEP_TEST_KILLED_AT"
 
 func die(t *testing.T) {
@@ -16,12 +17,12 @@ func die(t *testing.T) {
 	if err != nil || p.Kill() != nil {
 		t.Fatal("this process cannot be killed")
 	}
-	select {} // until the signal comes
+	select {} // wait for the signal
 }
 
-// killed walks through the steps of Put. After a kill there is no file of that name, or the whole one if unread says that it appears before it was
-// read back, and the next Put makes it.
-func killed(t *testing.T, p Place, unread bool, env ...string) {
+// testKilledPut kills a process at each step of Put. Afterwards the file must be absent, or complete if unread says
+// that it becomes visible before it is read back. The next Put must create it.
+func testKilledPut(t *testing.T, p Store, unread bool, env ...string) {
 	t.Helper()
 	if step := os.Getenv(killedAt); step != "" {
 		at := func(name string) error {
@@ -65,5 +66,5 @@ func TestDirectoryWhenKilled(t *testing.T) {
 	if dir == "" {
 		dir = t.TempDir()
 	}
-	killed(t, Directory{Path: dir}, false, name+"="+dir)
+	testKilledPut(t, Directory{Path: dir}, false, name+"="+dir)
 }

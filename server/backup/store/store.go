@@ -1,8 +1,8 @@
-// Package store is where backups are kept.
+// Package store keeps backup files in a directory or an S3 bucket.
 //
-// It promises that a file is there completely or not at all, also when the process is killed while it writes, and that no file is replaced.
-// In a directory a file appears after it was read back. In a bucket it appears before that, and is deleted if it cannot be read; after a
-// kill in between it stays, unread.
+// A file is stored completely or not at all, even if the process is killed while writing, and no file is ever replaced.
+// In a directory, a file becomes visible only after it has been read back. In a bucket, it becomes visible first and is
+// deleted if it cannot be read back. If the process is killed in between, the file stays unverified.
 package store
 
 import (
@@ -10,30 +10,32 @@ import (
 	"io"
 )
 
-// Place is where backups are kept. Its errors wrap fs.ErrNotExist, fs.ErrExist and fs.ErrPermission where that is what is wrong.
-type Place interface {
-	// Put writes a file. What check finds damaged does not stay.
+// Store is a location that holds backups. Its errors wrap fs.ErrNotExist, fs.ErrExist or fs.ErrPermission where these
+// apply.
+type Store interface {
+	// Put writes a file and then calls check on it. The file is not kept if check fails.
 	Put(ctx context.Context, name string, write func(io.Writer) error, check func(io.ReaderAt, int64) error) error
-	// List returns what is there, in the order of the names.
+	// List returns the files, sorted by name.
 	List(ctx context.Context) ([]File, error)
 	Open(ctx context.Context, name string) (Content, error)
-	// Remove takes a file out of sight. A versioned bucket keeps its versions.
+	// Remove removes a file from the listing. A versioned bucket keeps the file's versions.
 	Remove(ctx context.Context, name string) error
-	// Purge removes a file, hidden or not, with all its versions. If one stays, the error wraps ErrKept.
+	// Purge removes a file, hidden or not, with all its versions. If any version remains, the error wraps ErrKept.
 	Purge(ctx context.Context, name string) error
-	// Hidden returns the names of files that List does not show, although the place still has a version of them.
+	// Hidden returns the names of the files that List does not show, but of which the store still has a version.
 	Hidden(ctx context.Context) ([]string, error)
-	// Sweep removes what is left of files that Put did not finish, of those whose names are mine. None of them may be under way.
+	// Sweep removes the leftovers of unfinished Put calls for the names that mine accepts. No Put of such a name may be
+	// in progress.
 	Sweep(ctx context.Context, mine func(name string) bool) error
 }
 
-// File is one that is in a place.
+// File describes a file in a Store.
 type File struct {
 	Name string
 	Size int64
 }
 
-// Content is a file that is being read.
+// Content is an open file of a Store.
 type Content interface {
 	io.ReaderAt
 	io.Closer

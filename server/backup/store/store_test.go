@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// exercise holds a place to what it promises.
-func exercise(t *testing.T, p Place) {
+// testContract checks that a store keeps the promises of its interface.
+func testContract(t *testing.T, p Store) {
 	t.Helper()
 	ctx := t.Context()
 	put := func(name, text string) error {
@@ -91,7 +91,7 @@ func exercise(t *testing.T, p Place) {
 
 func TestDirectory(t *testing.T) {
 	d := Directory{Path: t.TempDir()}
-	exercise(t, d)
+	testContract(t, d)
 	if info, err := os.Stat(filepath.Join(d.Path, "a")); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v", info, err)
 	}
@@ -100,7 +100,7 @@ func TestDirectory(t *testing.T) {
 	}
 }
 
-// A disk is not filled to its end: the node may live on it.
+// TestSpareBytes checks that a disk is not filled completely, because the node's data may be on it.
 func TestSpareBytes(t *testing.T) {
 	d := Directory{Path: t.TempDir(), Spare: 1 << 62}
 	err := d.Put(t.Context(), "a", func(w io.Writer) error { _, err := io.Copy(w, bytes.NewReader(make([]byte, 3<<20))); return err }, nil)
@@ -109,7 +109,7 @@ func TestSpareBytes(t *testing.T) {
 	}
 }
 
-// What a node that was killed has left is removed, and nothing else.
+// TestSweepDirectory checks that the leftovers of a killed node are removed, and nothing else.
 func TestSweepDirectory(t *testing.T) {
 	d := Directory{Path: t.TempDir()}
 	for _, name := range []string{".mine.part-123", ".other.part-5", "mine", "mine.part-1", ".mine"} {

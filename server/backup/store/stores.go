@@ -21,12 +21,12 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/awsenv"
 )
 
-// This file has what stores of different makers need differently.
+// This file handles the differences between the S3 services of different vendors.
 
 const pathStyleVariable = "AWS_S3_FORCE_PATH_STYLE"
 
-// pathStyle reports whether the bucket's name goes into the path and not the host name. That is the default for an
-// endpoint other than AWS's, because a store on one's own machines seldom has wildcard DNS.
+// pathStyle reports whether the bucket's name goes into the URL path instead of the host name. That is the default for
+// a custom endpoint, because a self-hosted service rarely has wildcard DNS.
 func pathStyle(env awsenv.Env) (bool, error) {
 	if env(pathStyleVariable) == "" {
 		return env.Endpoint("S3") != "", nil
@@ -38,7 +38,7 @@ func pathStyle(env awsenv.Env) (bool, error) {
 	return force, nil
 }
 
-// remedies are added to the errors of stores, by their codes.
+// remedies maps the error codes of S3 services to advice that is added to the error.
 var remedies = map[string]string{
 	"PathStyleDomainForbidden":   "set " + pathStyleVariable + "=false", // Tencent COS
 	"SecondLevelDomainForbidden": "set " + pathStyleVariable + "=false", // Alibaba OSS
@@ -46,7 +46,7 @@ var remedies = map[string]string{
 }
 
 // signer leaves Accept-Encoding out of the signature, as the AWS CLI does. Google's front end and some proxies rewrite
-// that header before the store checks the signature.
+// that header before the service checks the signature.
 type signer struct{ s3.HTTPSignerV4 }
 
 // SignHTTP implements s3.HTTPSignerV4.
@@ -60,9 +60,9 @@ func (s signer) SignHTTP(ctx context.Context, c aws.Credentials, q *http.Request
 	return s.HTTPSignerV4.SignHTTP(ctx, c, q, hash, service, region, at, options...)
 }
 
-// checksums returns the one checksum that goes with a request's body, which a bucket with Object Lock insists on.
-// Every store knows Content-MD5, so that is the default; it only guards the transfer. The CRC is computed here,
-// because over TLS the SDK would send it in a trailer of a chunked body, which many stores cannot read.
+// checksums returns the single checksum to send with a request's body, which a bucket with Object Lock requires. The
+// default is Content-MD5, which every service supports and which only protects the transfer. The CRC is computed here,
+// because over TLS the SDK would send it in the trailer of a chunked body, which many services cannot read.
 func (b *Bucket) checksums(body []byte) (contentMD5, crc *string) {
 	switch {
 	case b.crc:
@@ -75,8 +75,8 @@ func (b *Bucket) checksums(body []byte) (contentMD5, crc *string) {
 	return aws.String(base64.StdEncoding.EncodeToString(sum[:])), nil
 }
 
-// unsupported reports whether a store has refused a request as one that it does not understand.
-func unsupported(err error) bool {
+// isUnsupported reports whether the service rejected a request because it does not understand it.
+func isUnsupported(err error) bool {
 	answer, ok := errors.AsType[*awshttp.ResponseError](err)
 	if !ok {
 		return false
@@ -86,11 +86,11 @@ func unsupported(err error) bool {
 		status == http.StatusNotImplemented
 }
 
-// ifAbsent makes the request that creates an object with If-None-Match: *, so that the store replaces nothing and a
-// bucket policy can insist on that. A store without conditional writes is asked again without the header.
-func ifAbsent(create func(ifNoneMatch *string) error) error {
+// createIfAbsent calls create with If-None-Match: *, so that no object is replaced and a bucket policy can require the
+// header. If the service does not support conditional writes, it retries without the header.
+func createIfAbsent(create func(ifNoneMatch *string) error) error {
 	err := create(aws.String("*"))
-	if unsupported(err) {
+	if isUnsupported(err) {
 		return create(nil)
 	}
 	return err

@@ -35,9 +35,9 @@ func putZeros(ctx context.Context, b *Bucket, name string, size int) error {
 		func(io.ReaderAt, int64) error { return nil })
 }
 
-// refusing has a store refuse the requests for which rule returns a status.
-func refusing(s *s3test.Store, rule func(q *http.Request) int) {
-	s.Meddle(func(w http.ResponseWriter, q *http.Request) bool {
+// refuseRequests makes a store refuse the requests for which rule returns a status.
+func refuseRequests(s *s3test.Store, rule func(q *http.Request) int) {
+	s.Intercept(func(w http.ResponseWriter, q *http.Request) bool {
 		status := rule(q)
 		if status != 0 {
 			_, _ = io.Copy(io.Discard, q.Body)
@@ -77,12 +77,12 @@ func TestStoresOfOtherMakers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := s3test.Start(t)
-			refusing(s, func(q *http.Request) int { return map[bool]int{true: tt.status}[tt.refuses(q)] })
+			refuseRequests(s, func(q *http.Request) int { return map[bool]int{true: tt.status}[tt.refuses(q)] })
 			b, err := NewBucket("s3://"+s3test.Bucket, with(s.Getenv, "AWS_REQUEST_CHECKSUM_CALCULATION", tt.checksums))
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, size := range []int{5, piece + 5} {
+			for _, size := range []int{5, partSize + 5} {
 				if err := putZeros(t.Context(), b, fmt.Sprint(size), size); err != nil {
 					t.Errorf("%d bytes: %v", size, err)
 				}
@@ -91,14 +91,15 @@ func TestStoresOfOtherMakers(t *testing.T) {
 	}
 }
 
-// A file that appears between the HEAD and the PUT is neither replaced nor removed.
+// TestAnotherWriterIsFirst checks that a file that appears between the HEAD and the PUT is neither replaced nor
+// removed.
 func TestAnotherWriterIsFirst(t *testing.T) {
 	s := s3test.Start(t)
 	b := bucket(t, s)
 	if err := putZeros(t.Context(), b, "a", 5); err != nil {
 		t.Fatal(err)
 	}
-	refusing(s, func(q *http.Request) int {
+	refuseRequests(s, func(q *http.Request) int {
 		if q.Method == "HEAD" {
 			return 404
 		}
@@ -114,7 +115,7 @@ func TestForbiddenHeadOfAMissingKey(t *testing.T) {
 	s := s3test.Start(t)
 	b := bucket(t, s)
 	var unreadable atomic.Bool
-	refusing(s, func(q *http.Request) int {
+	refuseRequests(s, func(q *http.Request) int {
 		if objects, _ := s.Keys(); q.Method == "HEAD" && (len(objects) == 0 || unreadable.Load()) {
 			return 403
 		}
@@ -133,7 +134,7 @@ func TestPathStyle(t *testing.T) {
 	s := s3test.Start(t)
 	for force, want := range map[string]string{"": "store.test/backups", "false": "backups.store.test/"} {
 		var got atomic.Value
-		refusing(s, func(q *http.Request) int { got.Store(q.Host + q.URL.Path); return 403 })
+		refuseRequests(s, func(q *http.Request) int { got.Store(q.Host + q.URL.Path); return 403 })
 		env := with(with(s.Getenv, "AWS_ENDPOINT_URL_S3", "http://store.test"), pathStyleVariable, force)
 		b, err := NewBucket("s3://backups", env)
 		if err != nil {
@@ -154,7 +155,7 @@ func TestPathStyle(t *testing.T) {
 	}
 }
 
-// versioned answers for one object in a versioned bucket. Its ids are "data" and, after a plain delete, "marker".
+// versioned simulates one object in a versioned bucket. Its version ids are "data" and, after a plain delete, "marker".
 type versioned struct {
 	mu             sync.Mutex
 	ids            []string
@@ -202,7 +203,7 @@ func TestPurgeInAVersionedBucket(t *testing.T) {
 			t.Fatal(err)
 		}
 		tt.store.ids = []string{"data"}
-		s.Meddle(tt.store.serve)
+		s.Intercept(tt.store.serve)
 		if err := b.Purge(t.Context(), "a"); !errors.Is(err, tt.purge) || !slices.Equal(tt.store.ids, tt.left) {
 			t.Errorf("%s: %v, and %q is left", name, err, tt.store.ids)
 		}

@@ -13,9 +13,9 @@ import (
 )
 
 var (
-	// ErrKept says that a file is out of sight, but that the bucket still has a version of it.
+	// ErrKept means that a file is no longer listed, but the bucket still has a version of it.
 	ErrKept = errors.New("the bucket keeps a version of it")
-	// ErrVersionsUnseen says that a bucket has versions which these credentials cannot list.
+	// ErrVersionsUnseen means that a bucket has versions that the credentials may not list.
 	ErrVersionsUnseen = errors.New("the bucket has versions, and they cannot be listed (s3:ListBucketVersions)")
 )
 
@@ -50,11 +50,11 @@ func (b *Bucket) versions(ctx context.Context, start string) (all []version, err
 	}
 }
 
-// Hidden implements Place.
+// Hidden implements Store.
 func (b *Bucket) Hidden(ctx context.Context) (names []string, err error) {
 	all, err := b.versions(ctx, "")
-	if errors.Is(err, fs.ErrPermission) || unsupported(err) {
-		return nil, b.unversioned(ctx)
+	if errors.Is(err, fs.ErrPermission) || isUnsupported(err) {
+		return nil, b.checkUnversioned(ctx)
 	}
 	hidden := map[string]bool{}
 	for _, v := range all {
@@ -69,9 +69,9 @@ func (b *Bucket) Hidden(ctx context.Context) (names []string, err error) {
 	return slices.Compact(names), err
 }
 
-// unversioned returns ErrVersionsUnseen if the first or last object has a version id. A bucket that never had
-// versioning gives none, so it needs no permission for versions.
-func (b *Bucket) unversioned(ctx context.Context) error {
+// checkUnversioned returns ErrVersionsUnseen if the first or last object has a version id. A bucket that never had
+// versioning returns no version ids, so it needs no permission to list versions.
+func (b *Bucket) checkUnversioned(ctx context.Context) error {
 	files, err := b.List(ctx)
 	if len(files) == 0 {
 		return err
@@ -85,8 +85,8 @@ func (b *Bucket) unversioned(ctx context.Context) error {
 	return nil
 }
 
-// Purge implements Place. In a versioned bucket a plain delete only adds a marker, so each version is deleted by its
-// id. The markers go last: without them a version that stays would be the current one again.
+// Purge implements Store. In a versioned bucket a plain delete only adds a marker, so each version is deleted by its
+// id. The markers are deleted last, because without them a remaining version would become current again.
 func (b *Bucket) Purge(ctx context.Context, name string) error {
 	own := func() ([]version, error) {
 		all, err := b.versions(ctx, name)

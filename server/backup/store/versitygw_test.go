@@ -64,7 +64,7 @@ func TestVersitygw(t *testing.T) {
 				if err := createBucket(t, b, kind); err != nil {
 					t.Fatal(err)
 				}
-				exercise(t, b) // It leaves a and c, and has removed b and d.
+				testContract(t, b) // This leaves a and c, and has removed b and d.
 				hidden := func(want ...string) {
 					t.Helper()
 					if got, err := b.Hidden(t.Context()); err != nil || !slices.Equal(got, want) {

@@ -2,10 +2,11 @@ package consensus
 
 import "github.com/hashicorp/raft"
 
-// A candidate has no leader, but Raft may go on naming one. It notes the sender of a heartbeat that arrives just as the node stands for
-// election, and forgets a leader only when the node changes its state. Until then it refuses every other candidate.
+// A candidate has no leader, but Raft may still report one. Raft records the sender of a heartbeat that arrives just as
+// the node stands for election, and forgets a leader only when the node changes state. Until then, the node refuses to
+// vote for any other candidate.
 
-// LeaderName is the name of the node that leads as far as known here, or "".
+// LeaderName returns the name of the leader as known to this node, or "".
 func (n *Node) LeaderName() string {
 	name, _ := n.LeaderWithID()
 	if n.State() == raft.Candidate {
@@ -14,9 +15,9 @@ func (n *Node) LeaderName() string {
 	return string(name)
 }
 
-// overlookFormerLeader changes a request for a vote so that a candidate judges it by term and log alone. Should the node have found a leader
-// by the time that Raft reads it, the cost is an election.
-func (n *Node) overlookFormerLeader(request any) {
+// ignoreFormerLeader modifies a vote request so that a candidate judges it only by term and log. If the node has found
+// a leader by the time Raft reads the request, the cost is one election.
+func (n *Node) ignoreFormerLeader(request any) {
 	former, _ := n.LeaderWithID()
 	if former == "" || n.State() != raft.Candidate {
 		return
@@ -25,6 +26,8 @@ func (n *Node) overlookFormerLeader(request any) {
 	case *raft.RequestVoteRequest:
 		q.LeadershipTransfer = true
 	case *raft.RequestPreVoteRequest:
-		q.Addr = []byte(former) // it has no such flag; Raft compares the address with its leader's, and goes by the id for the rest
+		// A pre-vote has no such flag. Raft compares this address with its leader's, and uses the id for everything
+		// else.
+		q.Addr = []byte(former)
 	}
 }

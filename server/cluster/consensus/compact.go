@@ -9,26 +9,29 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// Raft counts entries, to take a snapshot and to cut the log behind it. But an entry has anything from a dozen bytes to 256 KiB, and
-// disk space and the time of a start go by bytes. So bytes are counted here as well, and whichever limit comes first applies.
+// Raft counts entries to decide when to take a snapshot and how much of the log to keep. But an entry has between a
+// dozen bytes and 256 KiB, and disk space and startup time depend on bytes. This file therefore counts bytes as well,
+// and whichever limit is reached first applies.
 
-// stateShare keeps a large state from being written all the time: a snapshot is due by bytes only after this fraction of the last one's size.
-const stateShare = 8
+// snapshotSizeDivisor keeps a large state from being written constantly. The byte limit triggers a snapshot only after
+// the log has grown by the last snapshot's size divided by this number.
+const snapshotSizeDivisor = 8
 
-// entryCost is what an entry counts beside its data. A start reads many small entries much more slowly than the same bytes in few.
-const entryCost = 512
+// entryOverhead is the number of bytes counted for each entry in addition to its data. Startup reads many small entries
+// much more slowly than the same bytes in a few large entries.
+const entryOverhead = 512
 
-func weight(l *raft.Log) int64 { return int64(len(l.Data)) + entryCost }
+func entryWeight(l *raft.Log) int64 { return int64(len(l.Data)) + entryOverhead }
 
-// backlog is what a start would have to apply on top of the newest snapshot.
+// backlog tracks the bytes of log that a restart would have to apply on top of the newest snapshot.
 type backlog struct {
-	least int64         // Config.SnapshotBytes
-	wake  chan struct{} // capacity 1: a snapshot may be due
+	threshold int64         // Config.SnapshotBytes
+	wake      chan struct{} // has capacity 1; signals that a snapshot may be due
 
-	applied atomic.Int64 // bytes of entries since the node started
-	saved   atomic.Int64 // how many of them the newest snapshot covers
-	state   atomic.Int64 // bytes of that snapshot
-	lost    atomic.Bool  // that snapshot cannot be read, or Raft does not go on from it
+	applied      atomic.Int64 // bytes of entries applied since the node started
+	saved        atomic.Int64 // the part of applied that the newest snapshot covers
+	snapshotSize atomic.Int64 // size of the newest snapshot
+	lost         atomic.Bool  // the newest snapshot is unreadable, or Raft is not continuing from it
 }
 
 func (b *backlog) add(bytes int64) {
@@ -40,49 +43,51 @@ func (b *backlog) add(bytes int64) {
 	}
 }
 
-func (b *backlog) lose() {
+func (b *backlog) markSnapshotLost() {
 	b.lost.Store(true)
 	b.add(0)
 }
 
 func (b *backlog) due() bool {
-	return b.lost.Load() || b.least > 0 && b.applied.Load()-b.saved.Load() >= max(b.least, b.state.Load()/stateShare)
+	return b.lost.Load() || b.threshold > 0 &&
+		b.applied.Load()-b.saved.Load() >= max(b.threshold, b.snapshotSize.Load()/snapshotSizeDivisor)
 }
 
-// covered notes a snapshot that was begun when so many bytes were applied.
-func (b *backlog) covered(applied int64, by *raft.SnapshotMeta) {
-	b.state.Store(by.Size)
+// noteSnapshot records a finished snapshot. applied is the value of b.applied when the snapshot began.
+func (b *backlog) noteSnapshot(applied int64, by *raft.SnapshotMeta) {
+	b.snapshotSize.Store(by.Size)
 	b.saved.Store(applied)
 	b.lost.Store(false)
 }
 
-// sizesKept is more than Raft keeps of entries by default.
+// sizesKept is the number of entry sizes to remember. It exceeds the number of entries that Raft keeps by default.
 const sizesKept = 1 << 18
 
-// sizes are those of the entries that were applied last, so that the log need not be read to weigh it. Only the goroutine that applies adds
-// to them; a copy stays as it is.
-type sizes struct {
-	first uint64 // index
+// entrySizes holds the sizes of the most recently applied entries, so that trimming need not read the log. Only the
+// goroutine that applies entries adds to it. Adding does not affect an earlier copy.
+type entrySizes struct {
+	first uint64 // log index of bytes[0]
 	bytes []uint32
 }
 
-func (s *sizes) add(l *raft.Log) {
-	if l.Index != s.first+uint64(len(s.bytes)) { // a new leader's first entry, or a snapshot, lies between
-		*s = sizes{first: l.Index}
+func (s *entrySizes) add(l *raft.Log) {
+	// There is a gap, caused by a new leader's first entry or by a snapshot.
+	if l.Index != s.first+uint64(len(s.bytes)) {
+		*s = entrySizes{first: l.Index}
 	}
-	if s.bytes = append(s.bytes, uint32(weight(l))); len(s.bytes) > sizesKept {
+	if s.bytes = append(s.bytes, uint32(entryWeight(l))); len(s.bytes) > sizesKept {
 		s.first, s.bytes = s.first+1, s.bytes[1:]
 	}
 }
 
-func (s sizes) of(index uint64) (bytes int, known bool) {
+func (s entrySizes) sizeAt(index uint64) (bytes int, known bool) {
 	if index < s.first || index-s.first >= uint64(len(s.bytes)) {
 		return 0, false
 	}
 	return int(s.bytes[index-s.first]), true
 }
 
-// snapshotWhenDue takes the snapshots that are due by bytes, until the node closes.
+// snapshotWhenDue takes a snapshot whenever the byte limit is reached, until the node closes.
 func (n *Node) snapshotWhenDue() {
 	for {
 		select {
@@ -90,40 +95,41 @@ func (n *Node) snapshotWhenDue() {
 		case <-n.ctx.Done():
 			return
 		}
-		for n.ctx.Err() == nil && n.backlog.due() && n.Snapshot().Error() != nil { // Raft has logged why
+		for n.ctx.Err() == nil && n.backlog.due() && n.Snapshot().Error() != nil { // Raft has already logged the error.
 			transport.Pause(n.ctx, n.cfg.Raft.SnapshotInterval)
 		}
 	}
 }
 
-// ownSnapshot is a snapshot that this node takes, for whatever reason.
+// ownSnapshot is a snapshot that this node takes itself, whatever triggered it.
 type ownSnapshot struct {
 	raft.FSMSnapshot
 	n       *Node
-	applied int64 // of the backlog when it was begun
-	sizes   sizes
+	applied int64 // backlog.applied when the snapshot began
+	sizes   entrySizes
 	durable bool
 }
 
 // Persist implements raft.FSMSnapshot.
 func (s *ownSnapshot) Persist(sink raft.SnapshotSink) error {
-	err := s.FSMSnapshot.Persist(sink) // which closes the sink
+	err := s.FSMSnapshot.Persist(sink) // Persist also closes the sink.
 	s.durable = err == nil
 	return err
 }
 
-// Release implements raft.FSMSnapshot. Raft calls it after it has cut the log by entries.
+// Release implements raft.FSMSnapshot. Raft calls it after truncating the log by entry count.
 func (s *ownSnapshot) Release() {
 	s.FSMSnapshot.Release()
 	if !s.durable {
 		return
 	}
-	kept, err := s.n.kept.List()
+	kept, err := s.n.snapshots.List()
 	if err == nil && len(kept) > 0 {
-		s.n.backlog.covered(s.applied, kept[0])
-		// Raft goes on from the snapshot that was finished last, even if a leader's later one was installed meanwhile.
+		s.n.backlog.noteSnapshot(s.applied, kept[0])
+		// Raft continues from the snapshot that finished last, even if a newer snapshot from the leader was installed
+		// in the meantime.
 		if _, at := s.n.ends(); at.Index < kept[0].Index && kept[0].Index <= s.n.AppliedIndex() {
-			s.n.backlog.lose()
+			s.n.backlog.markSnapshotLost()
 		}
 		err = s.n.trim(kept, s.sizes)
 	}
@@ -132,9 +138,10 @@ func (s *ownSnapshot) Release() {
 	}
 }
 
-// trim deletes the entries that lie more than TrailingBytes behind the newest of the kept snapshots. Those from the oldest one on stay: a start
-// falls back to it when the newest is damaged, and a follower may just be installing it.
-func (n *Node) trim(kept []*raft.SnapshotMeta, applied sizes) error {
+// trim deletes the log entries that are more than TrailingBytes behind the newest kept snapshot. It keeps all entries
+// from the oldest kept snapshot on, because startup falls back to that snapshot if the newest is damaged, and a
+// follower may be installing it right now.
+func (n *Node) trim(kept []*raft.SnapshotMeta, applied entrySizes) error {
 	if n.cfg.TrailingBytes <= 0 {
 		return nil
 	}
@@ -142,7 +149,7 @@ func (n *Node) trim(kept []*raft.SnapshotMeta, applied sizes) error {
 	var entry raft.Log
 	for room := n.cfg.TrailingBytes; room >= 0; {
 		last--
-		if bytes, known := applied.of(last); known {
+		if bytes, known := applied.sizeAt(last); known {
 			room -= int64(bytes)
 			continue
 		}
@@ -153,7 +160,7 @@ func (n *Node) trim(kept []*raft.SnapshotMeta, applied sizes) error {
 		case err != nil:
 			return err
 		}
-		room -= weight(&entry)
+		room -= entryWeight(&entry)
 	}
 	return n.entries.DeleteRange(0, min(last, kept[len(kept)-1].Index-1))
 }

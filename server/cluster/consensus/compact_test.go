@@ -18,13 +18,13 @@ import (
 
 const recordSize = 10_000
 
-// put writes a record of recordSize and returns the index.
-func (a *alone) put(id int) uint64 {
+// put writes a record of recordSize bytes and returns its log index.
+func (a *singleNode) put(id int) uint64 {
 	a.t.Helper()
 	return a.commit(fsm.Write{Kind: fsm.KindKey, ID: fsm.ID(fmt.Sprint(id)), Term: 1, Body: make([]byte, recordSize)})
 }
 
-func (a *alone) commit(w fsm.Write) uint64 {
+func (a *singleNode) commit(w fsm.Write) uint64 {
 	a.t.Helper()
 	w.Revision = a.LastIndex() + 1
 	txn := fsm.Txn{Event: "test", Based: time.Now().UnixMilli(), Writes: []fsm.Write{w}}
@@ -40,8 +40,8 @@ func (a *alone) commit(w fsm.Write) uint64 {
 	return f.Index()
 }
 
-// saveAfter writes so many records and takes a snapshot.
-func (a *alone) saveAfter(records int) *raft.SnapshotMeta {
+// saveAfter writes the given number of records and takes a snapshot.
+func (a *singleNode) saveAfter(records int) *raft.SnapshotMeta {
 	a.t.Helper()
 	for id := range records {
 		a.put(id)
@@ -52,15 +52,15 @@ func (a *alone) saveAfter(records int) *raft.SnapshotMeta {
 	return a.newest()
 }
 
-func (a *alone) newest() *raft.SnapshotMeta {
-	if kept, _ := a.kept.List(); len(kept) > 0 {
+func (a *singleNode) newest() *raft.SnapshotMeta {
+	if kept, _ := a.snapshots.List(); len(kept) > 0 {
 		return kept[0]
 	}
 	return &raft.SnapshotMeta{}
 }
 
-// savesAfter fails unless the node takes its next snapshot by itself after exactly so many records.
-func (a *alone) savesAfter(records int) {
+// savesAfter checks that the node takes its next automatic snapshot after exactly the given number of records.
+func (a *singleNode) savesAfter(records int) {
 	a.t.Helper()
 	before := a.newest().Index
 	for i := 1; i < records; i++ {
@@ -71,7 +71,7 @@ func (a *alone) savesAfter(records int) {
 	a.savesAt(a.put(0))
 }
 
-func (a *alone) savesAt(index uint64) {
+func (a *singleNode) savesAt(index uint64) {
 	a.t.Helper()
 	a.until("it takes a snapshot", func() bool { return a.newest().Index == index && !a.backlog.due() })
 }
@@ -88,12 +88,12 @@ func TestSnapshotIsDueByBytes(t *testing.T) {
 	a.savesAfter(3)
 	a.put(0)
 	a.stop()
-	startAlone(t, dir, snapshotEvery(3)).savesAfter(2) // what it applied again counts
+	startAlone(t, dir, snapshotEvery(3)).savesAfter(2) // Entries replayed after the restart count too.
 }
 
 func TestSmallEntriesCountForMore(t *testing.T) {
 	t.Parallel()
-	a := startAlone(t, t.TempDir(), func(c *Config) { c.SnapshotBytes = 10 * entryCost })
+	a := startAlone(t, t.TempDir(), func(c *Config) { c.SnapshotBytes = 10 * entryOverhead })
 	for range 10 {
 		a.commit(fsm.Write{Kind: fsm.KindKey, ID: "k", Term: 1, Body: []byte{0}})
 	}
@@ -104,7 +104,7 @@ func TestLargeStateIsSavedLessOften(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	a := startAlone(t, dir)
-	a.saveAfter(5*stateShare - 2)
+	a.saveAfter(5*snapshotSizeDivisor - 2)
 	a.stop()
 	a = startAlone(t, dir, snapshotEvery(1))
 	a.savesAfter(5)
@@ -156,7 +156,7 @@ func TestLogIsKeptByBytes(t *testing.T) {
 	older := a.saveAfter(2)
 	beginsAt(older.Index - 4)
 
-	// The older snapshot stays of use, however much was written since.
+	// The older snapshot stays usable, however much has been written since.
 	newest := a.saveAfter(10)
 	beginsAt(older.Index)
 	want := a.fsm.View().Digest()
@@ -168,10 +168,10 @@ func TestLogIsKeptByBytes(t *testing.T) {
 	a.until("it has its state again", func() bool { return a.fsm.View().Digest() == want })
 }
 
-// Only entries from before the start, or before the last election, are read to be weighed.
+// Only entries from before the node's start or the last election are read to find their size.
 func TestLogIsCutWithoutBeingRead(t *testing.T) {
 	t.Parallel()
-	dir, trailing := t.TempDir(), func(c *Config) { c.TrailingBytes = 40.5 * (recordSize + entryCost) }
+	dir, trailing := t.TempDir(), func(c *Config) { c.TrailingBytes = 40.5 * (recordSize + entryOverhead) }
 	a := startAlone(t, dir, trailing)
 	a.saveAfter(50)
 	a.stop()
@@ -191,7 +191,7 @@ func TestLogIsCutWithoutBeingRead(t *testing.T) {
 }
 
 func TestSizesAreOfTheLastEntries(t *testing.T) {
-	var s sizes
+	var s entrySizes
 	add := func(index uint64) { s.add(&raft.Log{Index: index, Data: make([]byte, index%7)}) }
 	for index := range uint64(sizesKept + 10) {
 		add(index + 1)
@@ -200,16 +200,17 @@ func TestSizesAreOfTheLastEntries(t *testing.T) {
 	add(sizesKept + 11)
 	add(sizesKept + 20)
 	for index, want := range map[uint64]bool{10: false, 11: true, sizesKept + 10: true, sizesKept + 11: false} {
-		if bytes, known := taken.of(index); known != want || known && bytes != int(index%7)+entryCost {
+		if bytes, known := taken.sizeAt(index); known != want || known && bytes != int(index%7)+entryOverhead {
 			t.Errorf("entry %d: %d bytes, %v", index, bytes, known)
 		}
-		if _, known := s.of(index); known {
+		if _, known := s.sizeAt(index); known {
 			t.Errorf("entry %d is known across a gap", index)
 		}
 	}
 }
 
-// A leader's snapshot was installed while this node wrote an earlier one of its own, which Raft then takes for the newest.
+// A leader's snapshot is installed while this node is writing an older snapshot of its own, which Raft then mistakes
+// for the newest.
 func TestOwnSnapshotThatWasOvertaken(t *testing.T) {
 	t.Parallel()
 	a := startAlone(t, t.TempDir())
@@ -219,7 +220,8 @@ func TestOwnSnapshotThatWasOvertaken(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sink, err := a.kept.Create(raft.SnapshotVersionMax, installed, a.CurrentTerm(), a.GetConfiguration().Configuration(), 1, a.wire)
+	sink, err := a.snapshots.Create(raft.SnapshotVersionMax, installed, a.CurrentTerm(),
+		a.GetConfiguration().Configuration(), 1, a.netTransport)
 	if err == nil {
 		err = state.Persist(sink)
 	}

@@ -2,13 +2,16 @@ package consensus
 
 import "github.com/hashicorp/raft"
 
-// confine keeps a follower from applying what was never committed.
+// capCommitIndex keeps a follower from applying entries that were never committed.
 //
-// A leader tells a follower up to which index entries are committed. That says something only of the entries that the two have in common: those
-// up to the end of the same request. Raft, in v1.7.3, takes it for all that the follower has. So a follower whose log ends with entries of an
-// earlier leader, which nobody else has, applies them if the request ends before them. That happens since a request has 64 entries at most, and
-// since a leader that tries again sends what its log had the first time and the commit index of now.
-func confine(q *raft.AppendEntriesRequest) {
+// A leader tells a follower up to which index entries are committed. That index is valid only for the entries that both
+// logs share, which end with the last entry of the same request. Raft v1.7.3 applies the index to the follower's whole
+// log. If that log ends with uncommitted entries of an earlier leader, and the request ends before them, the follower
+// applies them.
+//
+// A request can end before the commit index for two reasons: it has at most 64 entries, and a retry sends the entries
+// of the first attempt with the current commit index.
+func capCommitIndex(q *raft.AppendEntriesRequest) {
 	common := q.PrevLogEntry
 	if n := len(q.Entries); n > 0 {
 		common = q.Entries[n-1].Index

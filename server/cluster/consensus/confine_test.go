@@ -10,7 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestConfine has a follower whose last entries nobody else has hear of a new leader, whose request ends before them.
+// TestConfine sends a follower a request from a new leader. The follower's last entries exist on no other node, and the
+// request ends before them.
 func TestConfine(t *testing.T) {
 	follower := func(t *testing.T, q *raft.AppendEntriesRequest) (applied uint64) {
 		t.Helper()
@@ -48,12 +49,12 @@ func TestConfine(t *testing.T) {
 		t.Logf("Raft has learned it: the follower commits up to %d by itself", got)
 	}
 	confined := request()
-	confine(confined)
+	capCommitIndex(confined)
 	if got := follower(t, confined); got != 3 {
 		t.Errorf("the follower commits up to %d, and has 3 entries in common with the leader", got)
 	}
 	empty := &raft.AppendEntriesRequest{PrevLogEntry: 7, LeaderCommitIndex: 9}
-	if confine(empty); empty.LeaderCommitIndex != 7 {
+	if capCommitIndex(empty); empty.LeaderCommitIndex != 7 {
 		t.Errorf("without entries %d are committed", empty.LeaderCommitIndex)
 	}
 }
@@ -68,7 +69,7 @@ func (s oneTarget) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 	return net.Dial("tcp", s.to.String())
 }
 
-// A request is confined on each of its ways, also when the node at the other end does nothing about it.
+// A request is confined on every path, even if the node at the other end does not confine it.
 func TestEveryWayIsConfined(t *testing.T) {
 	for name, way := range map[string]struct{ sender, pipelined bool }{"sent": {true, false}, "pipelined": {true, true}, "received": {}} {
 		t.Run(name, func(t *testing.T) {
@@ -89,7 +90,7 @@ func TestEveryWayIsConfined(t *testing.T) {
 				n := &Node{Raft: new(raft.Raft), cfg: Config{Raft: raft.DefaultConfig()}, ctx: t.Context(), running: make(chan struct{})}
 				n.pace.committed = func(uint64) uint64 { return 0 }
 				close(n.running)
-				return newWire(n, plain)
+				return newRaftTransport(n, plain)
 			}
 			follower, leader := end(!way.sender), end(way.sender)
 			committed := make(chan uint64, 1)

@@ -1,8 +1,10 @@
-// Package consensus runs Raft on this node: its log, its snapshots, its calls, and what this node and the others remember of each other.
+// Package consensus runs Raft on this node. It manages the log, the snapshots, Raft's RPCs, and the progress that the
+// nodes remember about each other.
 //
-// It promises that a node that forgot what it acknowledged is part of no majority: if its disk lost something, it neither votes nor stands
-// for election until it has everything again. Data that only one node still has is neither cut off nor replaced there.
+// It guarantees that a node that has lost acknowledged data is part of no majority. Such a node neither votes nor
+// stands for election until it has all the data again. Data that survives on only one node is neither truncated nor
+// overwritten there.
 //
-// It knows no leases, no records of members, and not what commands mean. The functions of its [Config] tell the owner of a [Node] what it
-// finds out. See DESIGN.md.
+// The package knows nothing about leases, member records or the meaning of commands. It reports its findings to the
+// owner of a [Node] through the callbacks in [Config]. See DESIGN.md.
 package consensus

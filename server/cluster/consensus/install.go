@@ -11,51 +11,56 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// A leader's snapshot replaces all that is on this node. By Raft's rules it has all of that, as long as no majority forgot; so it is looked
-// at before it is taken, like the end of a log before it is cut off (parking): what the leader lacks may be here only.
+// A snapshot from the leader replaces the whole state of this node. By Raft's rules the snapshot contains that state,
+// unless a majority has lost data. In that case this node may have the only copy. The snapshot is therefore inspected
+// before it is installed, just as the end of the log is inspected before it is truncated (see parking).
 
-// mayInstall returns nil when a snapshot with that end may be sent to this node.
+// mayInstall returns nil if the leader may send this node a snapshot that ends at end.
 func (n *Node) mayInstall(end logEnd) error {
 	if why := n.cfg.Quarantined(); why != "" {
 		return rpc.Errorf(rpc.KindQuarantined, "%s", why)
 	}
-	n.offered.Store(end, true)
-	return n.outruns(end)
+	n.offeredSnapshots.Store(end, true)
+	return n.checkSnapshotNotStale(end)
 }
 
-// outruns refuses a snapshot that was on its way for long, while this node went on. One that is sent again, for want of an answer, is
-// taken again.
-func (n *Node) outruns(end logEnd) error {
+// checkSnapshotNotStale refuses a snapshot that this node has overtaken while the snapshot was in transit. A snapshot
+// that is resent because the response was lost is accepted again.
+func (n *Node) checkSnapshotNotStale(end logEnd) error {
 	if end.Index < n.AppliedIndex() && end.Term <= n.end().Term {
 		return rpc.Errorf(rpc.KindRefused, "the snapshot is older than what is here")
 	}
 	return nil
 }
 
-// installs is the snapshot store as Raft sees it.
-type installs struct {
+// inspectingStore is the snapshot store that Raft uses. It inspects snapshots from a leader before storing them.
+type inspectingStore struct {
 	raft.SnapshotStore
 	n *Node
 }
 
 // Create implements raft.SnapshotStore.
-func (s installs) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, at uint64, t raft.Transport) (raft.SnapshotSink, error) {
+func (s inspectingStore) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, at uint64,
+	t raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.SnapshotStore.Create(version, index, term, members, at, t)
-	if _, offered := s.n.offered.Load(logEnd{term, index}); err != nil || !offered {
-		return sink, err // this node's own
+	if _, offered := s.n.offeredSnapshots.Load(logEnd{term, index}); err != nil || !offered {
+		return sink, err // Unless Create failed, this is the node's own snapshot.
 	}
-	// This node's own snapshot can have that end, too. Entries are applied beside it, so the view is taken before it is found to be no later.
+	// This node's own snapshot can have the same end. Entries are applied while it is taken, so get the view before
+	// checking that the node is not past that end.
 	here := s.n.fsm.View()
-	if err := s.n.outruns(logEnd{term, index}); err != nil { // others came first since mayInstall
+	// The node has applied newer entries since mayInstall.
+	if err := s.n.checkSnapshotNotStale(logEnd{term, index}); err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
-	if isRecovered(s.n.end().Term, term) { // what was acknowledged before nobody can say any more
-		if here, err = whole(s.n.entries, s); err != nil {
+	// After a recovery, it is no longer known which earlier entries were acknowledged.
+	if isRecovered(s.n.end().Term, term) {
+		if here, err = replayAll(s.n.entries, s); err != nil {
 			return nil, errors.Join(err, sink.Cancel())
 		}
 	}
 	if here.Index() == 0 {
-		return sink, nil // the first that it gets
+		return sink, nil // The node has no state yet, so there is nothing to lose.
 	}
 	in, out := io.Pipe()
 	judged := make(chan error, 1)
@@ -64,10 +69,12 @@ func (s installs) Create(version raft.SnapshotVersion, index, term uint64, membe
 		_ = in.CloseWithError(err)
 		judged <- err
 	}()
-	return install{SnapshotSink: sink, state: out, verdict: sync.OnceValue(func() error { return <-judged })}, nil
+	return inspectingSink{SnapshotSink: sink, state: out, verdict: sync.OnceValue(func() error { return <-judged })},
+		nil
 }
 
-// inspect reads the state that a leader sends, and returns nil when it has all that is here.
+// inspect reads the state that a leader sends, and returns nil if that state contains everything in here, this node's
+// view.
 func (n *Node) inspect(state io.Reader, here *fsm.View) error {
 	next := fsm.New(fsm.Options{})
 	if err := next.Restore(io.NopCloser(state)); err != nil {
@@ -83,15 +90,15 @@ func (n *Node) inspect(state io.Reader, here *fsm.View) error {
 	return nil
 }
 
-// install is a leader's snapshot on its way to the disk.
-type install struct {
+// inspectingSink writes a leader's snapshot to disk and also streams it to inspect.
+type inspectingSink struct {
 	raft.SnapshotSink
 	state   *io.PipeWriter
 	verdict func() error
 }
 
 // Write implements io.Writer.
-func (k install) Write(b []byte) (int, error) {
+func (k inspectingSink) Write(b []byte) (int, error) {
 	n, err := k.SnapshotSink.Write(b)
 	if err == nil {
 		n, err = k.state.Write(b)
@@ -99,8 +106,8 @@ func (k install) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// Close makes the snapshot visible when it may be. Raft closes a snapshot of its own twice.
-func (k install) Close() error {
+// Close makes the snapshot visible if it passed inspection. Raft calls Close twice for the node's own snapshots.
+func (k inspectingSink) Close() error {
 	_ = k.state.Close()
 	if err := k.verdict(); err != nil {
 		_ = k.SnapshotSink.Cancel()
@@ -110,7 +117,7 @@ func (k install) Close() error {
 }
 
 // Cancel implements raft.SnapshotSink.
-func (k install) Cancel() error {
+func (k inspectingSink) Cancel() error {
 	_ = k.state.CloseWithError(io.ErrUnexpectedEOF)
 	return k.SnapshotSink.Cancel()
 }

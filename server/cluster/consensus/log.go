@@ -10,21 +10,23 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// unparked is the log as it is read beside Raft: GetLog after storage.LogStore.Arm is not for it.
-type unparked struct{ *storage.LogStore }
+// peekingLog is the log store for readers outside Raft's goroutines. It reads with Peek, because after
+// storage.LogStore.Arm a failed GetLog parks the calling goroutine instead of returning.
+type peekingLog struct{ *storage.LogStore }
 
 // GetLog implements raft.LogStore.
-func (s unparked) GetLog(index uint64, log *raft.Log) error { return s.Peek(index, log) }
+func (s peekingLog) GetLog(index uint64, log *raft.Log) error { return s.Peek(index, log) }
 
-// parking is the log as Raft sees it: the cache over unparked, GetLog for what cannot be read, and no end of the log that
-// can be cut off once it was applied.
-type parking struct {
+// raftLog is the log store that Raft uses: a cache on top of peekingLog. If a read fails, it falls back to the store's
+// GetLog, which parks the goroutine so that Raft does not panic. It also refuses to truncate entries that were already
+// applied.
+type raftLog struct {
 	*raft.LogCache
 	n *Node
 }
 
 // GetLog implements raft.LogStore.
-func (s parking) GetLog(index uint64, log *raft.Log) error {
+func (s raftLog) GetLog(index uint64, log *raft.Log) error {
 	err := s.LogCache.GetLog(index, log)
 	if err == nil || errors.Is(err, raft.ErrLogNotFound) {
 		return err
@@ -33,18 +35,19 @@ func (s parking) GetLog(index uint64, log *raft.Log) error {
 }
 
 // StoreLogs implements raft.LogStore.
-func (s parking) StoreLogs(logs []*raft.Log) error {
+func (s raftLog) StoreLogs(logs []*raft.Log) error {
 	if len(logs) > 0 {
 		s.n.pace.stored.Store(logs[len(logs)-1].Index)
-		s.n.pace.stirs.fire()
+		s.n.pace.wakeups.fire()
 	}
 	return s.LogCache.StoreLogs(logs)
 }
 
-// DeleteRange implements raft.LogStore. A leader that lacks what is applied here asks to cut it off; by Raft's rules there
-// is none, as long as no majority forgot. This node then keeps what may be the only copy. Of an end that is older than a recovery
-// nobody can say any more what was acknowledged.
-func (s parking) DeleteRange(from, to uint64) error {
+// DeleteRange implements raft.LogStore. It refuses to truncate entries that this node has applied, and quarantines the
+// node instead. Raft's rules prevent a leader from asking for that unless a majority has lost data, in which case this
+// node may hold the only copy. If the end of the log predates a recovery, it is unknown which entries were
+// acknowledged, so all of its commands are protected.
+func (s raftLog) DeleteRange(from, to uint64) error {
 	first, err := s.FirstIndex()
 	if err != nil {
 		return err
@@ -73,16 +76,16 @@ func (s parking) DeleteRange(from, to uint64) error {
 	return s.LogCache.DeleteRange(from, to)
 }
 
-// followsSnapshot reports whether there is a snapshot and it ends before that entry.
+// followsSnapshot reports whether the node has a snapshot that ends before the given index.
 func (n *Node) followsSnapshot(index uint64) bool {
-	if !n.runs() {
+	if !n.isRunning() {
 		return false
 	}
 	_, snapshot := n.ends()
 	return snapshot.Index > 0 && index > snapshot.Index
 }
 
-// lastCommand returns the index of the last command in a part of a log, 0 for none.
+// lastCommand returns the index of the last command entry between from and to, or 0 if there is no command.
 func lastCommand(log raft.LogStore, from, to uint64) (uint64, error) {
 	for index := to; index >= from; index-- {
 		var entry raft.Log

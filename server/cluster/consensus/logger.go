@@ -11,8 +11,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// newRaftLogger gives Raft's lines to log at their levels. Of warnings and errors each text comes once in ten seconds for each peer,
-// since Raft repeats them as long as one is away; the others of it are Debug.
+// newRaftLogger returns a logger that forwards Raft's output to log at the matching levels. Raft repeats warnings and
+// errors for as long as a peer is down, so each message is logged at most once per peer every ten seconds, and repeats
+// are lowered to Debug.
 func newRaftLogger(log *slog.Logger) hclog.Logger {
 	logger := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Info, Output: io.Discard})
 	logger.RegisterSink(&raftSink{log: log})
@@ -21,15 +22,16 @@ func newRaftLogger(log *slog.Logger) hclog.Logger {
 
 type raftSink struct {
 	log  *slog.Logger
-	last sync.Map // time.Time of the last line, by raftLine
+	last sync.Map // raftLine -> time.Time at which it was last logged
 }
 
-// raftLine is what is said once in a while: Raft has a fixed set of texts, and its peers are members.
+// raftLine is the key by which log messages are rate limited. The number of keys is bounded, because Raft has a fixed
+// set of messages and its peers are cluster members.
 type raftLine struct{ text, peer string }
 
 const raftLogGap = 10 * time.Second
 
-// raftPeer returns the member that a line of Raft's is about, "" when it names none.
+// raftPeer returns the member that a Raft log message refers to, or "" if it names no member.
 func raftPeer(args []any) string {
 	for i := 0; i+1 < len(args); i += 2 {
 		switch args[i] {

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// Raft's lines keep their levels; a warning that is repeated at once is Debug, unless it is about another peer.
+// Raft's log lines keep their levels. An immediately repeated warning is lowered to Debug, unless it is about a
+// different peer.
 func TestRaftLogger(t *testing.T) {
 	var out bytes.Buffer
 	logger := newRaftLogger(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})))

@@ -6,12 +6,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A leader looks for the last entry that it has in common with a follower by going back one entry after each refusal, and never forward again.
-// Once it has gone past a follower's snapshot, that follower refuses everything, and the leader's own snapshot is no help if it is no later.
-// If a majority needs the follower, no later one is ever taken. Raft, in v1.7.3, has three ways of going too far.
+// A leader finds the last entry that it shares with a follower by stepping back one entry after each rejection, and it
+// never steps forward again. Once it has stepped back past the follower's snapshot, the follower rejects every request,
+// and the leader's own snapshot helps only if it is newer. If the quorum needs that follower, no newer snapshot is ever
+// taken. Raft v1.7.3 can step back too far in three ways, which this file works around.
 
-// meetAtSnapshot lets a request go on from the end of this node's snapshot, if it has that entry or follows it. Raft compares with the snapshot
-// only while its log ends there; otherwise it looks in the log, from which that entry may have been cut.
+// meetAtSnapshot rewrites q to continue from the end of this node's snapshot, if q contains or directly follows the
+// snapshot's last entry. Raft compares a request with the snapshot only while its log ends at the snapshot. Otherwise
+// it searches the log, from which that entry may have been compacted.
 func meetAtSnapshot(q *raft.AppendEntriesRequest, snapshot logEnd) {
 	if snapshot.Index < q.PrevLogEntry || snapshot.Index-q.PrevLogEntry > uint64(len(q.Entries)) {
 		return
@@ -21,35 +23,40 @@ func meetAtSnapshot(q *raft.AppendEntriesRequest, snapshot logEnd) {
 		term = q.Entries[covered-1].Term
 	}
 	if term == snapshot.Term {
-		q.PrevLogEntry, q.PrevLogTerm, q.Entries = 0, 0, q.Entries[covered:] // which Raft takes without comparing
+		// Raft accepts a previous entry of 0 without comparing logs.
+		q.PrevLogEntry, q.PrevLogTerm, q.Entries = 0, 0, q.Entries[covered:]
 	}
 }
 
-// mayMissSnapshot spares the usual request, which follows the last entry, the cost of looking the snapshot up. Raft also remembers the end of
-// a log that a leader's snapshot has replaced, and prefers it to the snapshot's at the same index.
+// mayMissSnapshot reports whether q may need meetAtSnapshot. It saves the common request, which follows the last log
+// entry, the cost of looking up the snapshot. A request that follows a snapshot from a leader needs the check too,
+// because Raft still remembers the end of the replaced log and prefers it to the snapshot at the same index.
 func (n *Node) mayMissSnapshot(q *raft.AppendEntriesRequest) bool {
-	_, offered := n.offered.Load(logEnd{q.PrevLogTerm, q.PrevLogEntry})
+	_, offered := n.offeredSnapshots.Load(logEnd{q.PrevLogTerm, q.PrevLogEntry})
 	return offered || q.PrevLogEntry < n.LastIndex()
 }
 
 var errNotStored = errors.New("the follower could not store the entries; its own log says why")
 
-// notStored turns the refusal of a follower whose log matches, but cannot be written, into an error. After an error Raft tries the same entries again.
-func notStored(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+// checkStored returns an error if a follower rejected entries because it could not write them, rather than because its
+// log does not match. After an error, Raft retries the same entries instead of stepping back.
+func checkStored(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	if mismatch := a.NoRetryBackoff; a.Success || mismatch || a.Term > q.Term || len(q.Entries) == 0 {
 		return nil
 	}
 	return errNotStored
 }
 
-// After lost answers a follower is ahead of the place where its leader goes on. If it has cut its log since, it can compare nothing that it is
-// sent. So the leader does what it would do in a new term: it has the follower compare its last entry.
+// If responses are lost, a follower can be ahead of the position from which its leader is sending. If the follower has
+// compacted its log since, it cannot match any request. The leader then does the same as at the start of a term: it
+// asks the follower to match the follower's last entry.
 
-// ask sends a request to one follower.
-type ask func(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
+// appendFunc sends an AppendEntries request to one follower.
+type appendFunc func(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
 
-// hasAlready reports whether a follower whose log ends at last has this leader's log up to index. Only the header and term of q are used.
-func (n *Node) hasAlready(follower ask, q raft.AppendEntriesRequest, last, index uint64) bool {
+// followerHasLog reports whether a follower whose log ends at last has this leader's log up to index. Only the header
+// and term of q are used.
+func (n *Node) followerHasLog(follower appendFunc, q raft.AppendEntriesRequest, last, index uint64) bool {
 	var entry raft.Log
 	if last < index || n.store.Peek(last, &entry) != nil {
 		return false
@@ -59,9 +66,10 @@ func (n *Node) hasAlready(follower ask, q raft.AppendEntriesRequest, last, index
 	return follower(&q, &a) == nil && a.Success
 }
 
-// isPast reports whether a follower needs no snapshot, since it has the entries up to its end.
-func (n *Node) isPast(follower ask, snapshot *raft.InstallSnapshotRequest) bool {
+// followerIsPastSnapshot reports whether a follower already has all entries that a snapshot covers, and so does not
+// need the snapshot.
+func (n *Node) followerIsPastSnapshot(follower appendFunc, snapshot *raft.InstallSnapshotRequest) bool {
 	q := raft.AppendEntriesRequest{RPCHeader: snapshot.RPCHeader, Term: snapshot.Term}
 	var a raft.AppendEntriesResponse
-	return follower(&q, &a) == nil && n.hasAlready(follower, q, a.LastLog, snapshot.LastLogIndex)
+	return follower(&q, &a) == nil && n.followerHasLog(follower, q, a.LastLog, snapshot.LastLogIndex)
 }

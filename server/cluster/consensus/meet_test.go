@@ -34,7 +34,7 @@ func TestMeetAtSnapshot(t *testing.T) {
 	}
 }
 
-// Raft goes back after a refusal, and not after an error.
+// Raft backs up to earlier entries after a refusal, but not after an error.
 func TestOnlyAMismatchSendsTheLeaderBack(t *testing.T) {
 	for name, c := range map[string]struct {
 		answer raft.AppendEntriesResponse
@@ -56,7 +56,8 @@ func TestOnlyAMismatchSendsTheLeaderBack(t *testing.T) {
 				asked := <-loop.Consumer()
 				asked.Respond(&c.answer, nil)
 			}()
-			leader := newWire(&Node{cfg: Config{Raft: raft.DefaultConfig()}, ctx: t.Context()}, loop) // not running, so it takes no calls
+			// The node is not running, so it handles no calls.
+			leader := newRaftTransport(&Node{cfg: Config{Raft: raft.DefaultConfig()}, ctx: t.Context()}, loop)
 			q := &raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 7, Entries: []*raft.Log{{Index: 8, Term: 2}}}
 			if err := leader.AppendEntries("id", "follower", q, new(raft.AppendEntriesResponse)); !errors.Is(err, c.want) {
 				t.Errorf("got %v, want %v", err, c.want)
@@ -65,7 +66,7 @@ func TestOnlyAMismatchSendsTheLeaderBack(t *testing.T) {
 	}
 }
 
-// A snapshot is left out only for a follower whose last entry is the leader's, and no earlier than the snapshot's.
+// A snapshot is skipped only if the follower's last entry matches the leader's log and is not older than the snapshot.
 func TestNoSnapshotForAFollowerThatIsPastIt(t *testing.T) {
 	leader := startAlone(t, t.TempDir())
 	before, snapshot, after, term := leader.write(), leader.write(), leader.write(), leader.CurrentTerm()
@@ -103,7 +104,8 @@ func TestNoSnapshotForAFollowerThatIsPastIt(t *testing.T) {
 					}
 				}
 			}()
-			w := wire{NetworkTransport: loop, n: leader.Node, followers: newReturning(t.Context(), leader.leadsFollower)}
+			w := raftTransport{NetworkTransport: loop, n: leader.Node,
+				followers: newFollowerWaiter(t.Context(), leader.leadsFollower)}
 			q, a := &raft.InstallSnapshotRequest{Term: term, LastLogIndex: snapshot, LastLogTerm: term}, new(raft.InstallSnapshotResponse)
 			if err := w.InstallSnapshot("id", "follower", q, a, strings.NewReader("")); err != nil || !a.Success || sent.Load() != c.sent {
 				t.Errorf("sent: %v, success: %v, error: %v", sent.Load(), a.Success, err)

@@ -12,44 +12,45 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// Raft is safe as long as no voter forgets what it acknowledged. A disk that is restored from an image, or a directory
-// that is copied back, forgets. So members remember of each other how far each one was, durably, and a node tells the
-// others where it stands before its vote counts for anything (DESIGN.md, "A node that forgot").
+// Raft is safe only as long as no voter forgets the entries and votes that it acknowledged. A node does forget them if
+// its disk is restored from an image or its directory is replaced by an old copy. To detect this, members durably
+// record each other's progress, and a node reports its own progress to the others before its vote counts (DESIGN.md, "A
+// node that forgot").
 
-// memoryKey is where it stands in the stable store, in which releases that do not know it leave it alone.
+// memoryKey is the key of the memory record in the stable store. Older releases ignore this key.
 const memoryKey = "lockstep.memory"
 
-// memory is what this node knows of itself and remembers of the others.
+// memory is the durable record of this node's own progress and of the progress that other nodes have reported to it.
 //
 //	{0: schema 1, 1: starts, 2: mark, 3: applied, 4: born ns, 5: doubt, 6: above, 7: [{1: node id, 2: starts, 3: mark, 4: applied}, ...]}
 type memory struct {
-	Schema  uint8        `cbor:"0,keyasint"`
-	Starts  uint64       `cbor:"1,keyasint"` // of this node on this directory
-	Mark    uint64       `cbor:"2,keyasint"` // random, of this start
-	Applied uint64       `cbor:"3,keyasint"` // at least so much was applied here
-	Born    int64        `cbor:"4,keyasint"` // when the log's file was made; 0: not known
-	Doubt   Doubt        `cbor:"5,keyasint"`
-	Above   uint64       `cbor:"6,keyasint"` // the most starts that another member remembers of this node
-	Others  []remembered `cbor:"7,keyasint"`
+	Schema  uint8          `cbor:"0,keyasint"`
+	Starts  uint64         `cbor:"1,keyasint"` // number of times this node has started on this directory
+	Mark    uint64         `cbor:"2,keyasint"` // random value that identifies the current start
+	Applied uint64         `cbor:"3,keyasint"` // lower bound of the index applied on this node
+	Born    int64          `cbor:"4,keyasint"` // creation time of the log file; 0 if unknown
+	Doubt   Doubt          `cbor:"5,keyasint"`
+	Above   uint64         `cbor:"6,keyasint"` // highest start count that another member has recorded for this node
+	Others  []peerProgress `cbor:"7,keyasint"`
 }
 
-// remembered is how far another node was when it was last heard of.
-type remembered struct {
+// peerProgress is the progress that another node last reported.
+type peerProgress struct {
 	ID      string `cbor:"1,keyasint"`
 	Starts  uint64 `cbor:"2,keyasint"`
 	Mark    uint64 `cbor:"3,keyasint"`
 	Applied uint64 `cbor:"4,keyasint"`
 }
 
-const maxRemembered = 64 // incarnations; the ones heard of longest ago are forgotten first
+const maxRemembered = 64 // maximum number of node IDs; the least recently updated are dropped first
 
-// Doubt is why this node's own memory may be short of something that it acknowledged.
+// Doubt is the reason why this node may have lost data that it acknowledged.
 type Doubt uint8
 
 const (
 	Sure   Doubt = iota
-	Copied       // the log's file is a copy: it may be an old one
-	Forgot       // another member remembers more of this node than is here
+	Copied       // the log file is a copy, which may be outdated
+	Forgot       // another member has recorded more progress than this node has
 )
 
 func (d Doubt) String() string {
@@ -62,24 +63,24 @@ func (d Doubt) String() string {
 	return ""
 }
 
-// keeper holds the memory and persists it. A hung disk blocks only the callers that need to save.
-type keeper struct {
+// memoryStore holds the memory record and persists it. A hung disk blocks only the callers that need to save.
+type memoryStore struct {
 	store  *storage.LogStore
-	saving chan struct{} // full while the one save is under way that can be; taken before mu
+	saving chan struct{} // capacity 1; lock held during a save, acquired before mu
 	closed bool          // guarded by saving
 
-	mu    sync.Mutex
-	m     memory        // guarded by mu
-	dirty bool          // guarded by mu: m has more than the disk
-	news  uint64        // guarded by mu: how many starts of others were noted
-	kept  uint64        // guarded by mu: how many of them are on the disk
-	since time.Duration // guarded by mu: boot time at which the doubt arose here
+	mu              sync.Mutex
+	m               memory        // guarded by mu
+	dirty           bool          // guarded by mu: m has unsaved changes
+	peerStarts      uint64        // guarded by mu: number of peer starts recorded
+	savedPeerStarts uint64        // guarded by mu: number of peer starts saved to disk
+	since           time.Duration // guarded by mu: time since boot at which the doubt arose
 }
 
-// openKeeper reads the memory and notes that the node has started once more.
-func openKeeper(store *storage.LogStore, now time.Duration) (*keeper, error) {
-	k := &keeper{store: store, since: now, saving: make(chan struct{}, 1)}
-	body, err := store.Noted(memoryKey)
+// openMemoryStore reads the memory record and saves it with this start counted.
+func openMemoryStore(store *storage.LogStore, now time.Duration) (*memoryStore, error) {
+	k := &memoryStore{store: store, since: now, saving: make(chan struct{}, 1)}
+	body, err := store.GetNote(memoryKey)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +89,7 @@ func openKeeper(store *storage.LogStore, now time.Duration) (*keeper, error) {
 			return nil, err
 		}
 	}
-	born, err := store.Born()
+	born, err := store.BirthTime()
 	if err != nil {
 		return nil, err
 	}
@@ -116,8 +117,8 @@ func randomMark() uint64 {
 	return binary.BigEndian.Uint64(b[:])
 }
 
-// save writes the memory as it is now, unless the disk has it.
-func (k *keeper) save(ctx context.Context) error {
+// save writes the memory record to disk if it has unsaved changes.
+func (k *memoryStore) save(ctx context.Context) error {
 	select {
 	case k.saving <- struct{}{}:
 	case <-ctx.Done():
@@ -128,46 +129,46 @@ func (k *keeper) save(ctx context.Context) error {
 		return storage.ErrClosed
 	}
 	k.mu.Lock()
-	if !k.dirty { // somebody else has just saved it
+	if !k.dirty { // Another caller has just saved the record.
 		k.mu.Unlock()
 		return nil
 	}
-	body, news := rpc.Encode(k.m), k.news
+	body, news := rpc.Encode(k.m), k.peerStarts
 	k.dirty = false
 	k.mu.Unlock()
-	err := k.store.Note(memoryKey, body)
+	err := k.store.SetNote(memoryKey, body)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if err != nil {
 		k.dirty = true
 	} else {
-		k.kept = news
+		k.savedPeerStarts = news
 	}
 	return err
 }
 
-// close waits for a save that is under way and lets no other begin.
-func (k *keeper) close() {
+// close waits for a save in progress and prevents further saves.
+func (k *memoryStore) close() {
 	k.saving <- struct{}{}
 	defer func() { <-k.saving }()
 	k.closed = true
 }
 
-func (k *keeper) doubt() Doubt {
+func (k *memoryStore) doubt() Doubt {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.m.Doubt
 }
 
-// open reports whether there is a doubt, and since when.
-func (k *keeper) open() (since time.Duration, open bool) {
+// doubtSince returns the time at which the current doubt arose, and whether there is a doubt.
+func (k *memoryStore) doubtSince() (since time.Duration, open bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.since, k.m.Doubt != Sure
 }
 
-// applied notes how far this node is, and returns the furthest that it ever was.
-func (k *keeper) applied(index uint64) uint64 {
+// applied records that this node has applied index, and returns the highest index that it has ever applied.
+func (k *memoryStore) applied(index uint64) uint64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if index > k.m.Applied {
@@ -176,20 +177,20 @@ func (k *keeper) applied(index uint64) uint64 {
 	return k.m.Applied
 }
 
-// pace is what this node tells of itself.
-func (k *keeper) pace() recallRequest {
+// ownProgress returns the progress that this node reports to others.
+func (k *memoryStore) ownProgress() recallRequest {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return recallRequest{Starts: k.m.Starts, Mark: k.m.Mark, Applied: k.m.Applied}
 }
 
-// recall compares what node id tells of itself with what is remembered of it, and remembers what is new. With unsaved the answer
-// has to wait for save: a start is not on the disk yet.
-func (k *keeper) recall(id string, q recallRequest) (a recallAnswer, unsaved bool) {
+// recall compares the progress that node id reports with the progress recorded for it, and records any advance. If
+// unsaved is true, a peer's start is not on disk yet, and the caller must call save before it responds.
+func (k *memoryStore) recall(id string, q recallRequest) (a recallAnswer, unsaved bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	was := remembered{ID: id}
-	at := slices.IndexFunc(k.m.Others, func(o remembered) bool { return o.ID == id })
+	was := peerProgress{ID: id}
+	at := slices.IndexFunc(k.m.Others, func(o peerProgress) bool { return o.ID == id })
 	if at >= 0 {
 		was = k.m.Others[at]
 	}
@@ -197,9 +198,9 @@ func (k *keeper) recall(id string, q recallRequest) (a recallAnswer, unsaved boo
 	if restored || q.Last < was.Applied {
 		return recallAnswer{Forgot: true, Starts: was.Starts}, false
 	}
-	is := remembered{ID: id, Starts: q.Starts, Mark: q.Mark, Applied: max(was.Applied, q.Applied)}
+	is := peerProgress{ID: id, Starts: q.Starts, Mark: q.Mark, Applied: max(was.Applied, q.Applied)}
 	if is == was {
-		return recallAnswer{}, k.kept != k.news
+		return recallAnswer{}, k.savedPeerStarts != k.peerStarts
 	}
 	if at >= 0 {
 		k.m.Others = slices.Delete(k.m.Others, at, at+1)
@@ -209,17 +210,18 @@ func (k *keeper) recall(id string, q recallRequest) (a recallAnswer, unsaved boo
 	k.m.Others = append(k.m.Others, is)
 	k.dirty = true
 	if is.Starts != was.Starts {
-		k.news++
+		k.peerStarts++
 	}
-	return recallAnswer{}, k.kept != k.news
+	return recallAnswer{}, k.savedPeerStarts != k.peerStarts
 }
 
-// objection notes that another member remembers more than q told, and reports whether that is news.
-func (k *keeper) objection(q recallRequest, starts uint64, now time.Duration) (news bool) {
+// recordObjection records that another member knows of more progress than this node reported in q. It reports whether
+// the node was not already in the Forgot state.
+func (k *memoryStore) recordObjection(q recallRequest, starts uint64, now time.Duration) (news bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if q.Mark != k.m.Mark {
-		return false // this node has caught up since it asked
+		return false // This node has caught up since it sent q.
 	}
 	if news = k.m.Doubt != Forgot; news {
 		k.since = now
@@ -230,9 +232,10 @@ func (k *keeper) objection(q recallRequest, starts uint64, now time.Duration) (n
 	return news
 }
 
-// settle ends a doubt: from here on this node has whatever it acknowledged. It begins a start that is later than all
-// that others remember. It holds once it is saved.
-func (k *keeper) settle() error {
+// clearDoubt declares that this node again has all the data that it acknowledged. If the node had forgotten data, its
+// start count is raised above any count that other members have recorded. The doubt is cleared only if the save
+// succeeds.
+func (k *memoryStore) clearDoubt() error {
 	k.mu.Lock()
 	was := k.m.Doubt
 	if was == Forgot {

@@ -7,12 +7,13 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// FuzzMemory decodes bytes as what nodes ask each other of what they remember, and as what they note of it.
+// FuzzMemory decodes arbitrary bytes as the recall messages that nodes exchange, and as the data that nodes store about
+// them.
 func FuzzMemory(f *testing.F) {
 	f.Add([]byte{})
 	f.Add(rpc.Encode(recallRequest{Starts: 2, Mark: 3, Applied: 4, Last: 5}))
 	f.Add(rpc.Encode(recallAnswer{Forgot: true, Starts: 7}))
-	f.Add(rpc.Encode(memory{Schema: 1, Starts: 2, Others: []remembered{{ID: "a", Starts: 3}}}))
+	f.Add(rpc.Encode(memory{Schema: 1, Starts: 2, Others: []peerProgress{{ID: "a", Starts: 3}}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		again[recallRequest](t, b)
 		again[recallAnswer](t, b)

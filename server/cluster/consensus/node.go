@@ -22,76 +22,79 @@ import (
 )
 
 const (
-	entriesPerAppend = 64               // of up to 256 KiB each
-	cachedEntries    = 256              // of the log, kept in memory for the followers
-	rpcTimeout       = 10 * time.Second // of Raft's own calls, also of a snapshot's chunk
+	entriesPerAppend = 64               // each entry is at most 256 KiB
+	cachedEntries    = 256              // log entries kept in memory for replication to followers
+	rpcTimeout       = 10 * time.Second // timeout of Raft's own RPCs, and of each snapshot chunk
 	connectionPool   = 3
 	keptSnapshots    = 2
 )
 
-// Config makes a Node. Functions must not block; all are required but ApplyHook.
+// Config configures a Node. Its callbacks must not block, and all except ApplyHook are required.
 type Config struct {
 	Name      string
 	Peers     []string // names of the nodes expected to form the cluster
 	Dir       *storage.Dir
 	FSM       *fsm.FSM
 	Transport *transport.Transport
-	Boot      func() time.Duration // since some fixed moment, running through suspend and never set
+	Boot      func() time.Duration // monotonic time since a fixed moment; keeps running during suspend
 
-	Raft    *raft.Config  // its times and thresholds; the rest is set here
-	Ask     time.Duration // others have so long to say what they remember
-	Remind  time.Duration // between looks whether there is something to tell them
-	Contact time.Duration // for so long a candidate may count a vote that it was given
+	Raft    *raft.Config  // timeouts and thresholds; Open sets the other fields
+	Ask     time.Duration // timeout for asking other nodes about this node's recorded progress
+	Remind  time.Duration // interval between checks for progress to report to other nodes
+	Contact time.Duration // how long a candidate may count a vote after receiving it
 
-	SnapshotBytes, TrailingBytes int64 // what Raft's thresholds are in entries, see compact.go; 0: no limit
+	SnapshotBytes, TrailingBytes int64 // byte equivalents of Raft's entry thresholds (see compact.go); 0 means no limit
 
-	Log        storage.LogOptions // OnTrouble and OnRecovered are taken
+	Log        storage.LogOptions // Open overwrites OnTrouble and OnRecovered
 	Logger     *slog.Logger
-	RaftLogger *slog.Logger // of Raft's own lines
+	RaftLogger *slog.Logger // receives the Raft library's own log output
 
-	Quarantined func() string            // why the state of this node is not to be spread, or ""
-	Quarantine  func(why string)         // others lack what was acknowledged and is here
-	Forgot      func(member, why string) // a member remembers more of this node than is here
-	Trouble     func(error)              // the log cannot be written; nil: it can again
-	ApplyHook   func(*raft.Log)          // for tests: sees every entry before it is applied, and may change it
+	Quarantined func() string            // returns why this node's state must not be spread, or ""
+	Quarantine  func(why string)         // called if other nodes lack acknowledged entries that this node has
+	Forgot      func(member, why string) // called if a member has recorded more progress than this node has
+	Trouble     func(error)              // called when the log cannot be written, and with nil on recovery
+	ApplyHook   func(*raft.Log)          // for tests: sees every entry before it is applied, and may modify it
 }
 
-// Node is Raft on this node. Raft's own methods are promoted, except for its end: that is Close.
+// Node runs Raft on this node. It embeds raft.Raft, but callers must stop it with Close rather than Shutdown.
 type Node struct {
 	*raft.Raft
 	cfg Config
-	ctx context.Context // ends before Close is called
-	id  string          // of this node
+	ctx context.Context // cancelled before Close is called
+	id  string          // this node's ID
 	fsm *fsm.FSM
 	log *slog.Logger
 
 	pace       pace
-	memory     *keeper
-	running    chan struct{}          // closed when raft is there
-	introduced chan struct{}          // closed when everyone who could be reached was asked what it remembers of this node
-	surveyed   atomic.Pointer[survey] // what all other voters know; nil until all were asked
+	memory     *memoryStore
+	running    chan struct{}          // closed once Raft has been created
+	introduced chan struct{}          // closed once all reachable nodes were asked about this node's progress
+	surveyed   atomic.Pointer[survey] // result of asking all other voters; nil until all have responded
 
-	store   *storage.LogStore
-	kept    *storage.SnapshotStore
-	entries raft.LogStore // store behind a cache; its reads never park
-	wire    *raft.NetworkTransport
-	backlog backlog
-	sizes   sizes // belongs to the goroutine that applies
+	store        *storage.LogStore
+	snapshots    *storage.SnapshotStore
+	entries      raft.LogStore // store behind a cache; failed reads return an error and never park
+	netTransport *raft.NetworkTransport
+	backlog      backlog
+	sizes        entrySizes // used only by the goroutine that applies entries
 
-	trouble   atomic.Pointer[error] // of the log; nil when none
-	left      atomic.Bool           // Leave was called
-	formed    atomic.Uint64         // index of the last configuration committed, as applied here
-	changes   atomic.Uint64         // of the leader known here
-	transfers sync.Map              // by raft.ServerID: the term of the last attempt to hand leadership to it
-	offered   sync.Map              // by logEnd: the snapshots that leaders have sent, of which several can be under way
+	trouble       atomic.Pointer[error] // why the log cannot be written; nil if it can
+	left          atomic.Bool           // Leave was called
+	configIndex   atomic.Uint64         // index of the last committed configuration applied on this node
+	leaderChanges atomic.Uint64         // number of leader changes observed
+	// by raft.ServerID: term of the last attempt to transfer leadership to that server
+	transfers sync.Map
+	// set of the logEnds of snapshots that leaders have sent; several can be in flight
+	offeredSnapshots sync.Map
 }
 
-// Open opens log and snapshots, starts Raft on them and answers what others ask about them. ctx ends before Close is called.
+// Open opens the log and the snapshots, starts Raft, and begins serving recall requests from other nodes. The caller
+// must cancel ctx before calling Close.
 func Open(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{
 		cfg: cfg, ctx: ctx, id: cfg.Dir.NodeID(), fsm: cfg.FSM, log: cfg.Logger,
 		introduced: make(chan struct{}), running: make(chan struct{}),
-		backlog: backlog{least: cfg.SnapshotBytes, wake: make(chan struct{}, 1)},
+		backlog: backlog{threshold: cfg.SnapshotBytes, wake: make(chan struct{}, 1)},
 	}
 	n.pace.committed = n.committedIn
 	if err := n.start(); err != nil {
@@ -119,34 +122,35 @@ func (n *Node) start() (err error) {
 	if err == nil {
 		err = checkRecovery(n.cfg.Dir, n.store, snapshots)
 	}
-	n.kept = snapshots
+	n.snapshots = snapshots
 	var cache *raft.LogCache
 	if err == nil {
-		cache, err = raft.NewLogCache(cachedEntries, unparked{n.store})
+		cache, err = raft.NewLogCache(cachedEntries, peekingLog{n.store})
 	}
 	if err != nil {
 		return errors.Join(err, n.store.Close())
 	}
 	n.entries = cache
-	if n.memory, err = openKeeper(n.store, n.cfg.Boot()); err != nil {
+	if n.memory, err = openMemoryStore(n.store, n.cfg.Boot()); err != nil {
 		return errors.Join(err, n.store.Close())
 	}
 	logger := newRaftLogger(n.cfg.RaftLogger)
-	n.wire = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	n.netTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: n.cfg.Transport.RaftLayer(), MaxPool: connectionPool, Timeout: rpcTimeout, Logger: logger,
 	})
 	if err := n.startRaft(logger, cache); err != nil {
-		return errors.Join(fmt.Errorf("starting raft: %w", err), n.wire.Close(), n.store.Close())
+		return errors.Join(fmt.Errorf("starting raft: %w", err), n.netTransport.Close(), n.store.Close())
 	}
 	_, restored := n.ends()
-	n.dropSuperseded(restored) // the node may have stopped right after it took that snapshot
+	n.dropSuperseded(restored) // The node may have stopped right after it installed this snapshot.
 	close(n.running)
 	n.RegisterObserver(raft.NewObserver(nil, false, n.observe))
 	go n.snapshotWhenDue()
 	return nil
 }
 
-// panicAsError is deferred around the calls of Raft's that read a directory. They panic with the error of a disk.
+// panicAsError converts a panic with an error value into a returned error. It is deferred around Raft calls that read
+// the data directory, because they panic on disk errors.
 func panicAsError(err *error) {
 	p := recover()
 	failure, isError := p.(error)
@@ -158,7 +162,8 @@ func panicAsError(err *error) {
 
 func (n *Node) startRaft(logger hclog.Logger, cache *raft.LogCache) (err error) {
 	defer panicAsError(&err)
-	n.Raft, err = raft.NewRaft(n.config(logger), sealedOff{n.fsm, n, n.kept}, parking{cache, n}, n.store, installs{n.kept, n}, newWire(n, n.wire))
+	n.Raft, err = raft.NewRaft(n.config(logger), raftFSM{n.fsm, n, n.snapshots}, raftLog{cache, n}, n.store,
+		inspectingStore{n.snapshots, n}, newRaftTransport(n, n.netTransport))
 	n.store.Arm()
 	return err
 }
@@ -167,24 +172,25 @@ func (n *Node) config(logger hclog.Logger) *raft.Config {
 	c := *n.cfg.Raft
 	c.LocalID = raft.ServerID(n.id)
 	c.MaxAppendEntries = entriesPerAppend
-	c.ShutdownOnRemove = false // a removed node says so; it does not vanish
+	c.ShutdownOnRemove = false // A removed node keeps running, so that it can report its removal.
 	c.NoLegacyTelemetry = true
 	c.Logger = logger
 	return &c
 }
 
-const stopLimit = 10 * time.Second // for Raft's goroutines to end
+const stopTimeout = 10 * time.Second // how long Close waits for Raft's goroutines
 
-// ErrNotStopped is what Close returns when Raft was left as it hung.
+// ErrNotStopped is returned by Close if Raft hangs and Close has given up waiting.
 var ErrNotStopped = errors.New("raft did not stop in time")
 
-// Close stops Raft, then closes what it stood on. Parked goroutines end with Release. One that
-// hangs in a write does not end: it is left once the store says so, and after stopLimit in any case.
+// Close stops Raft and then closes its transport and log store. Releasing the store ends any parked goroutines. A
+// goroutine that hangs in a disk write cannot be ended, so Close abandons it once the store reports a hung disk, or at
+// the latest after stopTimeout.
 func (n *Node) Close() error {
 	stopping := n.Shutdown()
-	n.pace.stirs.fire()
-	err := n.wire.Close()
-	n.cfg.Transport.CutRaft(true) // Raft waits for calls under way, and nobody has to answer them any more
+	n.pace.wakeups.fire()
+	err := n.netTransport.Close()
+	n.cfg.Transport.CutRaft(true) // Raft waits for calls in flight, which peers may never answer.
 	n.store.Release()
 	stopped := make(chan error, 1)
 	go func() {
@@ -196,7 +202,7 @@ func (n *Node) Close() error {
 		n.memory.close()
 		stopped <- err
 	}()
-	limit := time.NewTimer(stopLimit)
+	limit := time.NewTimer(stopTimeout)
 	defer limit.Stop()
 	ticker := time.NewTicker(rpc.RetryGap)
 	defer ticker.Stop()
@@ -214,14 +220,14 @@ func (n *Node) Close() error {
 	}
 }
 
-// Leave ends this node's part in Raft until the process ends: it neither votes nor leads nor follows.
+// Release withdraws this node from Raft until the process exits. The node no longer votes, leads or follows.
 func (n *Node) Release() {
 	n.left.Store(true)
 	n.cfg.Transport.CutRaft(true)
 }
 
-// onTrouble is called by the log store. When its writes hang or have failed the node drops out of
-// Raft, so that the others elect a leader; when only space is short, it stays in and refuses proposals.
+// onTrouble is called by the log store. If writes hang or have failed, the node disconnects from Raft, so that the
+// others can elect a leader. If disk space is merely low, the node stays connected but rejects proposals.
 func (n *Node) onTrouble(err error) {
 	n.trouble.Store(&err)
 	n.cfg.Transport.CutRaft(n.left.Load() || !errors.Is(err, storage.ErrDiskLow))
@@ -236,7 +242,7 @@ func (n *Node) onRecovered() {
 	n.cfg.Trouble(nil)
 }
 
-// Trouble is why the log cannot be written; nil when it can.
+// Trouble returns the reason why the log cannot be written, or nil.
 func (n *Node) Trouble() error {
 	if err := n.trouble.Load(); err != nil {
 		return *err
@@ -244,7 +250,7 @@ func (n *Node) Trouble() error {
 	return nil
 }
 
-// Servers returns the latest configuration known here.
+// Servers returns the servers in the latest configuration that this node knows.
 func (n *Node) Servers() []raft.Server { return n.GetConfiguration().Configuration().Servers }
 
 // Voters returns the ids and names of the voters.
@@ -262,29 +268,29 @@ func (n *Node) Has(id string) bool {
 	return slices.ContainsFunc(n.Servers(), func(s raft.Server) bool { return string(s.ID) == id })
 }
 
-// Configured is the index of the last configuration committed, as applied here.
-func (n *Node) Configured() uint64 { return n.formed.Load() }
+// Configured returns the index of the last committed configuration that this node has applied.
+func (n *Node) Configured() uint64 { return n.configIndex.Load() }
 
-// Doubt is why this node's own memory may be short of something that it acknowledged.
+// Doubt returns the reason why this node may have lost data that it acknowledged, or Sure.
 func (n *Node) Doubt() Doubt { return n.memory.doubt() }
 
-// LogStats is what the log counts.
+// LogStats returns the statistics of the log store.
 func (n *Node) LogStats() storage.LogStats { return n.store.Stats() }
 
-// LeaderChanges counts the changes of the leader that Raft told of since the start.
-func (n *Node) LeaderChanges() uint64 { return n.changes.Load() }
+// LeaderChanges returns the number of leader changes that Raft has reported since the node started.
+func (n *Node) LeaderChanges() uint64 { return n.leaderChanges.Load() }
 
-// observe is called by Raft, which waits for it.
+// observe is Raft's observer filter. Raft calls it synchronously, so it must not block.
 func (n *Node) observe(o *raft.Observation) bool {
 	if l, ok := o.Data.(raft.LeaderObservation); ok && l.LeaderID != "" {
-		n.changes.Add(1)
+		n.leaderChanges.Add(1)
 	}
-	n.pace.stirs.fire()
-	return false // there is no channel to put it into
+	n.pace.wakeups.fire()
+	return false // The observer has no channel to deliver to.
 }
 
-// CommandIndex is the index of the last committed command. Raft's commit index counts entries that
-// are no commands too; a view waits for commands only.
+// CommandIndex returns the index of the last committed command. Raft's commit index also counts entries that are not
+// commands, but a view's index advances only with commands.
 func (n *Node) CommandIndex() (uint64, error) {
 	commit := n.CommitIndex()
 	for index := commit; ; index-- {
@@ -294,7 +300,7 @@ func (n *Node) CommandIndex() (uint64, error) {
 		var entry raft.Log
 		switch err := n.entries.GetLog(index, &entry); {
 		case errors.Is(err, raft.ErrLogNotFound):
-			return n.fsm.View().Index(), nil // compacted, and so applied
+			return n.fsm.View().Index(), nil // The entry was compacted, so it has been applied.
 		case err != nil:
 			return 0, rpc.Errorf(rpc.KindDisk, "the log cannot be read: %v", err)
 		case entry.Type == raft.LogCommand:

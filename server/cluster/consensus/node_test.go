@@ -18,19 +18,19 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// alone is the one node of a cluster.
-type alone struct {
+// singleNode is the only node of a test cluster.
+type singleNode struct {
 	*Node
 	t          *testing.T
 	stop       func()
-	unreadable atomic.Bool            // its disk: no entry can be read
-	reads      atomic.Int64           // of entries from it
-	separate   atomic.Pointer[string] // why it was to be quarantined
+	unreadable atomic.Bool            // when set, the disk fails to read any entry
+	reads      atomic.Int64           // number of entries read from the disk
+	separate   atomic.Pointer[string] // the reason given for quarantining the node
 }
 
 type unreadableStore struct {
 	storage.Store
-	a *alone
+	a *singleNode
 }
 
 func (s unreadableStore) GetLog(index uint64, l *raft.Log) error {
@@ -40,8 +40,8 @@ func (s unreadableStore) GetLog(index uint64, l *raft.Log) error {
 	return s.Store.GetLog(index, l)
 }
 
-// startAlone runs a node on the data directory at path, and has it lead.
-func startAlone(t *testing.T, path string, changes ...func(*Config)) *alone {
+// startAlone runs a single node on the data directory at path, and makes it the leader.
+func startAlone(t *testing.T, path string, changes ...func(*Config)) *singleNode {
 	t.Helper()
 	ca, err := transport.NewCA("test", transport.Validity{})
 	if err != nil {
@@ -70,7 +70,7 @@ func startAlone(t *testing.T, path string, changes ...func(*Config)) *alone {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &alone{t: t}
+	a := &singleNode{t: t}
 	begun := time.Now()
 	ctx, cancel := context.WithCancel(context.Background())
 	cfg := Config{
@@ -104,7 +104,7 @@ func startAlone(t *testing.T, path string, changes ...func(*Config)) *alone {
 	return a
 }
 
-func (a *alone) until(what string, ok func() bool) {
+func (a *singleNode) until(what string, ok func() bool) {
 	a.t.Helper()
 	for deadline := time.Now().Add(30 * time.Second); !ok(); transport.Pause(context.Background(), 5*time.Millisecond) {
 		if time.Now().After(deadline) {
@@ -113,8 +113,8 @@ func (a *alone) until(what string, ok func() bool) {
 	}
 }
 
-// write has a command applied and returns its index.
-func (a *alone) write() uint64 {
+// write applies a command and returns its index.
+func (a *singleNode) write() uint64 {
 	a.t.Helper()
 	f := a.Apply(fsm.EncodeCheckpoint(time.Now().UnixMilli()), 0)
 	if err := f.Error(); err != nil {
@@ -123,9 +123,9 @@ func (a *alone) write() uint64 {
 	return f.Index()
 }
 
-func (a *alone) parking() parking { return parking{a.entries.(*raft.LogCache), a.Node} }
+func (a *singleNode) parking() raftLog { return raftLog{a.entries.(*raft.LogCache), a.Node} }
 
-// A leader that lacks what was applied here does not get it cut off.
+// A leader that lacks entries applied on this node cannot make the node truncate them.
 func TestAppliedEntriesAreNotCutOff(t *testing.T) {
 	a := startAlone(t, t.TempDir())
 	index := a.write()
@@ -140,7 +140,7 @@ func TestAppliedEntriesAreNotCutOff(t *testing.T) {
 	}
 }
 
-// Nor when that is all that the log has.
+// Applied entries are not truncated even if they are the only entries in the log.
 func TestAppliedEntriesAfterASnapshotAreNotCutOff(t *testing.T) {
 	a := startAlone(t, t.TempDir())
 	covered := a.write()
@@ -156,7 +156,7 @@ func TestAppliedEntriesAfterASnapshotAreNotCutOff(t *testing.T) {
 	}
 }
 
-// A leader that got no answer sends its snapshot again, and goes on only when that is taken.
+// A leader that got no response resends its snapshot, and continues only once the follower accepts it.
 func TestSnapshotIsTakenAgain(t *testing.T) {
 	a := startAlone(t, t.TempDir())
 	end := logEnd{a.CurrentTerm(), a.write()}
@@ -170,13 +170,13 @@ func TestSnapshotIsTakenAgain(t *testing.T) {
 	}
 }
 
-// What cannot be read from the log stops Raft's goroutines, not who reads it beside Raft.
+// An unreadable log entry stops Raft's goroutines, but not other readers of the log.
 func TestUnreadableEntry(t *testing.T) {
 	dir := t.TempDir()
 	a := startAlone(t, dir)
 	index := a.write()
 	a.stop()
-	a = startAlone(t, dir) // with an empty cache
+	a = startAlone(t, dir) // Restart the node to empty its cache.
 	a.unreadable.Store(true)
 	read := make(chan error, 1)
 	go func() { read <- a.entries.GetLog(index, new(raft.Log)) }()
@@ -200,10 +200,10 @@ func TestUnreadableEntry(t *testing.T) {
 	<-parked
 }
 
-// A node's own snapshot may end where one did that a leader sent.
+// A node's own snapshot may end at the same entry as a snapshot that a leader sent.
 func TestOwnSnapshotWithTheEndOfALeaders(t *testing.T) {
 	a := startAlone(t, t.TempDir())
-	a.offered.Store(logEnd{Term: a.CurrentTerm(), Index: a.write()}, true)
+	a.offeredSnapshots.Store(logEnd{Term: a.CurrentTerm(), Index: a.write()}, true)
 	done := make(chan error, 1)
 	go func() { done <- a.Snapshot().Error() }()
 	a.until("the snapshot is made", func() bool { return len(done) > 0 })

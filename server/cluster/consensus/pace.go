@@ -10,25 +10,30 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/tick"
 )
 
-// Raft has one timer, CommitTimeout, for three things: telling followers of commits, sending the next entries to one that is behind, and
-// asking again when nothing happened. Short, it keeps an idle cluster busy; long, every change waits for it. So it stays short, and the
-// pipelines do the rest: they tell of a commit at once, and hold Raft's next call back while there is nothing to say. Heartbeats go their own way (pulse.go).
+// Raft uses one timer, CommitTimeout, for three purposes: to tell followers about commits, to send further entries to a
+// follower that is behind, and to poll when nothing has happened. A short timeout keeps an idle cluster busy, and a
+// long timeout delays every change. Lockstep keeps the timeout short and compensates in the pipelines, which announce
+// commits immediately and delay Raft's next call while there is nothing to send. Heartbeats are handled separately, in
+// pulse.go.
 
-const restLimit = time.Second // a pipeline that rests sends after so long anyway
+const maxIdleDelay = time.Second // longest time that an idle pipeline delays a request
 
-// pace tells pipelines what happens on this node.
+// pace notifies the pipelines of events on this node.
 type pace struct {
 	committed func(term uint64) uint64 // the commit index if this node leads in term, else 0
-	stored    atomic.Uint64            // index of the entry that was last given to the log
+	stored    atomic.Uint64            // index of the last entry passed to the log store
 
 	commits signal
-	stirs   signal // whatever ends a rest: a new entry, a missed heartbeat, a change of role or members, the node's end
+	// wakeups fires on any event that ends a pipeline's idle wait: a new entry, a missed heartbeat, a change of role or
+	// membership, or shutdown.
+	wakeups signal
 }
 
-// signal wakes everybody who waits for the next time. The zero value is ready.
+// signal is a broadcast notification: fire wakes all goroutines that are waiting on a channel from next. The zero value
+// is ready to use.
 type signal struct {
 	mu sync.Mutex
-	c  chan struct{} // guarded by mu; nil: nobody waits
+	c  chan struct{} // guarded by mu; nil if nobody is waiting
 }
 
 func (s *signal) next() <-chan struct{} {
@@ -49,7 +54,8 @@ func (s *signal) fire() {
 	}
 }
 
-// committedIn implements pace.committed. The term is read last: a commit index of a later term is about other entries.
+// committedIn implements pace.committed. It reads the term last, because a commit index from a later term may refer to
+// different entries.
 func (n *Node) committedIn(term uint64) uint64 {
 	<-n.running
 	if index := n.CommitIndex(); n.State() == raft.Leader && n.CurrentTerm() == term {
@@ -58,66 +64,70 @@ func (n *Node) committedIn(term uint64) uint64 {
 	return 0
 }
 
-// paced is a pipeline that tells of commits and rests.
-type paced struct {
+// pacedPipeline is a pipeline that announces commits immediately and delays requests while idle.
+type pacedPipeline struct {
 	*pipeline
 	pace *pace
 
-	turn chan struct{}             // capacity 1: held while sending, which may wait for the network
-	said raft.AppendEntriesRequest // guarded by turn: a request without entries that follows on everything sent
-	sent uint64                    // guarded by turn: counts requests
+	sendLock    chan struct{}             // capacity 1; lock held while sending, which may block on the network
+	lastRequest raft.AppendEntriesRequest // guarded by sendLock: an empty request that follows all entries sent so far
+	sent        uint64                    // guarded by sendLock: number of requests sent
 }
 
-func newPaced(p *pipeline, pace *pace) *paced {
-	w := &paced{pipeline: p, pace: pace, turn: make(chan struct{}, 1)}
-	go w.tellCommits()
+func newPacedPipeline(p *pipeline, pace *pace) *pacedPipeline {
+	w := &pacedPipeline{pipeline: p, pace: pace, sendLock: make(chan struct{}, 1)}
+	go w.announceCommits()
 	return w
 }
 
 // AppendEntries implements raft.AppendPipeline.
-func (p *paced) AppendEntries(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if stirred := p.pace.stirs.next(); len(q.Entries) == 0 && p.settled() {
-		limit := time.NewTimer(tick.Until(restLimit))
+func (p *pacedPipeline) AppendEntries(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) (
+	raft.AppendFuture, error) {
+	if stirred := p.pace.wakeups.next(); len(q.Entries) == 0 && p.isIdle() {
+		limit := time.NewTimer(tick.Until(maxIdleDelay))
 		defer limit.Stop()
 		select {
 		case <-stirred:
 		case <-limit.C:
 		}
 	}
-	p.turn <- struct{}{}
-	defer func() { <-p.turn }()
+	p.sendLock <- struct{}{}
+	defer func() { <-p.sendLock }()
 	return p.send(q, a)
 }
 
-// settled reports whether the follower has answered everything, has every entry, and knows that they are committed.
-func (p *paced) settled() bool {
-	p.turn <- struct{}{}
-	defer func() { <-p.turn }()
-	told := p.said.LeaderCommitIndex
-	return told != 0 && p.accepted.Load() == p.sent && told == p.pace.stored.Load() && told == p.pace.committed(p.said.Term)
+// isIdle reports whether the follower has accepted every request, has every entry, and knows that all entries are
+// committed.
+func (p *pacedPipeline) isIdle() bool {
+	p.sendLock <- struct{}{}
+	defer func() { <-p.sendLock }()
+	told := p.lastRequest.LeaderCommitIndex
+	return told != 0 && p.accepted.Load() == p.sent && told == p.pace.stored.Load() &&
+		told == p.pace.committed(p.lastRequest.Term)
 }
 
-// send sends a request; the turn is held.
-func (p *paced) send(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+// send sends a request. The caller must hold sendLock.
+func (p *pacedPipeline) send(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	q.LeaderCommitIndex = max(q.LeaderCommitIndex, p.pace.committed(q.Term))
-	confine(q)
-	p.said = *q
+	capCommitIndex(q)
+	p.lastRequest = *q
 	if n := len(q.Entries); n > 0 {
-		p.said.PrevLogEntry, p.said.PrevLogTerm, p.said.Entries = q.Entries[n-1].Index, q.Entries[n-1].Term, nil
+		p.lastRequest.PrevLogEntry, p.lastRequest.PrevLogTerm, p.lastRequest.Entries = q.Entries[n-1].Index,
+			q.Entries[n-1].Term, nil
 	}
 	p.sent++
 	return p.pipeline.AppendEntries(q, a)
 }
 
-// tellCommits sends a request without entries whenever more of what was sent is committed.
-func (p *paced) tellCommits() {
+// announceCommits sends an empty request whenever more of the entries already sent are committed.
+func (p *pacedPipeline) announceCommits() {
 	for {
 		next := p.pace.commits.next()
-		p.turn <- struct{}{}
-		if q := p.said; min(p.pace.committed(q.Term), q.PrevLogEntry) > q.LeaderCommitIndex {
-			_, _ = p.send(&q, new(raft.AppendEntriesResponse)) // Raft's next call fails, too
+		p.sendLock <- struct{}{}
+		if q := p.lastRequest; min(p.pace.committed(q.Term), q.PrevLogEntry) > q.LeaderCommitIndex {
+			_, _ = p.send(&q, new(raft.AppendEntriesResponse)) // If this fails, Raft's next call fails too.
 		}
-		<-p.turn
+		<-p.sendLock
 		select {
 		case <-next:
 		case <-p.closed:

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// follower is a pipeline that keeps what it is sent and accepts it, unless it is mute.
+// follower is a pipeline that records the requests it is sent and accepts them, unless it is mute.
 type follower struct {
 	got     chan raft.AppendEntriesRequest
 	answers chan raft.AppendFuture
@@ -25,11 +25,11 @@ func (f *follower) AppendEntries(q *raft.AppendEntriesRequest, _ *raft.AppendEnt
 func (f *follower) Consumer() <-chan raft.AppendFuture { return f.answers }
 func (f *follower) Close() error                       { return nil }
 
-// leading returns a pipeline that has sent entry 5 of term 7, and what sets the commit index.
-func leading(t *testing.T, mute bool) (*paced, *follower, func(uint64)) {
+// leading returns a pipeline that has sent entry 5 of term 7, its follower, and a function that sets the commit index.
+func leading(t *testing.T, mute bool) (*pacedPipeline, *follower, func(uint64)) {
 	var committed atomic.Uint64
 	f := &follower{make(chan raft.AppendEntriesRequest, 9), make(chan raft.AppendFuture, 9), mute}
-	p := newPaced(newPipeline(f), &pace{committed: func(uint64) uint64 { return committed.Load() }})
+	p := newPacedPipeline(newPipeline(f), &pace{committed: func(uint64) uint64 { return committed.Load() }})
 	t.Cleanup(func() { p.Close() })
 	go func() {
 		for {
@@ -72,7 +72,7 @@ func TestPipelineRestsOnlyWithNothingToSay(t *testing.T) {
 		mute            bool
 		stirAfter, rest time.Duration
 	}{
-		"idle":          {5, []uint64{5}, false, time.Hour, restLimit},
+		"idle":          {5, []uint64{5}, false, time.Hour, maxIdleDelay},
 		"stirred":       {5, []uint64{5}, false, time.Millisecond, time.Millisecond},
 		"not committed": {5, []uint64{4}, false, time.Hour, 0},
 		"a new entry":   {6, []uint64{5}, false, time.Hour, 0},
@@ -85,7 +85,7 @@ func TestPipelineRestsOnlyWithNothingToSay(t *testing.T) {
 				commit(index)
 			}
 			p.pace.stored.Store(c.stored)
-			defer time.AfterFunc(c.stirAfter, p.pace.stirs.fire).Stop()
+			defer time.AfterFunc(c.stirAfter, p.pace.wakeups.fire).Stop()
 			begun := time.Now()
 			p.AppendEntries(&raft.AppendEntriesRequest{Term: 7, PrevLogEntry: 5, PrevLogTerm: 7}, nil)
 			if rest := time.Since(begun); rest != c.rest {

@@ -7,24 +7,25 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// pipeline hands on what a pipeline answers, up to the first answer behind which Raft reads no more. Then it is closed, so that
-// whoever sends into it is told.
+// pipeline wraps a Raft pipeline and forwards its responses, up to the first response after which Raft stops reading.
+// It then closes the wrapped pipeline, so that further sends fail instead of blocking.
 //
-// Raft, in v1.7.3 as in v1.8.0, stops to read a pipeline when a follower refuses an entry or knows a later term, and goes on to send
-// into it: with two calls under way it waits for ever (hashicorp/raft issue 612). The follower gets heartbeats, and entries never
-// again, and Raft does not stop.
+// Raft v1.7.3 and v1.8.0 stop reading from a pipeline when a follower rejects an entry or reports a later term, but
+// keep sending into it. With two calls in flight, the sender blocks forever (hashicorp/raft issue 612). The follower
+// then gets heartbeats but no more entries, and Raft cannot shut down.
 type pipeline struct {
 	raft.AppendPipeline
-	answers chan raft.AppendFuture
-	closed  chan struct{}
-	end     func()
+	responses chan raft.AppendFuture
+	closed    chan struct{}
+	end       func()
 
-	accepted atomic.Uint64 // counts the requests that the follower took
+	accepted atomic.Uint64 // number of requests that the follower accepted
 }
 
 func newPipeline(p raft.AppendPipeline) *pipeline {
 	closed := make(chan struct{})
-	w := &pipeline{AppendPipeline: p, answers: make(chan raft.AppendFuture), closed: closed, end: sync.OnceFunc(func() { close(closed) })}
+	w := &pipeline{AppendPipeline: p, responses: make(chan raft.AppendFuture), closed: closed,
+		end: sync.OnceFunc(func() { close(closed) })}
 	go w.run()
 	return w
 }
@@ -34,7 +35,7 @@ func (p *pipeline) run() {
 		select {
 		case f := <-p.AppendPipeline.Consumer():
 			select {
-			case p.answers <- f:
+			case p.responses <- f:
 			case <-p.closed:
 				return
 			}
@@ -51,12 +52,12 @@ func (p *pipeline) run() {
 
 // AppendEntries implements raft.AppendPipeline.
 func (p *pipeline) AppendEntries(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	confine(q)
+	capCommitIndex(q)
 	return p.AppendPipeline.AppendEntries(q, a)
 }
 
 // Consumer implements raft.AppendPipeline.
-func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
 
 // Close implements raft.AppendPipeline.
 func (p *pipeline) Close() error {

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// twoUnderWay is a pipeline as Raft's: sending waits until there is room, which there is when an answer was read, or until it is closed.
+// twoUnderWay behaves like Raft's pipeline: a send blocks until a response has been read or the pipeline is closed.
 type twoUnderWay struct {
 	answers chan raft.AppendFuture
 	room    chan struct{}
@@ -45,7 +45,8 @@ func (a *answered) Request() *raft.AppendEntriesRequest   { return &a.asked }
 func (a *answered) Response() *raft.AppendEntriesResponse { return &a.answer }
 func (a *answered) Start() time.Time                      { return time.Time{} }
 
-// Who sends into a pipeline is told when nobody reads it any more; until then it works as it is.
+// A sender gets an error once the pipeline's responses are no longer being read. Until then, the pipeline works
+// normally.
 func TestPipelineEnds(t *testing.T) {
 	for name, last := range map[string]raft.AppendEntriesResponse{"refused": {Term: 7}, "a later term": {Term: 8, Success: true}, "closed": {}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -81,7 +82,7 @@ func TestPipelineEnds(t *testing.T) {
 			if err := <-sent; err != raft.ErrPipelineShutdown {
 				t.Errorf("%s: sending ends with %v", name, err)
 			}
-			if err := p.Close(); err != nil { // as Raft does in the end
+			if err := p.Close(); err != nil { // Raft also closes the pipeline at the end.
 				t.Error(err)
 			}
 		})

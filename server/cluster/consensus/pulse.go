@@ -11,21 +11,24 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// HeartbeatGap is the time between two heartbeats to a follower that waits for timeout: 100 ms of 350. With longer timeouts it is no
-// longer than Raft's own, since a follower may still have the shorter one.
+// HeartbeatGap returns the interval between heartbeats for a given heartbeat timeout, for example 100 ms for a timeout
+// of 350 ms. For longer timeouts the interval does not exceed Raft's own, because a follower may still be using the
+// shorter timeout.
 func HeartbeatGap(timeout time.Duration) time.Duration {
 	return max(min(timeout*2/7, 100*time.Millisecond), timeout/5)
 }
 
-// pulse has the heartbeats to all followers leave together. Raft sends five to ten in each timeout, to each follower at moments of its own.
-// A heartbeat is only ever held before it is sent, so neither side believes in a contact that did not take place.
-type pulse struct {
+// heartbeatScheduler aligns the heartbeats to all followers so that they are sent together. Raft itself sends five to
+// ten per timeout, on a separate schedule for each follower. A heartbeat is delayed only before it is sent, so neither
+// side records a contact that did not happen.
+type heartbeatScheduler struct {
 	gap time.Duration
-	due sync.Map // raft.ServerID -> time.Time: the beat after the last heartbeat, if that was answered
+	due sync.Map // raft.ServerID -> time.Time of the next heartbeat, if the last one succeeded
 }
 
-// send makes a heartbeat's call when it is due. The first one goes at once, and so does one after a failure or a slow answer.
-func (p *pulse) send(ctx context.Context, id raft.ServerID, call func() error) error {
+// send waits until the follower's next heartbeat is due and then runs call. The first heartbeat is sent immediately, as
+// is a heartbeat after a failure or a slow response.
+func (p *heartbeatScheduler) send(ctx context.Context, id raft.ServerID, call func() error) error {
 	if due, ok := p.due.LoadAndDelete(id); ok {
 		transport.Pause(ctx, time.Until(due.(time.Time)))
 	}
@@ -37,7 +40,7 @@ func (p *pulse) send(ctx context.Context, id raft.ServerID, call func() error) e
 	return err
 }
 
-// isHeartbeat tells heartbeats from other requests as Raft's transport does.
+// isHeartbeat reports whether q is a heartbeat, using the same test as Raft's transport.
 func isHeartbeat(q *raft.AppendEntriesRequest) bool {
 	return q.PrevLogEntry == 0 && q.PrevLogTerm == 0 && len(q.Entries) == 0 && q.LeaderCommitIndex == 0
 }

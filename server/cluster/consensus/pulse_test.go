@@ -9,7 +9,7 @@ import (
 
 func TestHeartbeatsLeaveOnTheBeatAndNeverLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, midnight := &pulse{gap: 100 * time.Millisecond}, time.Now()
+		p, midnight := &heartbeatScheduler{gap: 100 * time.Millisecond}, time.Now()
 		for _, c := range []struct {
 			asked, sent, answered time.Duration // ms
 			err                   error

@@ -10,13 +10,13 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 )
 
-// Reach returns how far back this node's log and snapshots go, in log time, ms: whatever was in the records since may be in them. 0: they are empty.
-// It says nothing of pages that the log's file no longer uses.
+// Reach returns how far back this node's log and snapshots go, as log time in ms, or 0 if they are empty. They may
+// contain any data that the records have held since that time. Free pages in the log file are not considered.
 func (n *Node) Reach() (log, snapshots int64, err error) {
 	if log, err = n.logReach(); err != nil {
 		return 0, 0, err
 	}
-	err = n.kept.Peek(func(state io.Reader) error {
+	err = n.snapshots.Peek(func(state io.Reader) error {
 		at, err := fsm.SnapshotTime(state)
 		if snapshots == 0 || at < snapshots {
 			snapshots = at
@@ -26,7 +26,7 @@ func (n *Node) Reach() (log, snapshots int64, err error) {
 	return log, snapshots, err
 }
 
-// logReach returns the stamp of the first command in the log. Entries of other types hold no records.
+// logReach returns the timestamp of the first command in the log. Other entry types hold no records.
 func (n *Node) logReach() (int64, error) {
 	index, err := n.store.FirstIndex()
 	for err == nil && index > 0 {
@@ -34,9 +34,9 @@ func (n *Node) logReach() (int64, error) {
 		if err = n.store.Peek(index, &entry); errors.Is(err, raft.ErrLogNotFound) {
 			var first uint64
 			if first, err = n.store.FirstIndex(); err == nil && first <= index {
-				return 0, nil // it ends here, without a command
+				return 0, nil // The log ends here and contains no command.
 			}
-			index = first // it was compacted meanwhile
+			index = first // The log was compacted in the meantime.
 			continue
 		}
 		if err == nil && entry.Type == raft.LogCommand {

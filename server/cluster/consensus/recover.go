@@ -15,23 +15,27 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// Recovery is what Recover found, and did when it was told to.
+// Recovery describes the data directory that Recover examined or recovered.
 type Recovery struct {
-	Name   string   // of the node
-	Epoch  uint64   // in which the log began
-	Latest uint64   // the latest epoch that the node has heard of: above Epoch when it was left behind
-	Term   uint64   // of the last entry: in one epoch the directory with the highest one is furthest, of several that with the highest last index
-	Heard  uint64   // the highest index that any member is remembered to have applied; 0 in a directory of release 1
-	Others []string // voters that the cluster had beside it
+	Name   string // the node's name
+	Epoch  uint64 // the epoch in which the log began
+	Latest uint64 // latest epoch that the node has heard of; above Epoch if it was left behind
+	// Term is the term of the last entry. Within one epoch, the most advanced directory has the highest term and, among
+	// equal terms, the highest last index.
+	Term   uint64
+	Heard  uint64   // highest index that any member is recorded to have applied; 0 for a release 1 directory
+	Others []string // the cluster's other voters
 }
 
-// Recover makes the data directory of a stopped node a cluster of one, with everything that is in its log and snapshots;
-// without do it only says what it would do. It is for when a majority of the voters has lost its data for good: what only
-// they had is lost, and what was on its way when the node stopped counts as written.
+// Recover turns the data directory of a stopped node into a single-node cluster that holds everything in its log and
+// snapshots. If do is false, Recover only reports its findings. It is meant for the case where a majority of the voters
+// has permanently lost its data. Entries that only those voters had are lost, and entries that were uncommitted when
+// the node stopped count as committed.
 //
-// A crash leaves the old cluster, the new one, or a directory that does not start before Recover has run again. The new one begins an epoch, so
-// that the nodes of the old one are left behind, and one that was recovered from another directory, too. Its terms are
-// far above those of the old one: no entry of the two is taken for the same, should a directory of release 1 come back after all.
+// A crash during recovery leaves the old cluster, the new cluster, or a directory that refuses to start until Recover
+// is run again. The new cluster begins a new epoch, which shuts out the nodes of the old cluster and any cluster
+// recovered from another directory. Its terms are far above the old terms, so entries of the two clusters are never
+// confused, even if a release 1 directory comes back.
 func Recover(dir *storage.Dir, do bool) (Recovery, error) {
 	log, err := storage.OpenLog(dir.RaftDir(), storage.LogOptions{})
 	if err != nil {
@@ -77,7 +81,7 @@ func recoverLog(dir *storage.Dir, log *storage.LogStore, do bool) (_ Recovery, e
 	}
 	r.Epoch, r.Latest = dir.Epochs()
 	r.Epoch = max(fsm.FirstEpoch, r.Epoch)
-	if r.Heard, err = heard(log); err != nil {
+	if r.Heard, err = highestApplied(log); err != nil {
 		return Recovery{}, err
 	}
 	kept, err := snapshots.List()
@@ -93,18 +97,19 @@ func recoverLog(dir *storage.Dir, log *storage.LogStore, do bool) (_ Recovery, e
 		return Recovery{}, err
 	}
 	alone := raft.Configuration{Servers: []raft.Server{{ID: config.LocalID, Address: raft.ServerAddress(r.Name)}}}
-	all := &beginning{FSM: state(), latest: r.Latest}
+	all := &recoveredFSM{FSM: state(), latest: r.Latest}
 	for _, step := range []func() error{
 		func() error { return noteRecovery(log, kept) },
 		func() error { return cutAfter(log, end.Index) },
 		func() error { return raft.RecoverCluster(config, all, log, log, snapshots, nowhere, alone) },
 		func() error { return failed },
-		// Only now: were the old cluster started after a recovery that failed, all its nodes would go on in the terms of the new one.
-		func() error { return log.SetUint64(currentTerm, term+termsApart) },
-		func() error { return forgive(log) },
+		// Raise the term only now. Otherwise, if the old cluster were restarted after a failed recovery, its nodes
+		// would continue in the new cluster's terms.
+		func() error { return log.SetUint64(currentTerm, term+recoveryTermGap) },
+		func() error { return resetMemory(log) },
 		func() error { return dir.SetEpochs(all.View().Began(), 0) },
 		func() error { return dir.SetRecovered(true) },
-		func() error { return log.Note(recoveryKey, nil) },
+		func() error { return log.SetNote(recoveryKey, nil) },
 	} {
 		if err := step(); err != nil {
 			return Recovery{}, err
@@ -122,7 +127,8 @@ func cutAfter(log raft.LogStore, index uint64) error {
 	return log.DeleteRange(index+1, last)
 }
 
-// recoveryKey is where a recovery that is under way has noted the newest snapshot from before it. Otherwise the note is empty.
+// recoveryKey is the stable store key under which a recovery in progress records the newest snapshot from before it.
+// The value is empty at all other times.
 const recoveryKey = "lockstep.recovery"
 
 func newestOf(kept []*raft.SnapshotMeta) string {
@@ -132,17 +138,19 @@ func newestOf(kept []*raft.SnapshotMeta) string {
 	return kept[0].ID
 }
 
-// noteRecovery keeps the note of an earlier recovery that was interrupted.
+// noteRecovery records that a recovery has started. It keeps the existing record if an earlier recovery was
+// interrupted.
 func noteRecovery(log *storage.LogStore, kept []*raft.SnapshotMeta) error {
-	if noted, err := log.Noted(recoveryKey); err != nil || len(noted) > 0 {
+	if noted, err := log.GetNote(recoveryKey); err != nil || len(noted) > 0 {
 		return err
 	}
-	return log.Note(recoveryKey, []byte(newestOf(kept)))
+	return log.SetNote(recoveryKey, []byte(newestOf(kept)))
 }
 
-// checkRecovery refuses a directory whose recovery was interrupted after it had written its snapshot. Before that it is of the old cluster.
+// checkRecovery rejects a directory whose recovery was interrupted after it wrote its snapshot. A directory that was
+// interrupted earlier still belongs to the old cluster.
 func checkRecovery(dir *storage.Dir, log *storage.LogStore, snapshots raft.SnapshotStore) error {
-	noted, err := log.Noted(recoveryKey)
+	noted, err := log.GetNote(recoveryKey)
 	if err != nil || len(noted) == 0 {
 		return err
 	}
@@ -150,36 +158,38 @@ func checkRecovery(dir *storage.Dir, log *storage.LogStore, snapshots raft.Snaps
 	if err != nil {
 		return err
 	}
-	// Another snapshot can be the newest for other reasons: one was damaged, or release 1 has run here since. A recovery's has one member, from index 1.
+	// The newest snapshot can also differ because a snapshot was damaged or because release 1 has run here since. A
+	// snapshot from a recovery has a one-member configuration at index 1.
 	if string(noted) != newestOf(kept) && len(kept) > 0 && kept[0].ConfigurationIndex == 1 && len(kept[0].Configuration.Servers) == 1 {
 		return fmt.Errorf("the recovery of this data directory was interrupted, and nothing is lost by that: finish it with 'lockstep operator recover --data-dir %s'", dir.Path())
 	}
-	return log.Note(recoveryKey, nil)
+	return log.SetNote(recoveryKey, nil)
 }
 
-// beginning is the state of a recovered cluster: its snapshot is the first one of an epoch.
-type beginning struct {
+// recoveredFSM is the state machine of a recovered cluster. Its snapshot starts a new epoch.
+type recoveredFSM struct {
 	*fsm.FSM
-	latest uint64 // epoch that the node has heard of
+	latest uint64 // latest epoch that the node has heard of
 }
 
 // Snapshot implements raft.FSM.
-func (b *beginning) Snapshot() (raft.FSMSnapshot, error) {
+func (b *recoveredFSM) Snapshot() (raft.FSMSnapshot, error) {
 	b.BeginEpoch(fsm.NextEpoch(time.Now().UnixMilli(), uint32(randomMark()), b.View().Epoch(), b.latest))
 	return b.FSM.Snapshot()
 }
 
-// currentTerm is where Raft keeps the latest term that it has seen.
+// currentTerm is the stable store key under which Raft keeps the latest term that it has seen.
 var currentTerm = []byte("CurrentTerm")
 
-const termsApart = 1 << 20
+const recoveryTermGap = 1 << 20
 
 // isRecovered reports whether the cluster was recovered between two terms.
-func isRecovered(before, now uint64) bool { return now >= before+termsApart/2 }
+func isRecovered(before, now uint64) bool { return now >= before+recoveryTermGap/2 }
 
-// whole returns the state that a node's snapshots and log hold, whether or not it was committed.
-func whole(log raft.LogStore, snapshots raft.SnapshotStore) (*fsm.View, error) {
-	state := fsm.New(fsm.Options{Fatal: func(error) {}}) // Apply returns it
+// replayAll returns the state that results from a node's newest snapshot and its entire log, including uncommitted
+// entries.
+func replayAll(log raft.LogStore, snapshots raft.SnapshotStore) (*fsm.View, error) {
+	state := fsm.New(fsm.Options{Fatal: func(error) {}}) // Apply returns the same error.
 	kept, err := snapshots.List()
 	if err != nil {
 		return nil, err
@@ -207,10 +217,10 @@ func whole(log raft.LogStore, snapshots raft.SnapshotStore) (*fsm.View, error) {
 	return state.View(), err
 }
 
-// heard returns the highest index that this node remembers any member to have applied. Members report it only now and then, so the cluster
-// may have gone further.
-func heard(log *storage.LogStore) (uint64, error) {
-	body, err := log.Noted(memoryKey)
+// highestApplied returns the highest index that any member is recorded to have applied. Members report their progress
+// only periodically, so the cluster may have gone further.
+func highestApplied(log *storage.LogStore) (uint64, error) {
+	body, err := log.GetNote(memoryKey)
 	if err != nil || body == nil {
 		return 0, err
 	}
@@ -225,9 +235,10 @@ func heard(log *storage.LogStore) (uint64, error) {
 	return index, nil
 }
 
-// forgive ends a doubt about the node's own memory: a person has decided that its data is what counts.
-func forgive(log *storage.LogStore) error {
-	body, err := log.Noted(memoryKey)
+// resetMemory clears any doubt about the node's own data, because an operator has decided that this data is
+// authoritative.
+func resetMemory(log *storage.LogStore) error {
+	body, err := log.GetNote(memoryKey)
 	if err != nil || body == nil {
 		return err
 	}
@@ -236,5 +247,5 @@ func forgive(log *storage.LogStore) error {
 		return err
 	}
 	m.Doubt, m.Others = Sure, nil
-	return log.Note(memoryKey, rpc.Encode(m))
+	return log.SetNote(memoryKey, rpc.Encode(m))
 }

@@ -15,17 +15,17 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// TestHeard reads back from the disk how far the furthest member said it was.
+// TestHeard reads back from disk the highest index that any member reported.
 func TestHeard(t *testing.T) {
 	log, err := storage.OpenLog(t.TempDir(), storage.LogOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	if index, err := heard(log); index != 0 || err != nil {
+	if index, err := highestApplied(log); index != 0 || err != nil {
 		t.Errorf("with nothing remembered: %d, %v", index, err)
 	}
-	k, err := openKeeper(log, 0)
+	k, err := openMemoryStore(log, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,34 +35,34 @@ func TestHeard(t *testing.T) {
 	if err := k.save(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if index, err := heard(log); index != 30 || err != nil {
+	if index, err := highestApplied(log); index != 30 || err != nil {
 		t.Errorf("got %d, %v, want 30", index, err)
 	}
 }
 
-// mortal is a log that takes so many more writes.
-type mortal struct {
+// failingAfterStore is a log store that accepts only a given number of further writes.
+type failingAfterStore struct {
 	storage.Store
 	writes *int
 }
 
-func (s mortal) write(f func() error) error {
+func (s failingAfterStore) write(f func() error) error {
 	if *s.writes--; *s.writes < 0 {
 		return syscall.EIO
 	}
 	return f()
 }
 
-func (s mortal) Set(key, value []byte) error {
+func (s failingAfterStore) Set(key, value []byte) error {
 	return s.write(func() error { return s.Store.Set(key, value) })
 }
 
-func (s mortal) DeleteRange(from, to uint64) error {
+func (s failingAfterStore) DeleteRange(from, to uint64) error {
 	return s.write(func() error { return s.Store.DeleteRange(from, to) })
 }
 
 // withLog calls f with the log of a node that has stopped.
-func (a *alone) withLog(o storage.LogOptions, f func(*storage.LogStore) error) error {
+func (a *singleNode) withLog(o storage.LogOptions, f func(*storage.LogStore) error) error {
 	a.t.Helper()
 	log, err := storage.OpenLog(a.cfg.Dir.RaftDir(), o)
 	if err != nil {
@@ -72,7 +72,7 @@ func (a *alone) withLog(o storage.LogOptions, f func(*storage.LogStore) error) e
 	return f(log)
 }
 
-// A recovery is interrupted at one write after the other, from its snapshot on.
+// A recovery is interrupted at each of its writes in turn, starting with its snapshot.
 func TestInterruptedRecoveryDoesNotStart(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")
@@ -80,7 +80,7 @@ func TestInterruptedRecoveryDoesNotStart(t *testing.T) {
 	a.put(1)
 	a.stop()
 	for _, writes := range []int{2, 2, 2, 3} {
-		dying := storage.LogOptions{Wrap: func(s storage.Store) storage.Store { return mortal{s, &writes} }}
+		dying := storage.LogOptions{Wrap: func(s storage.Store) storage.Store { return failingAfterStore{s, &writes} }}
 		if a.withLog(dying, func(log *storage.LogStore) error { _, err := recoverLog(a.cfg.Dir, log, true); return err }) == nil {
 			t.Fatal("it was not interrupted")
 		}
@@ -96,7 +96,7 @@ func TestInterruptedRecoveryDoesNotStart(t *testing.T) {
 	}
 }
 
-// A recovery that could not write its snapshot has changed nothing, whatever snapshots the node takes afterwards.
+// A recovery that could not write its snapshot has no effect, whatever snapshots the node takes afterwards.
 func TestRecoveryThatHasNotBegunIsForgotten(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")
@@ -111,7 +111,7 @@ func TestRecoveryThatHasNotBegunIsForgotten(t *testing.T) {
 	startAlone(t, path)
 }
 
-// Release 1 does not know the note of a recovery that has failed, and goes on in the old cluster.
+// Release 1 does not know the marker of a failed recovery, and continues in the old cluster.
 func TestSnapshotOfTheOldClusterIsNoRecovery(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")

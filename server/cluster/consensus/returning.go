@@ -8,61 +8,63 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// returning has a follower that was away get entries as soon as it answers again.
+// followerWaiter ensures that a follower that was unreachable gets entries as soon as it responds again.
 //
-// After each failed call that carries entries or a snapshot Raft waits, twice as long every time, up to 10 s, and nothing cuts that
-// short. Its heartbeats go on meanwhile. So after a failed call the next one waits here until a heartbeat is answered: Raft counts
-// one failure each time that a follower goes, and not one for each try.
-type returning struct {
-	ctx     context.Context                                // ends with the node
-	matters func(follower raft.ServerID, term uint64) bool // this node leads in term and has the follower
+// After each failed call with entries or a snapshot, Raft backs off exponentially, up to 10 s, and the wait cannot be
+// interrupted. Heartbeats continue in the meantime. After a failed call, the next call therefore waits here until a
+// heartbeat succeeds. Raft then counts one failure per outage rather than one per attempt.
+type followerWaiter struct {
+	ctx context.Context // cancelled when the node closes
+	// reports whether this node leads in term and follower is a member
+	isNeeded func(follower raft.ServerID, term uint64) bool
 
-	mu   sync.Mutex
-	away map[raft.ServerID]chan struct{} // guarded by mu: who failed to answer; closed when a heartbeat is answered
+	mu sync.Mutex
+	// guarded by mu: unreachable followers; a channel is closed when a heartbeat succeeds
+	unreachable map[raft.ServerID]chan struct{}
 }
 
-const awayCheck = 100 * time.Millisecond // between looks whether an awaited follower still matters
+const followerCheckInterval = 100 * time.Millisecond // interval between checks that an awaited follower is still needed
 
-func newReturning(ctx context.Context, matters func(raft.ServerID, uint64) bool) *returning {
-	return &returning{ctx: ctx, matters: matters, away: map[raft.ServerID]chan struct{}{}}
+func newFollowerWaiter(ctx context.Context, matters func(raft.ServerID, uint64) bool) *followerWaiter {
+	return &followerWaiter{ctx: ctx, isNeeded: matters, unreachable: map[raft.ServerID]chan struct{}{}}
 }
 
-// append makes a call of Raft's AppendEntries.
-func (t *returning) append(id raft.ServerID, q *raft.AppendEntriesRequest, call func() error) error {
+// append runs call, which sends the AppendEntries request q. A successful heartbeat marks the follower as reachable.
+func (t *followerWaiter) append(id raft.ServerID, q *raft.AppendEntriesRequest, call func() error) error {
 	if !isHeartbeat(q) {
-		return t.carry(id, q.Term, call)
+		return t.sendWhenReachable(id, q.Term, call)
 	}
 	err := call()
 	if err == nil {
-		t.back(id)
+		t.markReachable(id)
 	}
 	return err
 }
 
-// carry makes a call that carries entries or a snapshot, once the follower answers.
-func (t *returning) carry(id raft.ServerID, term uint64, call func() error) error {
+// sendWhenReachable waits until the follower is reachable and then runs call, which sends entries or a snapshot.
+func (t *followerWaiter) sendWhenReachable(id raft.ServerID, term uint64, call func() error) error {
 	t.await(id, term)
 	err := call()
 	if err != nil {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		if t.away[id] == nil {
-			t.away[id] = make(chan struct{})
+		if t.unreachable[id] == nil {
+			t.unreachable[id] = make(chan struct{})
 		}
 	}
 	return err
 }
 
-func (t *returning) await(id raft.ServerID, term uint64) {
+func (t *followerWaiter) await(id raft.ServerID, term uint64) {
 	t.mu.Lock()
-	back := t.away[id]
+	back := t.unreachable[id]
 	t.mu.Unlock()
 	if back == nil {
 		return
 	}
-	ticker := time.NewTicker(awayCheck)
+	ticker := time.NewTicker(followerCheckInterval)
 	defer ticker.Stop()
-	for t.matters(id, term) {
+	for t.isNeeded(id, term) {
 		select {
 		case <-back:
 			return
@@ -73,12 +75,12 @@ func (t *returning) await(id raft.ServerID, term uint64) {
 	}
 }
 
-func (t *returning) back(id raft.ServerID) {
+func (t *followerWaiter) markReachable(id raft.ServerID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if back := t.away[id]; back != nil {
+	if back := t.unreachable[id]; back != nil {
 		close(back)
-		delete(t.away, id)
+		delete(t.unreachable, id)
 	}
 }
 

@@ -14,10 +14,10 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 )
 
-// returningWire is a transport in memory.
+// returningWire is an in-memory transport.
 type returningWire struct {
 	*raft.InmemTransport
-	followers *returning
+	followers *followerWaiter
 	raft      atomic.Pointer[raft.Raft]
 }
 
@@ -31,10 +31,12 @@ func (w *returningWire) AppendEntries(id raft.ServerID, target raft.ServerAddres
 }
 
 func (w *returningWire) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader) error {
-	return w.followers.carry(id, q.Term, func() error { return w.InmemTransport.InstallSnapshot(id, target, q, a, data) })
+	return w.followers.sendWhenReachable(id, q.Term, func() error {
+		return w.InmemTransport.InstallSnapshot(id, target, q, a, data)
+	})
 }
 
-// A follower that was away for long has what was written meanwhile soon after it answers again, whatever Raft thinks of it.
+// A follower that was away for a long time catches up soon after it responds again, regardless of Raft's backoff.
 func TestReturningFollowerIsCaughtUpAtOnce(t *testing.T) {
 	for name, trailing := range map[string]uint64{"entries": 1000, "a snapshot": 1} {
 		t.Run(name, func(t *testing.T) {
@@ -80,7 +82,7 @@ func returnsAfter(t *testing.T, away time.Duration, trailing uint64) {
 		c := raft.DefaultConfig()
 		c.LocalID, c.Logger, c.TrailingLogs = id, hclog.New(&hclog.LoggerOptions{Output: io.Discard}), trailing
 		store, snapshots, wire := raft.NewInmemStore(), raft.NewInmemSnapshotStore(), &returningWire{InmemTransport: p.wire}
-		wire.followers = newReturning(ctx, wire.leads)
+		wire.followers = newFollowerWaiter(ctx, wire.leads)
 		if err := raft.BootstrapCluster(c, store, store, snapshots, wire, raft.Configuration{Servers: servers}); err != nil {
 			t.Fatal(err)
 		}

@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// flip damages a snapshot's file at so many hundredths of its length.
-func (a *alone) flip(m *raft.SnapshotMeta, percent int) {
+// flip corrupts a snapshot's file at the given percentage of its length.
+func (a *singleNode) flip(m *raft.SnapshotMeta, percent int) {
 	path := filepath.Join(a.cfg.Dir.RaftDir(), "snapshots", m.ID+".snap")
 	content, err := os.ReadFile(path)
 	if err == nil {
@@ -26,9 +26,9 @@ func (a *alone) flip(m *raft.SnapshotMeta, percent int) {
 	}
 }
 
-// sends picks a snapshot as a leader does, and returns its index or 0.
-func (a *alone) sends() uint64 {
-	store := installs{a.kept, a.Node}
+// sends picks a snapshot as a leader would, and returns its index, or 0 if there is none.
+func (a *singleNode) sends() uint64 {
+	store := inspectingStore{a.snapshots, a.Node}
 	if all, _ := store.List(); len(all) > 0 {
 		if meta, state, err := store.Open(all[0].ID); err == nil && state.Close() == nil {
 			return meta.Index
@@ -53,12 +53,15 @@ func TestSnapshotThatGoesBadIsWrittenAnew(t *testing.T) {
 	t.Parallel()
 	a := startAlone(t, filepath.Join(t.TempDir(), "data"))
 	a.saveAfter(1)
-	for _, where := range []int{0, 90} { // in its metadata, in its state
+	for _, where := range []int{0, 90} { // Corrupt the metadata first, then the state.
 		newest := a.saveAfter(1)
 		a.flip(newest, where)
 		a.until("it has a snapshot to send", func() bool { return a.sends() == newest.Index })
-		a.until("the damaged file is gone", func() bool { _, _, err := a.kept.Open(newest.ID); return os.IsNotExist(err) })
-		if kept, _ := a.kept.List(); len(kept) != keptSnapshots {
+		a.until("the damaged file is gone", func() bool {
+			_, _, err := a.snapshots.Open(newest.ID)
+			return os.IsNotExist(err)
+		})
+		if kept, _ := a.snapshots.List(); len(kept) != keptSnapshots {
 			t.Errorf("%d intact snapshots are kept", len(kept))
 		}
 	}

@@ -15,26 +15,27 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// methodRecall is asked by anyone of anyone: do you remember more of me than this?
+// methodRecall is the RPC with which any node asks another whether it has recorded more progress for the caller than
+// the caller reports.
 const methodRecall = "replica.recall"
 
-// recallRequest is what a node tells of itself: "do you remember more of me than this?"
+// recallRequest is a node's report of its own progress, which the receiver compares with its records.
 type recallRequest struct {
 	Starts  uint64 `cbor:"1,keyasint"`
 	Mark    uint64 `cbor:"2,keyasint"`
 	Applied uint64 `cbor:"3,keyasint"`
-	Last    uint64 `cbor:"4,keyasint"` // index of the last entry that is in its log or snapshot
+	Last    uint64 `cbor:"4,keyasint"` // index of the last entry in the sender's log or snapshot
 }
 
 type recallAnswer struct {
 	Forgot bool   `cbor:"1,keyasint"`
-	Starts uint64 `cbor:"2,keyasint"` // what is remembered, when Forgot
-	NodeID string `cbor:"3,keyasint"` // who answers
-	End    logEnd `cbor:"4,keyasint"` // of the log of who answers
-	Term   uint64 `cbor:"5,keyasint"` // the latest that it has seen
+	Starts uint64 `cbor:"2,keyasint"` // the recorded start count, if Forgot is set
+	NodeID string `cbor:"3,keyasint"` // the responder's ID
+	End    logEnd `cbor:"4,keyasint"` // the end of the responder's log
+	Term   uint64 `cbor:"5,keyasint"` // the latest term that the responder has seen
 }
 
-// logEnd is the last entry of a log; Raft calls the log with the later one the more up-to-date.
+// logEnd identifies the last entry of a log. In Raft, the log with the later logEnd is the more up-to-date.
 type logEnd struct {
 	Term  uint64 `cbor:"1,keyasint"`
 	Index uint64 `cbor:"2,keyasint"`
@@ -44,7 +45,7 @@ func (e logEnd) before(o logEnd) bool {
 	return e.Term < o.Term || e.Term == o.Term && e.Index < o.Index
 }
 
-// survey is what all other voters together know: the most up-to-date log among them, and the latest term.
+// survey summarizes the responses of all other voters: the most up-to-date log and the latest term among them.
 type survey struct {
 	end  logEnd
 	term uint64
@@ -59,9 +60,9 @@ func (n *Node) end() logEnd {
 	return log
 }
 
-// ends returns the last entry that Raft has logged, and the last one of its snapshot.
+// ends returns the last entry of Raft's log and the last entry of its snapshot.
 func (n *Node) ends() (log, snapshot logEnd) {
-	stats := n.Stats() // the only place where Raft tells the term of the last entry
+	stats := n.Stats() // Only Stats exposes the term of the last entry.
 	number := func(key string) uint64 {
 		n, _ := strconv.ParseUint(stats[key], 10, 64)
 		return n
@@ -71,11 +72,12 @@ func (n *Node) ends() (log, snapshot logEnd) {
 	return log, snapshot
 }
 
-// serveRecall answers another node.
+// serveRecall handles a recall request from another node.
 func (n *Node) serveRecall(ctx context.Context, p transport.Peer, q recallRequest) (recallAnswer, error) {
 	answer, unsaved := n.memory.recall(p.NodeID, q)
 	if unsaved {
-		if err := rpc.Within(ctx, func() error { return n.memory.save(ctx) }); err != nil { // a disk may hang, and this call must end
+		// The call must return even if the disk hangs.
+		if err := rpc.Within(ctx, func() error { return n.memory.save(ctx) }); err != nil {
 			return recallAnswer{}, rpc.Errorf(rpc.KindDisk, "the start of node %s could not be noted: %v", p.Name, err)
 		}
 	}
@@ -83,64 +85,69 @@ func (n *Node) serveRecall(ctx context.Context, p transport.Peer, q recallReques
 	return answer, nil
 }
 
-// ask asks a node whether it remembers more of this node than is here. An error means that it does, or that it did not say.
-func (n *Node) ask(ctx context.Context, s raft.Server) (recallAnswer, error) {
-	q, answer, err := n.askOnce(ctx, s)
-	if err == nil && answer.Forgot { // perhaps a later question of this node was there first, and told more
-		q, answer, err = n.askOnce(ctx, s)
+// recall asks node s whether it has recorded more progress than this node has. It returns an error if s has, or if s
+// did not respond.
+func (n *Node) recall(ctx context.Context, s raft.Server) (recallAnswer, error) {
+	q, answer, err := n.recallOnce(ctx, s)
+	// Retry, because a later request from this node may have arrived first and reported more progress.
+	if err == nil && answer.Forgot {
+		q, answer, err = n.recallOnce(ctx, s)
 	}
 	switch {
 	case rpc.UnknownMethod(err):
-		return recallAnswer{}, nil // an earlier release remembers nothing
+		return recallAnswer{}, nil // Earlier releases record no progress.
 	case err != nil:
 		return recallAnswer{}, err
 	case !answer.Forgot, n.isAlone():
 		return answer, nil
 	}
-	if n.memory.objection(q, answer.Starts, n.cfg.Boot()) { // Introduce saves it; until then the next start hears it anew
+	// Introduce saves the objection. If the node stops first, it hears the objection again at its next start.
+	if n.memory.recordObjection(q, answer.Starts, n.cfg.Boot()) {
 		n.log.Error("this node has forgotten what it acknowledged", "says", s.Address, "consequence", Forgot.String())
 		n.cfg.Forgot(string(s.Address), Forgot.String())
 	}
 	return recallAnswer{}, rpc.Errorf(rpc.KindRefused, "%s", Forgot)
 }
 
-func (n *Node) askOnce(ctx context.Context, s raft.Server) (recallRequest, recallAnswer, error) {
-	q := n.memory.pace()
+func (n *Node) recallOnce(ctx context.Context, s raft.Server) (recallRequest, recallAnswer, error) {
+	q := n.memory.ownProgress()
 	q.Last = n.LastIndex()
 	answer, err := rpc.Call[recallAnswer](ctx, n.cfg.Transport, string(s.Address), methodRecall, q)
 	return q, answer, err
 }
 
-// isAlone reports whether this node is the only voter, as after Recover: then a person has decided that its data counts,
-// whatever others remember.
+// isAlone reports whether this node is the only voter, as it is after Recover. An operator has then decided that its
+// data is authoritative, regardless of the records of other nodes.
 func (n *Node) isAlone() bool {
 	voters := n.Voters()
 	return len(voters) == 1 && string(voters[0].ID) == n.id
 }
 
-const remindEvery = 4 // looks of Introduce that nobody holds up, between two that also say how far this node has come
+const remindEvery = 4 // Introduce reports the applied index on every fourth tick.
 
-// Introduce tells the others that this node has started and how far it is, and keeps what they tell, until the node closes. No vote
-// passes before everyone was asked once. A disk that hangs holds it up.
+// Introduce tells the other nodes that this node has started and how far it has applied, and periodically saves their
+// reports, until the node closes. No vote is given or requested until every node has been asked once. A hung disk
+// blocks Introduce.
 func (n *Node) Introduce() {
 	told := map[raft.Server]recallRequest{}
-	n.tellAll(told, true)
+	n.reportToAll(told, true)
 	close(n.introduced)
 	last := n.cfg.Boot()
 	for every := n.cfg.Remind; tick.Wait(n.ctx, every); {
-		far := n.cfg.Boot()-last >= (remindEvery-1)*n.cfg.Remind
-		if far {
+		withApplied := n.cfg.Boot()-last >= (remindEvery-1)*n.cfg.Remind
+		if withApplied {
 			last = n.cfg.Boot()
 			n.memory.applied(n.fsm.View().Index())
 			if err := n.memory.save(context.Background()); err != nil && n.ctx.Err() == nil {
-				n.log.Warn("what the others told of themselves could not be noted", "error", err)
+				n.log.Warn("the progress reported by other nodes could not be saved", "error", err)
 			}
 		}
 		every = n.cfg.Remind
-		if news := n.tellAll(told, far); far && !news && n.memory.doubt() == Sure {
+		if news := n.reportToAll(told, withApplied); withApplied && !news && n.memory.doubt() == Sure {
 			every *= remindEvery
 		}
-		if n.memory.doubt() == Copied && n.Has(n.id) { // without an election nobody else would ask
+		// Ask here, because otherwise only an election would survey the voters.
+		if n.memory.doubt() == Copied && n.Has(n.id) {
 			ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Ask)
 			if _, err := n.askVoters(ctx); err != nil {
 				n.log.Debug("not all voters say yet what they remember", "error", err)
@@ -150,20 +157,21 @@ func (n *Node) Introduce() {
 	}
 }
 
-// tellAll tells everyone who has not heard of this start; with far, also who has not heard how far this node is. It reports whether there was anyone.
-func (n *Node) tellAll(told map[raft.Server]recallRequest, far bool) bool {
+// reportToAll reports to every node that has not heard of this start. If withApplied is true, it also reports to nodes
+// that have not heard the latest applied index. It returns whether any node needed a report.
+func (n *Node) reportToAll(told map[raft.Server]recallRequest, withApplied bool) bool {
 	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Ask)
 	defer cancel()
-	pace := n.memory.pace()
+	pace := n.memory.ownProgress()
 	open := slices.DeleteFunc(n.others(), func(s raft.Server) bool {
 		last, heard := told[s]
-		return heard && (last == pace || !far && last.Mark == pace.Mark)
+		return heard && (last == pace || !withApplied && last.Mark == pace.Mark)
 	})
 	heard := make([]bool, len(open))
 	var wg sync.WaitGroup
 	for i, s := range open {
 		wg.Go(func() {
-			_, err := n.ask(ctx, s)
+			_, err := n.recall(ctx, s)
 			heard[i] = err == nil
 		})
 	}
@@ -176,7 +184,7 @@ func (n *Node) tellAll(told map[raft.Server]recallRequest, far bool) bool {
 	return len(open) > 0
 }
 
-// others lists the other members, and who else is expected, by name.
+// others returns the other members and any further expected peers, one entry per name.
 func (n *Node) others() []raft.Server {
 	var all []raft.Server
 	known := map[raft.ServerAddress]bool{raft.ServerAddress(n.cfg.Name): true}
@@ -195,9 +203,9 @@ func (n *Node) others() []raft.Server {
 	return all
 }
 
-// standing returns nil when a vote may pass between this node and the member with that id, in either direction. log is the
-// candidate's.
-func (n *Node) standing(id raft.ServerID, log logEnd) error {
+// checkVoteAllowed returns nil if a vote may be exchanged between this node and the member with the given ID, in either
+// direction. The argument log is the end of the candidate's log.
+func (n *Node) checkVoteAllowed(id raft.ServerID, log logEnd) error {
 	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Raft.ElectionTimeout)
 	defer cancel()
 	switch n.memory.doubt() {
@@ -214,15 +222,16 @@ func (n *Node) standing(id raft.ServerID, log logEnd) error {
 	}
 	for _, s := range n.Voters() {
 		if s.ID == id {
-			_, err := n.ask(ctx, s)
+			_, err := n.recall(ctx, s)
 			return err
 		}
 	}
 	return rpc.Errorf(rpc.KindRefused, "node id %s is no voter", id)
 }
 
-// askVoters asks every other voter, once in a start. Whatever this node may have forgotten is in the most up-to-date log
-// among them, or was forgotten by all: nothing is left that could tell.
+// askVoters surveys all other voters, and caches a successful result until the node restarts. Any entry that this node
+// may have forgotten is either in the most up-to-date of their logs or was lost by all voters, which cannot be
+// detected.
 func (n *Node) askVoters(ctx context.Context) (survey, error) {
 	if known := n.surveyed.Load(); known != nil {
 		return *known, nil
@@ -232,7 +241,7 @@ func (n *Node) askVoters(ctx context.Context) (survey, error) {
 	var wg sync.WaitGroup
 	for i, s := range voters {
 		wg.Go(func() {
-			answers[i], errs[i] = n.ask(ctx, s)
+			answers[i], errs[i] = n.recall(ctx, s)
 			if errs[i] == nil && answers[i].NodeID != string(s.ID) {
 				errs[i] = rpc.Errorf(rpc.KindRefused, "node %s has not the data that it had as a voter, or cannot tell", s.Address)
 			}
@@ -250,14 +259,15 @@ func (n *Node) askVoters(ctx context.Context) (survey, error) {
 		}
 	}
 	n.surveyed.Store(&known)
-	if !n.end().before(known.end) { // this log is the most up-to-date itself
-		return known, n.memory.settle()
+	if !n.end().before(known.end) { // This node's own log is the most up-to-date.
+		return known, n.memory.clearDoubt()
 	}
 	return known, nil
 }
 
-// SeenTerm is the latest term that this node knows of, for a leader that asks. A node that may have forgotten a later one is no part
-// of the majority behind that leader, until it has asked all voters.
+// SeenTerm returns the latest term that this node knows of, for a leader that is confirming its leadership. A node that
+// may have forgotten a later term returns an error until it has surveyed all voters, so it does not count towards that
+// leader's quorum.
 func (n *Node) SeenTerm() (uint64, error) {
 	term := n.CurrentTerm()
 	if d := n.memory.doubt(); d != Sure {
@@ -270,12 +280,12 @@ func (n *Node) SeenTerm() (uint64, error) {
 	return term, nil
 }
 
-// CatchUp ends a doubt once everything is here that a leader had, up to the index last of its log, when it was asked for a read
-// index at the boot time asked; 0: it did not say. A node that has forgotten does not confirm the leader's term, so the majority
-// behind that leader was one without it.
+// CatchUp clears a doubt once this node has committed the leader's log up to index last. The leader reported last in
+// response to a read index request that was sent at boot time asked; 0 means that the leader reported no index. A node
+// that has forgotten data does not confirm the leader's term, so the leader's quorum did not depend on this node.
 func (n *Node) CatchUp(ctx context.Context, last uint64, asked time.Duration) {
-	since, open := n.memory.open()
-	// A vote that this node gave before it forgot counts for as long as its candidate waits for others.
+	since, open := n.memory.doubtSince()
+	// A vote that this node gave before it lost data stays valid for as long as its candidate waits for other votes.
 	if !open || last == 0 || asked-since < n.cfg.Contact {
 		return
 	}
@@ -284,7 +294,7 @@ func (n *Node) CatchUp(ctx context.Context, last uint64, asked time.Duration) {
 			return
 		}
 	}
-	if err := n.memory.settle(); err != nil {
+	if err := n.memory.clearDoubt(); err != nil {
 		n.log.Warn("this node has caught up but could not note it", "error", err)
 		return
 	}

@@ -9,24 +9,24 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// sealedOff is the state machine as Raft sees it: a quarantined one makes no snapshots, which would
-// outlive the quarantine. It notes where configurations were committed.
-type sealedOff struct {
+// raftFSM is the state machine that Raft uses. It refuses to take snapshots while the node is quarantined, because they
+// would outlive the quarantine. It also records the index of each committed configuration.
+type raftFSM struct {
 	*fsm.FSM
 	n         *Node
 	snapshots raft.SnapshotStore
 }
 
 // Restore implements raft.FSM.
-func (s sealedOff) Restore(from io.ReadCloser) error {
+func (s raftFSM) Restore(from io.ReadCloser) error {
 	if err := s.FSM.Restore(from); err != nil {
 		return err
 	}
-	if kept, err := s.snapshots.List(); err == nil && len(kept) > 0 { // the newest first
-		s.n.backlog.covered(s.n.backlog.applied.Load(), kept[0])
-		s.n.formed.Store(max(s.n.formed.Load(), kept[0].ConfigurationIndex))
+	if kept, err := s.snapshots.List(); err == nil && len(kept) > 0 { // The newest snapshot is first.
+		s.n.backlog.noteSnapshot(s.n.backlog.applied.Load(), kept[0])
+		s.n.configIndex.Store(max(s.n.configIndex.Load(), kept[0].ConfigurationIndex))
 		end := logEnd{kept[0].Term, kept[0].Index}
-		if _, offered := s.n.offered.Load(end); offered {
+		if _, offered := s.n.offeredSnapshots.Load(end); offered {
 			s.n.dropSuperseded(end)
 		}
 	}
@@ -34,7 +34,7 @@ func (s sealedOff) Restore(from io.ReadCloser) error {
 }
 
 // Snapshot implements raft.FSM.
-func (s sealedOff) Snapshot() (raft.FSMSnapshot, error) {
+func (s raftFSM) Snapshot() (raft.FSMSnapshot, error) {
 	if why := s.n.cfg.Quarantined(); why != "" {
 		return nil, rpc.Errorf(rpc.KindQuarantined, "no snapshot is made of a state that differs from the majority's: %s", why)
 	}
@@ -46,14 +46,14 @@ func (s sealedOff) Snapshot() (raft.FSMSnapshot, error) {
 }
 
 // ApplyBatch implements raft.BatchingFSM.
-func (s sealedOff) ApplyBatch(logs []*raft.Log) []any {
+func (s raftFSM) ApplyBatch(logs []*raft.Log) []any {
 	var bytes int64
 	s.n.pace.commits.fire()
 	for _, l := range logs {
-		bytes += weight(l)
+		bytes += entryWeight(l)
 		s.n.sizes.add(l)
 		if l.Type == raft.LogConfiguration {
-			s.n.formed.Store(l.Index)
+			s.n.configIndex.Store(l.Index)
 		}
 	}
 	if hook := s.n.cfg.ApplyHook; hook != nil {
@@ -65,8 +65,9 @@ func (s sealedOff) ApplyBatch(logs []*raft.Log) []any {
 	}
 	epoch := s.View().Epoch()
 	answers := s.FSM.ApplyBatch(logs)
-	if s.View().Epoch() != epoch { // one small entry restored a backup, and a start would read all of that again
-		bytes += s.n.backlog.state.Load()
+	// A small entry restored a backup, and replaying it at startup would read the whole state again.
+	if s.View().Epoch() != epoch {
+		bytes += s.n.backlog.snapshotSize.Load()
 	}
 	s.n.backlog.add(bytes)
 	return answers

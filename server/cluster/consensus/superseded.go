@@ -6,8 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// lastEntry returns the end of what a log and its newest snapshot hold. Entries after the snapshot that have an earlier term do not count: they
-// were never committed. They stay until a leader sends others in their place, since Raft would refuse those if the old ones were gone.
+// lastEntry returns the last entry of a log or, if it is later, of the newest snapshot. Entries that follow the
+// snapshot but have an earlier term are ignored, because they were never committed. They stay in the log until a leader
+// overwrites them, because Raft would reject the new entries if the old entries were gone.
 func lastEntry(log raft.LogStore, kept []*raft.SnapshotMeta) (logEnd, error) {
 	var snapshot logEnd
 	if len(kept) > 0 {
@@ -24,18 +25,20 @@ func lastEntry(log raft.LogStore, kept []*raft.SnapshotMeta) (logEnd, error) {
 	return logEnd{entry.Term, last}, nil
 }
 
-// dropSuperseded deletes the entries up to the end of a snapshot that the state was restored from, unless the log leads to that snapshot.
+// dropSuperseded deletes the log entries up to the end of a snapshot from which the state was restored, unless the log
+// matches that snapshot.
 //
-// Raft, in v1.7.3, keeps a follower's log when it installs a leader's snapshot. That log may end with entries that were never committed.
-// If the node leads later, it sends them to a follower that is far behind, with a commit index above them, and the follower applies them.
-// The snapshot has everything that was committed.
+// Raft v1.7.3 keeps a follower's log when it installs a leader's snapshot, and that log may end with entries that were
+// never committed. If the node later becomes leader, it sends those entries to a lagging follower with a higher commit
+// index, and the follower applies them. Deleting them is safe, because the snapshot holds everything that was
+// committed.
 func (n *Node) dropSuperseded(snapshot logEnd) {
 	var entry raft.Log
 	err := n.entries.GetLog(snapshot.Index, &entry)
 	if errors.Is(err, raft.ErrLogNotFound) || err == nil && entry.Term != snapshot.Term {
 		err = n.entries.DeleteRange(0, snapshot.Index)
 	}
-	if err != nil { // the log is in trouble then, which keeps this node out of Raft until its next start
+	if err != nil { // The log store has failed, which keeps this node out of Raft until it restarts.
 		n.log.Error("the log entries before a snapshot could not be deleted", "index", snapshot.Index, "error", err)
 	}
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// A node stopped right after it had taken a leader's snapshot, or took it under release 1. Its next start drops the log from before.
+// A node stops right after installing a leader's snapshot, or installs it under release 1. Its next start must drop the
+// log from before the snapshot.
 func TestStartDropsASupersededLog(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {

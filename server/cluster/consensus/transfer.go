@@ -10,40 +10,44 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// Transfer hands leadership to a voter.
+// Transfer transfers leadership to a voter.
 //
-// Raft's own transfer is used once for each follower and term. One that times out can leave its request in a channel with a single place.
-// The next one then waits for that place without a limit, and Raft refuses every entry meanwhile: until the follower is back, or, if
-// the term ends first, whenever this process leads again. So later attempts only tell the follower to stand for election.
+// Raft's own transfer is used only once per follower and term. A transfer that times out can leave its request in a
+// channel of capacity 1. The next transfer then blocks on that channel with no timeout, and Raft rejects all new
+// entries until the follower is back or, if the term ends first, whenever this process leads again. Later attempts
+// therefore only tell the follower to start an election.
 func (n *Node) Transfer(ctx context.Context, to raft.Server) error {
 	return rpc.Within(ctx, func() error {
 		term := n.CurrentTerm()
 		if last, _ := n.transfers.Swap(to.ID, term); last == term {
-			return n.urge(to, term)
+			return n.triggerElection(to, term)
 		}
 		err := n.LeadershipTransferToServer(to.ID, to.Address).Error()
-		if errors.Is(err, raft.ErrLeadershipTransferInProgress) { // this one was not begun
+		if errors.Is(err, raft.ErrLeadershipTransferInProgress) { // This transfer never started.
 			n.transfers.Delete(to.ID)
 		}
 		return err
 	})
 }
 
-// timeoutNow does not wait long for a follower that is silent: Raft refuses every entry until this call returns.
+// timeoutNow sends a TimeoutNow request with a short timeout, because Raft rejects all new entries until the call
+// returns.
 func (n *Node) timeoutNow(to raft.Server, q *raft.TimeoutNowRequest) error {
 	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Raft.ElectionTimeout)
 	defer cancel()
 	return rpc.Within(ctx, func() error {
-		return n.wire.TimeoutNow(to.ID, incarnation(to.ID, to.Address), q, new(raft.TimeoutNowResponse))
+		return n.netTransport.TimeoutNow(to.ID, incarnation(to.ID, to.Address), q, new(raft.TimeoutNowResponse))
 	})
 }
 
-// urge has a follower stand for election once it has the log as it is now. If more was logged meanwhile it may lose, and an ordinary election follows.
-func (n *Node) urge(to raft.Server, term uint64) error {
+// triggerElection tells a follower to start an election once it has caught up with the current log. If more entries are
+// appended in the meantime, the follower may lose, and an ordinary election follows.
+func (n *Node) triggerElection(to raft.Server, term uint64) error {
 	ctx, cancel := context.WithTimeout(n.ctx, 2*n.cfg.Raft.ElectionTimeout)
 	defer cancel()
 	for end := n.end(); ; {
-		if a, err := n.ask(ctx, to); err == nil && (a.NodeID == "" || !a.End.before(end)) { // release 1 does not say
+		// Release 1 does not report the end of its log.
+		if a, err := n.recall(ctx, to); err == nil && (a.NodeID == "" || !a.End.before(end)) {
 			break
 		}
 		if !transport.Pause(ctx, rpc.RetryGap) {

@@ -10,41 +10,44 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// wire is Raft's network transport with what Raft leaves to its transport: every call is for one incarnation of a node,
-// votes pass only between nodes of which none has forgotten anything, pipelines end (pipeline.go), and who was away is not made
-// to wait (returning.go).
-type wire struct {
+// raftTransport wraps Raft's network transport and adds the behaviour that Raft leaves to its transport. Every call is
+// addressed to one incarnation of a node. Votes are exchanged only between nodes that have not lost data. Pipelines are
+// closed when Raft stops reading them (pipeline.go), and a follower that returns does not wait out a backoff
+// (returning.go).
+type raftTransport struct {
 	*raft.NetworkTransport
-	n         *Node
-	calls     chan raft.RPC // what the others ask, votes judged
-	followers *returning
-	pulse     *pulse
+	n          *Node
+	calls      chan raft.RPC // incoming RPCs; vote requests have been screened
+	followers  *followerWaiter
+	heartbeats *heartbeatScheduler
 }
 
-func newWire(n *Node, t *raft.NetworkTransport) wire {
-	w := wire{NetworkTransport: t, n: n, calls: make(chan raft.RPC), followers: newReturning(n.ctx, n.leadsFollower)}
-	w.pulse = &pulse{gap: HeartbeatGap(n.cfg.Raft.HeartbeatTimeout)}
+func newRaftTransport(n *Node, t *raft.NetworkTransport) raftTransport {
+	w := raftTransport{NetworkTransport: t, n: n, calls: make(chan raft.RPC),
+		followers: newFollowerWaiter(n.ctx, n.leadsFollower)}
+	w.heartbeats = &heartbeatScheduler{gap: HeartbeatGap(n.cfg.Raft.HeartbeatTimeout)}
 	go w.screen()
 	return w
 }
 
 // AppendEntriesPipeline implements raft.Transport.
-func (w wire) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
+func (w raftTransport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	p, err := w.NetworkTransport.AppendEntriesPipeline(id, incarnation(id, target))
 	if err != nil {
 		return nil, err
 	}
-	return newPaced(newPipeline(p), &w.n.pace), nil
+	return newPacedPipeline(newPipeline(p), &w.n.pace), nil
 }
 
 // AppendEntries implements raft.Transport.
-func (w wire) AppendEntries(id raft.ServerID, target raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
-	confine(q)
-	follower := w.to(id, target)
+func (w raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, q *raft.AppendEntriesRequest,
+	a *raft.AppendEntriesResponse) error {
+	capCommitIndex(q)
+	follower := w.appendTo(id, target)
 	call := func() error { return follower(q, a) }
 	err := w.followers.append(id, q, func() error {
 		if isHeartbeat(q) {
-			return w.pulse.send(w.n.ctx, id, call)
+			return w.heartbeats.send(w.n.ctx, id, call)
 		}
 		return call()
 	})
@@ -52,21 +55,22 @@ func (w wire) AppendEntries(id raft.ServerID, target raft.ServerAddress, q *raft
 		return err
 	}
 	if mismatch := !a.Success && a.NoRetryBackoff; mismatch {
-		a.Success = w.n.hasAlready(follower, *q, a.LastLog, q.PrevLogEntry+uint64(len(q.Entries)))
+		a.Success = w.n.followerHasLog(follower, *q, a.LastLog, q.PrevLogEntry+uint64(len(q.Entries)))
 	}
-	return notStored(q, a)
+	return checkStored(q, a)
 }
 
-func (w wire) to(id raft.ServerID, target raft.ServerAddress) ask {
+func (w raftTransport) appendTo(id raft.ServerID, target raft.ServerAddress) appendFunc {
 	return func(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 		return w.NetworkTransport.AppendEntries(id, incarnation(id, target), q, a)
 	}
 }
 
 // InstallSnapshot implements raft.Transport.
-func (w wire) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader) error {
-	return w.followers.carry(id, q.Term, func() error {
-		if w.n.isPast(w.to(id, target), q) {
+func (w raftTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, q *raft.InstallSnapshotRequest,
+	a *raft.InstallSnapshotResponse, data io.Reader) error {
+	return w.followers.sendWhenReachable(id, q.Term, func() error {
+		if w.n.followerIsPastSnapshot(w.appendTo(id, target), q) {
 			a.Term, a.Success = q.Term, true
 			return nil
 		}
@@ -75,21 +79,24 @@ func (w wire) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, q *ra
 }
 
 // TimeoutNow implements raft.Transport.
-func (w wire) TimeoutNow(id raft.ServerID, target raft.ServerAddress, q *raft.TimeoutNowRequest, _ *raft.TimeoutNowResponse) error {
+func (w raftTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, q *raft.TimeoutNowRequest,
+	_ *raft.TimeoutNowResponse) error {
 	return w.n.timeoutNow(raft.Server{ID: id, Address: target}, q)
 }
 
 // RequestVote implements raft.Transport.
-func (w wire) RequestVote(id raft.ServerID, target raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
-	if err := w.n.mayAsk(id, logEnd{q.LastLogTerm, q.LastLogIndex}); err != nil {
+func (w raftTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, q *raft.RequestVoteRequest,
+	a *raft.RequestVoteResponse) error {
+	if err := w.n.mayRequestVote(id, logEnd{q.LastLogTerm, q.LastLogIndex}); err != nil {
 		return err
 	}
 	return w.NetworkTransport.RequestVote(id, incarnation(id, target), q, a)
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (w wire) RequestPreVote(id raft.ServerID, target raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
-	if err := w.n.mayAsk(id, logEnd{q.LastLogTerm, q.LastLogIndex}); err != nil {
+func (w raftTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, q *raft.RequestPreVoteRequest,
+	a *raft.RequestPreVoteResponse) error {
+	if err := w.n.mayRequestVote(id, logEnd{q.LastLogTerm, q.LastLogIndex}); err != nil {
 		return err
 	}
 	return w.NetworkTransport.RequestPreVote(id, incarnation(id, target), q, a)
@@ -100,13 +107,13 @@ func incarnation(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress
 }
 
 // Consumer implements raft.Transport.
-func (w wire) Consumer() <-chan raft.RPC { return w.calls }
+func (w raftTransport) Consumer() <-chan raft.RPC { return w.calls }
 
-// screen hands on what the others ask until the node closes. Requests for a vote are judged beside the others, since
-// that takes a question to the candidate.
-func (w wire) screen() {
+// screen forwards incoming RPCs to Raft until the node closes. Vote requests are checked in their own goroutines,
+// because the check makes a call to the candidate.
+func (w raftTransport) screen() {
 	select {
-	case <-w.n.running: // what is judged needs Raft, which is being made
+	case <-w.n.running: // The checks need Raft, which is still being created.
 	case <-w.n.ctx.Done():
 		return
 	}
@@ -115,27 +122,30 @@ func (w wire) screen() {
 		case asked := <-w.NetworkTransport.Consumer():
 			switch q := asked.Command.(type) {
 			case *raft.AppendEntriesRequest:
-				confine(q) // its leader may run an earlier release
+				capCommitIndex(q) // The leader may run an earlier release.
 				if w.n.mayMissSnapshot(q) {
 					_, snapshot := w.n.ends()
 					meetAtSnapshot(q, snapshot)
 				}
-				w.pass(asked)
+				w.forward(asked)
 			case *raft.RequestVoteRequest:
-				go w.judge(asked, w.sender(q.RPCHeader), logEnd{q.LastLogTerm, q.LastLogIndex}, &raft.RequestVoteResponse{})
+				go w.screenVote(asked, w.sender(q.RPCHeader), logEnd{q.LastLogTerm, q.LastLogIndex},
+					&raft.RequestVoteResponse{})
 			case *raft.RequestPreVoteRequest:
-				go w.judge(asked, w.sender(q.RPCHeader), logEnd{q.LastLogTerm, q.LastLogIndex}, &raft.RequestPreVoteResponse{})
+				go w.screenVote(asked, w.sender(q.RPCHeader), logEnd{q.LastLogTerm, q.LastLogIndex},
+					&raft.RequestPreVoteResponse{})
 			case *raft.InstallSnapshotRequest:
 				if err := w.n.mayInstall(logEnd{q.LastLogTerm, q.LastLogIndex}); err != nil {
 					go func() {
-						_, _ = io.Copy(io.Discard, asked.Reader) // the connection goes on behind it
+						// Drain the snapshot, because the connection is reused.
+						_, _ = io.Copy(io.Discard, asked.Reader)
 						asked.Respond(&raft.InstallSnapshotResponse{}, err)
 					}()
 					continue
 				}
-				w.pass(asked)
+				w.forward(asked)
 			default:
-				w.pass(asked)
+				w.forward(asked)
 			}
 		case <-w.n.ctx.Done():
 			return
@@ -143,7 +153,7 @@ func (w wire) screen() {
 	}
 }
 
-func (w wire) pass(asked raft.RPC) {
+func (w raftTransport) forward(asked raft.RPC) {
 	select {
 	case w.calls <- asked:
 	case <-w.n.ctx.Done():
@@ -151,56 +161,59 @@ func (w wire) pass(asked raft.RPC) {
 	}
 }
 
-func (w wire) sender(h raft.RPCHeader) raft.Server {
+func (w raftTransport) sender(h raft.RPCHeader) raft.Server {
 	return raft.Server{ID: raft.ServerID(h.ID), Address: w.DecodePeer(h.Addr)}
 }
 
-// judge passes a request for a vote on, or answers with no, which is an answer without a vote.
-func (w wire) judge(asked raft.RPC, candidate raft.Server, log logEnd, no any) {
+// screenVote forwards a vote request to Raft if this node may vote. Otherwise it replies with denial, a response that
+// grants no vote.
+func (w raftTransport) screenVote(asked raft.RPC, candidate raft.Server, log logEnd, denial any) {
 	if err := w.n.mayVote(candidate, log); err != nil {
 		w.n.log.Info("no vote is given", "candidate", candidate.Address, "because", err)
-		asked.Respond(no, nil)
+		asked.Respond(denial, nil)
 		return
 	}
-	w.n.overlookFormerLeader(asked.Command)
-	w.pass(asked)
+	w.n.ignoreFormerLeader(asked.Command)
+	w.forward(asked)
 }
 
-// formationEntry is the index of the entry that forms a cluster. A log that ends there holds nothing that was acknowledged.
+// formationEntry is the index of the entry that forms a cluster. A log that ends there holds no acknowledged data.
 const formationEntry = 1
 
-// mayVote returns nil when this node may give candidate a vote; log is the end of the candidate's.
+// mayVote returns nil if this node may vote for candidate. The argument log is the end of the candidate's log.
 //
-// A node that is not in its own configuration is new, or came back empty. It votes for a cluster that is being formed. A later
-// request of release 1 may be meant for whom it replaces, whose log it does not have. One of a later release is for this very
-// node, so it is in the candidate's configuration; it has nothing yet when the first leader stopped before it had sent anything.
+// A node that is not in its own configuration is either new or has come back with an empty directory. Such a node votes
+// while a cluster is being formed. After that, it rejects requests from release 1, because they may be meant for the
+// node that it replaces, whose log it does not have. A later release addresses this exact node, which proves that the
+// node is in the candidate's configuration. Its log can still be empty if the first leader stopped before sending
+// anything.
 func (n *Node) mayVote(candidate raft.Server, log logEnd) error {
-	if err := n.isIntroduced(); err != nil {
+	if err := n.checkIntroduced(); err != nil {
 		return err
 	}
 	if n.Has(n.id) {
-		return n.standing(candidate.ID, log)
+		return n.checkVoteAllowed(candidate.ID, log)
 	}
 	if log.Index <= formationEntry {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Raft.ElectionTimeout)
 	defer cancel()
-	if answer, err := n.ask(ctx, candidate); err != nil || answer.NodeID != string(candidate.ID) {
+	if answer, err := n.recall(ctx, candidate); err != nil || answer.NodeID != string(candidate.ID) {
 		return fmt.Errorf("node %s, id %s, has not been taken into the cluster yet", n.cfg.Name, n.id)
 	}
 	return nil
 }
 
-// mayAsk returns nil when this node, a candidate, may ask a voter for its vote.
-func (n *Node) mayAsk(voter raft.ServerID, log logEnd) error {
-	if err := n.isIntroduced(); err != nil || log.Index <= formationEntry {
+// mayRequestVote returns nil if this node, as a candidate, may ask a voter for its vote.
+func (n *Node) mayRequestVote(voter raft.ServerID, log logEnd) error {
+	if err := n.checkIntroduced(); err != nil || log.Index <= formationEntry {
 		return err
 	}
-	return n.standing(voter, log)
+	return n.checkVoteAllowed(voter, log)
 }
 
-func (n *Node) isIntroduced() error {
+func (n *Node) checkIntroduced() error {
 	select {
 	case <-n.introduced:
 		return nil

@@ -1,4 +1,5 @@
-// Package logtime makes the time of log entries from the voters' clocks, so that one wrong clock moves no date.
+// Package logtime derives the timestamps of log entries from the voters' clocks, so that a single wrong clock cannot
+// shift log time.
 package logtime
 
 import (
@@ -7,71 +8,74 @@ import (
 )
 
 const (
-	clockJump  = 2 * time.Second  // a clock that moved so much against time passed has jumped
-	clockFresh = 10 * time.Second // older samples do not count
-	clockWrong = 30 * time.Second // a stamp that is so far ahead of the median is not kept up
+	jumpThreshold = 2 * time.Second  // A clock that deviates this much from the elapsed time has jumped.
+	maxSampleAge  = 10 * time.Second // Older samples are ignored.
+	maxStampLead  = 30 * time.Second // A stamp this far ahead of the median is abandoned.
 )
 
-// Sample is a node's wall clock at a moment of this node's boot clock.
+// Sample is a reading of a node's wall clock, paired with this node's boot clock at that moment.
 type Sample struct {
-	Wall int64 // ms
+	Wall int64 // Unix time in milliseconds
 	Boot time.Duration
 }
 
-// At extrapolates the wall clock.
+// At extrapolates the sampled wall clock to the given boot time.
 func (s Sample) At(boot time.Duration) int64 { return s.Wall + (boot - s.Boot).Milliseconds() }
 
-// Clocks is what a leader knows of the voters' clocks. Stamps follow their median and time passed,
-// never one clock.
+// Clocks holds the leader's samples of the voters' clocks. Timestamps follow the median of the clocks and the elapsed
+// time, never a single clock.
 type Clocks struct {
-	samples map[string]Sample // by node id
-	line    Sample            // the last good median
-	stamp   int64             // the last stamp given
-	Jumped  time.Duration     // boot time at which a clock was last seen to jump; 0: not in this leadership
+	samples    map[string]Sample // by node id
+	lastMedian Sample            // the last median that a majority supported
+	stamp      int64             // the last stamp returned by Next
+	// Jumped is the boot time at which a clock was last seen to jump, or 0 if none has jumped under this leader.
+	Jumped time.Duration
 }
 
-// New begins at the log time known at the election: until a majority has told its clock,
-// stamps go on from there.
+// New returns Clocks that start from the log time known at the election. Stamps advance from that time until a majority
+// has reported its clocks.
 func New(logTime int64, now time.Duration) Clocks {
-	return Clocks{samples: map[string]Sample{}, line: Sample{Wall: logTime, Boot: now}, stamp: logTime}
+	return Clocks{samples: map[string]Sample{}, lastMedian: Sample{Wall: logTime, Boot: now}, stamp: logTime}
 }
 
-// Note keeps a sample and sees whether that clock jumped.
+// Note stores a sample and checks whether that node's clock has jumped.
 func (c *Clocks) Note(id string, s Sample) {
 	if old, ok := c.samples[id]; ok {
-		if moved := s.Wall - old.At(s.Boot); moved > clockJump.Milliseconds() || -moved > clockJump.Milliseconds() {
+		if moved := s.Wall - old.At(s.Boot); moved > jumpThreshold.Milliseconds() ||
+			-moved > jumpThreshold.Milliseconds() {
 			c.Jumped = s.Boot
 		}
 	}
 	c.samples[id] = s
 }
 
-// recent returns the readings of voters at now that are fresh.
+// recent returns the voters' wall clocks, extrapolated to now. It skips voters without a fresh sample.
 func (c *Clocks) recent(voters []string, now time.Duration) (walls []int64) {
 	for _, id := range voters {
-		if s, ok := c.samples[id]; ok && now-s.Boot <= clockFresh {
+		if s, ok := c.samples[id]; ok && now-s.Boot <= maxSampleAge {
 			walls = append(walls, s.At(now))
 		}
 	}
 	return walls
 }
 
-// Median is the voters' median clock at now. The last median runs on, and moves only as far as a majority of all voters
-// says that it is early or late. So one wrong clock moves it in neither direction, even while another voter is away.
+// Median returns the voters' median clock at now. The previous median advances with the elapsed time, and is corrected
+// only as far as a majority of all voters agree. One wrong clock therefore cannot move it in either direction, even
+// while another voter is down.
 func (c *Clocks) Median(voters []string, now time.Duration) int64 {
 	if walls := c.recent(voters, now); len(walls) > len(voters)/2 {
 		slices.Sort(walls)
 		majority := len(voters)/2 + 1
 		earliest, latest := walls[len(walls)-majority], walls[majority-1]
-		c.line = Sample{Wall: min(max(c.line.At(now), earliest), latest), Boot: now}
+		c.lastMedian = Sample{Wall: min(max(c.lastMedian.At(now), earliest), latest), Boot: now}
 	}
-	return c.line.At(now)
+	return c.lastMedian.At(now)
 }
 
-// Next is the stamp of an entry logged now: the median. It is before an earlier stamp only when that one is far ahead:
-// log time is set back to such a stamp when a person asks for it.
+// Next returns the stamp for an entry that is logged now, which is the median. The stamp goes backwards only if the
+// previous stamp is far ahead of the median. Log time is set back to such a stamp only when an operator requests it.
 func (c *Clocks) Next(voters []string, now time.Duration) int64 {
-	if median := c.Median(voters, now); median > c.stamp || c.stamp-median > clockWrong.Milliseconds() {
+	if median := c.Median(voters, now); median > c.stamp || c.stamp-median > maxStampLead.Milliseconds() {
 		c.stamp = median
 	}
 	return c.stamp

@@ -42,7 +42,7 @@ func TestClockMedian(t *testing.T) {
 	if c.Jumped != time.Second {
 		t.Errorf("the jump was noticed at %v", c.Jumped)
 	}
-	if got := c.Median(voters, time.Second+clockFresh+time.Second); got != 2000+clockFresh.Milliseconds()+1000 {
+	if got := c.Median(voters, time.Second+maxSampleAge+time.Second); got != 2000+maxSampleAge.Milliseconds()+1000 {
 		t.Errorf("without fresh samples the last median does not run on: %d", got)
 	}
 	if c.Due(voters, time.Second, 2000) != true || c.Due(voters, time.Second, 2001) != false {

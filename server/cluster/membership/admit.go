@@ -6,19 +6,20 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// Refusal decides from the records whether a peer may talk to the members.
-func Refusal(v *fsm.View, p transport.Peer) error {
-	if err := Barred(v, p.Name, p.KeyHash[:]); err != nil {
+// CheckPeer returns an error if the membership records forbid a peer to talk to the members.
+func CheckPeer(v *fsm.View, p transport.Peer) error {
+	if err := CheckKeyNotRemoved(v, p.Name, p.KeyHash[:]); err != nil {
 		return err
 	}
 	n, _, known := Find(v, p.Name)
 	if !known {
-		return nil // may ask to join
+		return nil // An unknown node may ask to join.
 	}
 	return Admit(v, n, p.NodeID, p.KeyHash[:])
 }
 
-// Admit decides from the records of a name, of which n is the first, whether an incarnation may talk to the members.
+// Admit returns an error if an incarnation of a node may not talk to the members. n is the node's record; its key
+// record is read from v.
 func Admit(v *fsm.View, n Node, nodeID string, keyHash []byte) error {
 	switch {
 	case n.IsRetired(nodeID):

@@ -10,22 +10,23 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// keysRecord is the body of a record of kind node that lists the certificate keys which the node called Name[1:] had before its
-// present one, and the one that it will have next. A key that a removed node had is refused, whatever name it shows.
+// keysRecord is the body of a record of kind node that lists the former certificate keys and the next key of the node
+// called Name[1:]. A key of a removed node is refused under any node name.
 //
 //	{0: schema 1, 1: "~" and the node's name, 11: [{1: key hash, 2: removed}, ...], 12: key hash}
 //
-// To release 1 it is the record of a name that no node can have: it keeps the record as it is.
+// The id is not a valid node name, so release 1 keeps the record and ignores it.
 type keysRecord struct {
 	Schema uint8       `cbor:"0,keyasint"`
 	Name   string      `cbor:"1,keyasint"`
 	Keys   []formerKey `cbor:"11,keyasint"`           // oldest first
-	Next   []byte      `cbor:"12,keyasint,omitempty"` // offered by the present incarnation, see Offer
+	Next   []byte      `cbor:"12,keyasint,omitempty"` // offered by the current incarnation; see Offer
 }
 
 type formerKey struct {
-	Hash    []byte `cbor:"1,keyasint"`
-	Removed bool   `cbor:"2,keyasint,omitempty"` // a node was removed that had it, and no operator has allowed it since
+	Hash []byte `cbor:"1,keyasint"`
+	// The key belonged to a removed node, and no operator has allowed it since.
+	Removed bool `cbor:"2,keyasint,omitempty"`
 }
 
 func (k formerKey) equal(l formerKey) bool {
@@ -35,9 +36,9 @@ func (k formerKey) equal(l formerKey) bool {
 // keysPrefix starts the ids of key records. No node name starts with it, and it sorts after all node names.
 const keysPrefix = "~"
 
-const maxFormerKeys = 64 // of a node; the oldest are forgotten
+const maxFormerKeys = 64 // per node; the oldest keys are dropped
 
-// keysOf returns the keys that the node called name had before or will have next.
+// keysOf returns the former keys and the next key of the named node.
 func keysOf(v *fsm.View, name string) keysRecord {
 	if rec, live := v.Get(fsm.KindNode, fsm.ID(keysPrefix+name)); live {
 		return decodeKeys(rec.Body)
@@ -57,32 +58,31 @@ func (k keysRecord) equal(l keysRecord) bool {
 	return slices.EqualFunc(k.Keys, l.Keys, formerKey.equal) && bytes.Equal(k.Next, l.Next)
 }
 
-// HasKey reports whether a certificate with this key is that of the node whose record is n: its present one, or the one that it
-// has offered.
+// HasKey reports whether hash is the node's current certificate key or the next key that it has offered.
 func (n Node) HasKey(v *fsm.View, hash []byte) bool {
 	return bytes.Equal(n.KeyHash, hash) || bytes.Equal(keysOf(v, n.Name).Next, hash)
 }
 
-// place returns where keys has hash, -1 for nowhere.
-func place(keys []formerKey, hash []byte) int {
+// indexOfKey returns the index of hash in keys, or -1.
+func indexOfKey(keys []formerKey, hash []byte) int {
 	return slices.IndexFunc(keys, func(k formerKey) bool { return bytes.Equal(k.Hash, hash) })
 }
 
-// barring returns the names of the removed nodes for whose sake a key is refused.
-func barring(v *fsm.View, hash []byte) (names []string) {
+// removedNodesWithKey returns the names of the removed nodes that had a key and therefore cause it to be refused.
+func removedNodesWithKey(v *fsm.View, hash []byte) (names []string) {
 	all := All(v)
 	v.Ascend(fsm.KindNode, keysPrefix, func(id fsm.ID, rec fsm.Record) bool {
 		name := string(id[len(keysPrefix):])
 		keys := decodeKeys(rec.Body).Keys
-		if i := place(keys, hash); i >= 0 {
-			delete(all, name) // which says no more of this key
+		if i := indexOfKey(keys, hash); i >= 0 {
+			delete(all, name) // The key record overrides the node record for this key.
 			if keys[i].Removed {
 				names = append(names, name)
 			}
 		}
 		return true
 	})
-	for name, n := range all { // removed by a leader of release 1, which lists no keys
+	for name, n := range all { // These nodes were removed by a release 1 leader, which writes no key records.
 		if n.Removed && bytes.Equal(n.KeyHash, hash) {
 			names = append(names, name)
 		}
@@ -90,20 +90,21 @@ func barring(v *fsm.View, hash []byte) (names []string) {
 	return names
 }
 
-// Barred refuses a node that shows the key of one that was removed. A member may keep its key, also when it shares it with
-// one that was removed.
-func Barred(v *fsm.View, name string, hash []byte) error {
-	if n, _, known := Find(v, name); known && !n.Removed && bytes.Equal(n.KeyHash, hash) || len(barring(v, hash)) == 0 {
+// CheckKeyNotRemoved returns an error if a node presents the key of a removed node. A member may keep its current key
+// even if a removed node had the same key.
+func CheckKeyNotRemoved(v *fsm.View, name string, hash []byte) error {
+	if n, _, known := Find(v, name); known && !n.Removed && bytes.Equal(n.KeyHash, hash) ||
+		len(removedNodesWithKey(v, hash)) == 0 {
 		return nil
 	}
 	return rpc.Removedf("the certificate of node %s has the key of a node that was removed; 'lockstep operator allow %s --key %s' lets it join again, a new certificate does too once its name is allowed", name, name, Fingerprint(hash))
 }
 
-// follow returns the other keys of a node once next has taken the place of its record old.
-func (k keysRecord) follow(old, next Node) keysRecord {
+// afterReplace returns the node's key record as it must be once the node record next has replaced old.
+func (k keysRecord) afterReplace(old, next Node) keysRecord {
 	keys := slices.Clone(k.Keys)
 	add := func(hash []byte) {
-		if len(hash) > 0 && place(keys, hash) < 0 {
+		if len(hash) > 0 && indexOfKey(keys, hash) < 0 {
 			keys = append(keys, formerKey{Hash: hash, Removed: old.Removed})
 		}
 	}
@@ -117,32 +118,33 @@ func (k keysRecord) follow(old, next Node) keysRecord {
 			keys[i].Removed = true
 		}
 	}
-	if i := place(keys, next.KeyHash); i >= 0 && !next.Removed {
+	if i := indexOfKey(keys, next.KeyHash); i >= 0 && !next.Removed {
 		keys = slices.Delete(keys, i, i+1)
 	}
 	k.Keys = keys[max(0, len(keys)-maxFormerKeys):]
 	return k
 }
 
-// keyKnown reports whether a node has or had a key.
+// keyKnown reports whether any node has or had the key.
 func keyKnown(v *fsm.View, hash []byte) (known bool) {
 	for _, n := range All(v) {
 		known = known || bytes.Equal(n.KeyHash, hash)
 	}
 	v.Ascend(fsm.KindNode, keysPrefix, func(_ fsm.ID, rec fsm.Record) bool {
-		known = known || place(decodeKeys(rec.Body).Keys, hash) >= 0
+		known = known || indexOfKey(decodeKeys(rec.Body).Keys, hash) >= 0
 		return true
 	})
 	return known
 }
 
-// Offered returns the key that the node called name will have next, nil for none.
+// Offered returns the next key that the named node has offered, or nil.
 func Offered(v *fsm.View, name string) []byte { return keysOf(v, name).Next }
 
-// Offer is the transaction that makes key the next one of the node called name, as long as its record stays as it is.
+// Offer returns the transaction that makes key the next key of the named node. It applies only if the node's record is
+// unchanged.
 func Offer(v *fsm.View, name string, key []byte, based int64) *fsm.Txn {
 	keys := keysOf(v, name)
-	if len(keys.Next) > 0 && place(keys.Keys, keys.Next) < 0 {
+	if len(keys.Next) > 0 && indexOfKey(keys.Keys, keys.Next) < 0 {
 		keys.Keys = append(slices.Clone(keys.Keys), formerKey{Hash: keys.Next})
 	}
 	keys.Next = key
@@ -152,13 +154,14 @@ func Offer(v *fsm.View, name string, key []byte, based int64) *fsm.Txn {
 	return t
 }
 
-// AllowKey is the transaction that lets a node join with the key of one that was removed; nil when it may already.
+// AllowKey returns the transaction that lets a node join with the key of a removed node. It returns nil if the key is
+// already allowed.
 func AllowKey(v *fsm.View, hash []byte, based int64) (*fsm.Txn, error) {
 	var writes []fsm.Write
-	for _, name := range barring(v, hash) {
+	for _, name := range removedNodesWithKey(v, hash) {
 		keys := keysOf(v, name)
 		keys.Keys = slices.Clone(keys.Keys)
-		if i := place(keys.Keys, hash); i >= 0 {
+		if i := indexOfKey(keys.Keys, hash); i >= 0 {
 			keys.Keys[i].Removed = false
 		} else {
 			keys.Keys = append(keys.Keys, formerKey{Hash: hash})
@@ -179,13 +182,13 @@ func keysWrite(v *fsm.View, name string, keys keysRecord) fsm.Write {
 	return nodeWrite(v, fsm.ID(keys.Name), rpc.Encode(keys))
 }
 
-// fingerprintPrefix begins the text of a key's fingerprint; the hash follows in hexadecimal, as OpenSSL prints it.
+// fingerprintPrefix starts a key's fingerprint. The hash follows in hexadecimal, as OpenSSL prints it.
 const fingerprintPrefix = "SHA256:"
 
-// Fingerprint names a certificate's key by the SHA-256 of its SubjectPublicKeyInfo.
+// Fingerprint formats the SHA-256 hash of a certificate's SubjectPublicKeyInfo.
 func Fingerprint(hash []byte) string { return fingerprintPrefix + hex.EncodeToString(hash) }
 
-// ParseFingerprint returns the hash in a text that Fingerprint made.
+// ParseFingerprint returns the hash in a string that Fingerprint produced.
 func ParseFingerprint(text string) ([]byte, error) {
 	digits, ok := strings.CutPrefix(text, fingerprintPrefix)
 	hash, err := hex.DecodeString(digits)

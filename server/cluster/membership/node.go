@@ -1,6 +1,6 @@
-// Package membership reads what the replicated state says of the nodes: which ones there are, which key each one has, had and will have, and
-// who is refused for that. It decides from the records alone, so the same view gives the same answer on every node. It writes nothing: it
-// returns the transaction that changes a record.
+// Package membership reads the node records in the replicated state: which nodes exist, their former, current and next
+// keys, and which peers must be refused. Decisions depend only on the records, so the same view gives the same result
+// on every node. The package writes nothing itself; it returns the transactions that change records.
 package membership
 
 import (
@@ -14,28 +14,28 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// Node is the body of a record of kind node, whose id is the node's name. It is clear text: a
-// sealed node has to know its peers.
+// Node is the body of a record of kind node, whose id is the node's name. The body is not encrypted, because a sealed
+// node must know its peers.
 //
 //	{0: schema 1, 1: name, 2: node id, 3: key hash, 4: api addr, 5: peer addr, 6: version,
 //	 7: feature level, 8: removed, 9: allowed, 10: [{1: node id, 2: log time ms}, ...], 13: demoted, 14: replica}
 type Node struct {
 	Schema       uint8     `cbor:"0,keyasint"`
 	Name         string    `cbor:"1,keyasint"`
-	NodeID       string    `cbor:"2,keyasint,omitempty"` // "" while a name is only allowed
+	NodeID       string    `cbor:"2,keyasint,omitempty"` // empty if the name is allowed but has not joined
 	KeyHash      []byte    `cbor:"3,keyasint,omitempty"` // SHA-256 of the certificate's public key
 	APIAddr      string    `cbor:"4,keyasint,omitempty"`
 	PeerAddr     string    `cbor:"5,keyasint,omitempty"`
 	Version      string    `cbor:"6,keyasint,omitempty"`
 	FeatureLevel uint32    `cbor:"7,keyasint,omitempty"`
 	Removed      bool      `cbor:"8,keyasint,omitempty"`
-	Allowed      bool      `cbor:"9,keyasint,omitempty"`  // may join once, whatever else the record says
+	Allowed      bool      `cbor:"9,keyasint,omitempty"`  // may join once, regardless of the other fields
 	Retired      []retired `cbor:"10,keyasint,omitempty"` // earlier incarnations, oldest first
 	Demoted      bool      `cbor:"13,keyasint,omitempty"` // has no vote until an operator gives it one
 	Replica      bool      `cbor:"14,keyasint,omitempty"` // has no vote, by its own configuration
 }
 
-// retired is an incarnation that another one replaced.
+// retired is an incarnation of a node that a later incarnation replaced.
 type retired struct {
 	ID string `cbor:"1,keyasint"`
 	At int64  `cbor:"2,keyasint"` // log time, ms
@@ -43,7 +43,7 @@ type retired struct {
 
 const maxRetired = 16
 
-// Retire notes the current incarnation as a former one.
+// Retire adds the current incarnation to the list of retired incarnations.
 func (n *Node) Retire(at int64) {
 	if n.NodeID == "" || n.IsRetired(n.NodeID) {
 		return
@@ -59,7 +59,7 @@ func (n *Node) IsRetired(id string) bool {
 	return slices.ContainsFunc(n.Retired, func(r retired) bool { return r.ID == id })
 }
 
-// Same reports whether two records say the same of a node that is in.
+// Same reports whether two records describe a member identically. It ignores Retired and Demoted.
 func (n Node) Same(m Node) bool {
 	return n.NodeID == m.NodeID && bytes.Equal(n.KeyHash, m.KeyHash) && n.APIAddr == m.APIAddr && n.PeerAddr == m.PeerAddr &&
 		n.Version == m.Version && n.FeatureLevel == m.FeatureLevel && n.Removed == m.Removed && n.Allowed == m.Allowed && n.Replica == m.Replica
@@ -76,8 +76,8 @@ func decodeNode(body []byte) (Node, error) {
 	return n, nil
 }
 
-// Find returns the record of the node called name. One that does not decode counts as absent, but
-// has a revision.
+// Find returns the record of the named node. A record that cannot be decoded counts as absent, but its revision is
+// still returned.
 func Find(v *fsm.View, name string) (n Node, revision uint64, ok bool) {
 	rec, live := v.Get(fsm.KindNode, fsm.ID(name))
 	if !live {
@@ -87,7 +87,7 @@ func Find(v *fsm.View, name string) (n Node, revision uint64, ok bool) {
 	return n, rec.Revision, err == nil
 }
 
-// Cache keeps what All returned last. The zero value is ready.
+// Cache caches the result of All for the most recent view. The zero value is ready to use.
 type Cache struct{ last atomic.Pointer[cached] }
 
 type cached struct {
@@ -95,7 +95,7 @@ type cached struct {
 	nodes map[string]Node
 }
 
-// All is the function All, whose result must not be changed.
+// All is a cached version of the function All. The caller must not modify the result.
 func (c *Cache) All(v *fsm.View) map[string]Node {
 	last := c.last.Load()
 	if last == nil || last.view != v {
@@ -109,7 +109,7 @@ func (c *Cache) All(v *fsm.View) map[string]Node {
 func All(v *fsm.View) map[string]Node {
 	all := map[string]Node{}
 	v.Ascend(fsm.KindNode, "", func(id fsm.ID, rec fsm.Record) bool {
-		if id >= keysPrefix { // records of keys, which come last
+		if id >= keysPrefix { // Key records sort after all node records.
 			return false
 		}
 		if n, err := decodeNode(rec.Body); err == nil {
@@ -120,14 +120,14 @@ func All(v *fsm.View) map[string]Node {
 	return all
 }
 
-// Replace is the transaction that replaces the record n.Name, last seen live at revision (0: none) in v, and notes which key the
-// node had before.
+// Replace returns the transaction that replaces the record of n.Name and remembers the node's former key. revision is
+// the record's live revision in v, or 0 if there is no record.
 func Replace(v *fsm.View, n Node, revision uint64, event string, based int64) *fsm.Txn {
 	id := fsm.ID(n.Name)
 	writes := []fsm.Write{nodeWrite(v, id, rpc.Encode(n))}
 	old, _, _ := Find(v, n.Name)
 	had := keysOf(v, n.Name)
-	if keys := had.follow(old, n); !keys.equal(had) {
+	if keys := had.afterReplace(old, n); !keys.equal(had) {
 		writes = append(writes, keysWrite(v, n.Name, keys))
 	}
 	t := membershipTxn(v, event, based, writes)
@@ -135,7 +135,7 @@ func Replace(v *fsm.View, n Node, revision uint64, event string, based int64) *f
 	return t
 }
 
-// membershipTxn makes a transaction of writes of records as v has them.
+// membershipTxn returns a transaction of the given writes, each guarded by its record's revision in v.
 func membershipTxn(v *fsm.View, event string, based int64, writes []fsm.Write) *fsm.Txn {
 	t := &fsm.Txn{Event: event, Based: based, Writes: writes}
 	for _, w := range writes {
@@ -150,7 +150,7 @@ func membershipTxn(v *fsm.View, event string, based int64, writes []fsm.Write) *
 	return t
 }
 
-// nodeWrite writes a record of kind node after what v has of it.
+// nodeWrite returns a write of a record of kind node, at the next revision after v.
 func nodeWrite(v *fsm.View, id fsm.ID, body []byte) fsm.Write {
 	return fsm.Write{Kind: fsm.KindNode, ID: id, Revision: v.NextRevision(fsm.KindNode, id), Body: body}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// FuzzRecords decodes bytes as the records of kind node.
+// FuzzRecords decodes arbitrary bytes as records of kind KindNode.
 func FuzzRecords(f *testing.F) {
 	f.Add([]byte{})
 	f.Add(rpc.Encode(Node{Schema: 1, Name: "a", NodeID: "1", KeyHash: make([]byte, 32), Retired: []retired{{"2", 3}}}))
@@ -42,7 +42,7 @@ func mustRefuse(t *testing.T, err error) {
 	}
 }
 
-// What a leader of release 1 has written of a removal is enough.
+// The removal record that a release 1 leader wrote is enough to refuse the removed key.
 func TestKeyRemovedByRelease1(t *testing.T) {
 	state := fsm.New(fsm.Options{})
 	index := uint64(0)
@@ -55,15 +55,15 @@ func TestKeyRemovedByRelease1(t *testing.T) {
 	key, other := make([]byte, 32), append(make([]byte, 31), 1)
 	n := Node{Schema: 1, Name: "node1", NodeID: "1", KeyHash: key}
 	apply(nodeWrite(state.View(), "node1", rpc.Encode(n)))
-	if err := Barred(state.View(), "node1", key); err != nil {
+	if err := CheckKeyNotRemoved(state.View(), "node1", key); err != nil {
 		t.Fatal(err)
 	}
 	for _, allowed := range []bool{false, true} {
 		n.Removed, n.Allowed = true, allowed
 		apply(nodeWrite(state.View(), "node1", rpc.Encode(n)))
-		mustRefuse(t, Barred(state.View(), "node1", key))
-		mustRefuse(t, Barred(state.View(), "node2", key))
-		if err := Barred(state.View(), "node1", other); err != nil {
+		mustRefuse(t, CheckKeyNotRemoved(state.View(), "node1", key))
+		mustRefuse(t, CheckKeyNotRemoved(state.View(), "node2", key))
+		if err := CheckKeyNotRemoved(state.View(), "node1", other); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -72,9 +72,9 @@ func TestKeyRemovedByRelease1(t *testing.T) {
 	_, revision, _ := Find(v, "node1")
 	index++
 	applyTxn(t, state, index, Replace(v, next, revision, "node.joined", v.LogTime()))
-	mustRefuse(t, Barred(state.View(), "node1", key))
+	mustRefuse(t, CheckKeyNotRemoved(state.View(), "node1", key))
 
-	// To release 1 the list of keys is a record that it can read, of a name that no node has.
+	// Release 1 can read the list of keys, and sees it as a node record with an invalid name.
 	rec, ok := state.View().Get(fsm.KindNode, "~node1")
 	if n, err := decodeNode(rec.Body); !ok || err != nil || n.Removed || n.NodeID != "" || transport.ValidName(n.Name) {
 		t.Errorf("release 1 reads %+v, %v", n, err)
@@ -84,7 +84,7 @@ func TestKeyRemovedByRelease1(t *testing.T) {
 	}
 }
 
-// A refusal says that the node was removed only when it was, and not replaced.
+// A refusal says that the node was removed only if it really was removed, not if it was replaced.
 func TestAdmitTellsTheRemoved(t *testing.T) {
 	v := fsm.New(fsm.Options{}).View()
 	removed := Admit(v, Node{Name: "a", NodeID: "1", Removed: true}, "1", nil)
@@ -96,7 +96,7 @@ func TestAdmitTellsTheRemoved(t *testing.T) {
 	}
 }
 
-// What a node offered and never showed is a key of that node all the same once it is removed.
+// A key that a node offered but never used still counts as that node's key once the node is removed.
 func TestOfferedKeyOfARemovedNode(t *testing.T) {
 	a, b := make([]byte, 32), append(make([]byte, 31), 1)
 	n := Node{Schema: 1, Name: "node1", NodeID: "1", KeyHash: a}
@@ -110,7 +110,7 @@ func TestOfferedKeyOfARemovedNode(t *testing.T) {
 		"replaced": {replaced, []formerKey{{b, false}}},
 		"renewed":  {renewed, []formerKey{{a, false}}},
 	} {
-		if got := (keysRecord{Next: b}).follow(n, test.next); !got.equal(keysRecord{Keys: test.keys}) {
+		if got := (keysRecord{Next: b}).afterReplace(n, test.next); !got.equal(keysRecord{Keys: test.keys}) {
 			t.Errorf("%s: %+v", what, got)
 		}
 	}

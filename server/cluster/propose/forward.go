@@ -11,49 +11,50 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// Result is what became of one transaction, as the leader answers.
+// Result is the leader's response for one transaction.
 type Result struct {
 	Status fsm.Status `cbor:"1,keyasint,omitempty"`
 	Index  uint64     `cbor:"2,keyasint,omitempty"`
 	Detail string     `cbor:"3,keyasint,omitempty"`
-	Kind   rpc.Kind   `cbor:"4,keyasint,omitempty"` // set when there is no outcome
+	Kind   rpc.Kind   `cbor:"4,keyasint,omitempty"` // error kind; set if there is no outcome
 	Msg    string     `cbor:"5,keyasint,omitempty"`
 }
 
 const (
-	gatherAtMost = 40 * time.Millisecond // a batch grows for so long
-	gatherAlone  = 3 * time.Millisecond  // and waits so long for its next transaction, while no other batch is under way
+	maxBatchDelay  = 40 * time.Millisecond // maximum time for a batch to grow
+	idleBatchDelay = 3 * time.Millisecond  // maximum wait for the next transaction while no other batch is in flight
 )
 
-// gathers returns for how much longer the next batch should grow before it leaves. Every batch costs every node a write to its disk, whatever
-// is in it. So under load it waits for half of the callers: one half is answered while the other is replicated. A few callers never wait.
-func (pr *Proposer) gathers() time.Duration {
+// batchDelay returns how much longer the next batch should grow before it is sent. Every batch costs each node a disk
+// write, regardless of its size. Under load, a batch therefore waits for half of the callers, so that one half gets its
+// responses while the other half is replicated. With only a few callers there is no delay.
+func (pr *Proposer) batchDelay() time.Duration {
 	waiting, _ := pr.queue.depth()
-	underway := int(pr.underway.Load())
+	underway := int(pr.forwardedTxns.Load())
 	if pr.callers = max(pr.callers, waiting+underway); waiting == 0 || pr.callers <= fewCallers || 2*waiting >= pr.callers {
 		return 0
 	}
-	now, g := time.Now(), &pr.gathering
+	now, g := time.Now(), &pr.nextBatch
 	if g.size == 0 {
 		g.began = now
 	}
 	if waiting > g.size {
 		g.size, g.grew = waiting, now
 	}
-	left := gatherAtMost - now.Sub(g.began)
+	left := maxBatchDelay - now.Sub(g.began)
 	if underway == 0 {
-		return min(left, gatherAlone-now.Sub(g.grew))
+		return min(left, idleBatchDelay-now.Sub(g.grew))
 	}
 	return left
 }
 
-// gathering is a batch that grows.
-type gathering struct {
+// growingBatch tracks the size and timing of the batch that has not been sent yet.
+type growingBatch struct {
 	size        int
 	began, grew time.Time
 }
 
-// forward sends a batch to the leader and settles it.
+// forward sends a batch to the leader, then finishes or requeues each of its transactions.
 func (pr *Proposer) forward(leader string, batch []*pending) {
 	ctx, cancel := context.WithTimeout(pr.ctx, pr.cfg.Timeout)
 	defer cancel()
@@ -66,7 +67,7 @@ func (pr *Proposer) forward(leader string, batch []*pending) {
 		err = fmt.Errorf("the leader answered %d of %d transactions", len(results), len(batch))
 	}
 	if err != nil {
-		pr.settle(batch, err, !transport.NeverRan(err) && !refusedWhole(err))
+		pr.failBatch(batch, err, !transport.NeverRan(err) && !isBatchRefusal(err))
 		return
 	}
 	var again []*pending
@@ -75,16 +76,15 @@ func (pr *Proposer) forward(leader string, batch []*pending) {
 		switch {
 		case err == nil:
 			p.finish(outcome, nil)
-		case pr.retries(p, err, err.Kind == rpc.KindOutcomeUnknown):
+		case pr.handleFailure(p, err, err.Kind == rpc.KindOutcomeUnknown):
 			again = append(again, p)
 		}
 	}
 	pr.requeue(again)
 }
 
-// refusedWhole reports whether err is the leader's refusal of a whole batch, of which nothing was
-// queued then; see Serve.
-func refusedWhole(err error) bool {
+// isBatchRefusal reports whether err means that the leader refused a whole batch without queuing any of it; see Serve.
+func isBatchRefusal(err error) bool {
 	switch rpc.KindOf(err) {
 	case rpc.KindNotLeader, rpc.KindNoMember, rpc.KindInvalid, rpc.KindTooLarge, rpc.KindThrottled, rpc.KindClosed:
 		return true
@@ -92,17 +92,17 @@ func refusedWhole(err error) bool {
 	return false
 }
 
-// Serve is the leader's side of forward. The answer to what is not finished when the caller's
-// time is up is that the outcome is unknown.
+// Serve is the leader's side of forward. A transaction that is still in flight when ctx ends is reported as having an
+// unknown outcome.
 func (pr *Proposer) Serve(ctx context.Context, wires [][]byte) ([]Result, error) {
 	if pr.cfg.Leads() == nil {
 		return nil, rpc.Errorf(rpc.KindNotLeader, "node %s does not lead", pr.cfg.Name)
 	}
-	if len(wires) > forwardTxns {
+	if len(wires) > maxForwardTxns {
 		return nil, rpc.Errorf(rpc.KindTooLarge, "%d transactions in one call", len(wires))
 	}
 	results := make([]Result, len(wires))
-	batch := make([]*pending, len(wires)) // nil where results has the answer already
+	batch := make([]*pending, len(wires)) // nil where results is already filled in
 	var good []*pending
 	for i, wire := range wires {
 		t, err := fsm.DecodeTxn(wire)
@@ -125,14 +125,14 @@ func (pr *Proposer) Serve(ctx context.Context, wires [][]byte) ([]Result, error)
 		case <-p.done:
 			results[i] = resultOf(p.outcome, p.err)
 		case <-ctx.Done():
-			results[i] = pr.resultOfLate(p)
+			results[i] = pr.resultAfterTimeout(p)
 		}
 	}
 	return results, nil
 }
 
-// resultOfLate answers for a transaction that is not done in time.
-func (pr *Proposer) resultOfLate(p *pending) Result {
+// resultAfterTimeout abandons a transaction that did not finish in time and returns its result.
+func (pr *Proposer) resultAfterTimeout(p *pending) Result {
 	if p.state.Swap(abandoned) == queued {
 		return Result{Kind: rpc.KindNotLeader, Msg: "the leader did not get to it"}
 	}

@@ -1,8 +1,10 @@
-// Package propose takes transactions to the leader's log, and brings their outcomes back.
+// Package propose delivers transactions to the leader's log and returns their outcomes.
 //
-// A transaction waits in a queue. One goroutine takes as many as fit. If this node leads, it packs them into one log entry; otherwise it
-// sends them to the leader. A transaction that failed and may be tried again returns to the queue, unchanged: the state machine knows it by
-// its id, so proposing it twice applies it once. It counts as failed only if it is certainly in no log; otherwise its outcome is unknown.
+// Transactions wait in a queue, from which one goroutine takes them in batches. If this node is the leader, it packs a
+// batch into one log entry; otherwise it forwards the batch to the leader. A failed transaction that may be retried
+// returns to the queue unchanged. The state machine recognizes it by its id, so a transaction that is proposed twice is
+// applied once. A transaction is reported as failed only if it is certainly in no log; otherwise its outcome is
+// unknown.
 package propose
 
 import (
@@ -20,52 +22,57 @@ import (
 )
 
 const (
-	maxQueued    = 4096      // transactions waiting on one node
-	maxFlights   = 8         // entries given to Raft and not yet applied
-	maxForwards  = 4         // batches on their way to the leader
-	fewCallers   = 4         // whose batches leave at once
-	forwardBytes = 512 << 10 // of one batch
-	forwardTxns  = 1024
-	entryBytes   = fsm.MaxCommand - fsm.BatchOverhead
+	maxQueued       = 4096      // transactions waiting on one node
+	maxFlights      = 8         // entries given to Raft and not yet applied
+	maxForwards     = 4         // batches on their way to the leader
+	fewCallers      = 4         // With at most this many callers, batches are sent immediately.
+	maxForwardBytes = 512 << 10 // maximum size of a forwarded batch
+	maxForwardTxns  = 1024
+	maxEntryBytes   = fsm.MaxCommand - fsm.BatchOverhead
 )
 
-// Config says what a Proposer needs of the node that it is on.
+// Config holds the parts of the node that a Proposer needs.
 type Config struct {
-	Name    string // of the node
-	FSM     *fsm.FSM
-	Boot    func() time.Duration // since some fixed moment, running through suspend and never set
-	Timeout time.Duration        // a leader is looked for so long, and from a fault on the outcome
+	Name string // name of the node
+	FSM  *fsm.FSM
+	Boot func() time.Duration // Boot reads a monotonic clock that keeps running during suspend and is never set.
+	// Timeout limits the search for a leader. After an attempt with an unknown outcome, it also limits the wait for
+	// that outcome.
+	Timeout time.Duration
 
-	// Refuses says why nothing is proposed on this node now; nil: it is.
+	// Refuses returns the reason why this node cannot propose now, or nil if it can.
 	Refuses func() error
-	// Split says why nothing but the membership may change now; nil: everything may.
+	// Split returns the reason why only membership changes are allowed now, or nil if all changes are allowed.
 	Split func() error
-	// Leads returns what tells the log time of an entry that is logged now; nil while this node does not lead.
+	// Leads returns a function that gives the log time for a new entry. It returns nil while this node is not the
+	// leader.
 	Leads func() (stamp func() int64)
-	// Log gives an entry to Raft.
+	// Log submits an entry to Raft.
 	Log func(entry []byte) raft.ApplyFuture
-	// Leader names the node that leads as far as known here, or "".
+	// Leader returns the name of the leader as far as this node knows, or "".
 	Leader func() string
-	// Forward has the leader Serve transactions.
+	// Forward sends transactions to the leader's Serve method.
 	Forward func(ctx context.Context, leader string, txns [][]byte) ([]Result, error)
 }
 
-// Proposer is one node's way to the leader's log. Safe for concurrent use.
+// Proposer submits one node's transactions to the leader's log. It is safe for concurrent use.
 type Proposer struct {
 	ctx      context.Context
 	cfg      Config
 	queue    *queue        // transactions that wait to be packed or forwarded
-	yields   yields        // what the leader's own transactions wait for
+	yields   yields        // records for which the leader's own transactions must wait
 	flights  chan flight   // entries given to Raft, in order
 	forwards chan struct{} // a token for each batch on its way to the leader
 
-	underway  atomic.Int64  // transactions in those batches
-	gathering gathering     // the next one; the dispatcher's own
-	patience  time.Duration // until the next look at what could not be sent; the dispatcher's own
-	callers   int           // the most transactions at a time of late, which fades with each batch; the dispatcher's own
+	forwardedTxns atomic.Int64  // transactions in those batches
+	nextBatch     growingBatch  // the next batch; owned by the dispatcher
+	retryDelay    time.Duration // delay before retrying unsent transactions; owned by the dispatcher
+	// callers is the recent peak of concurrent transactions, which decays with each batch. It is owned by the
+	// dispatcher.
+	callers int
 }
 
-// New makes a Proposer that works until ctx ends, once Run is called.
+// New returns a Proposer. It works from the call to Run until ctx ends.
 func New(ctx context.Context, cfg Config) *Proposer {
 	return &Proposer{
 		ctx: ctx, cfg: cfg, queue: newQueue(), yields: yields{until: map[fsm.Ref]time.Duration{}},
@@ -73,19 +80,24 @@ func New(ctx context.Context, cfg Config) *Proposer {
 	}
 }
 
-// Run sends what is proposed, until the context ends.
+// Run dispatches proposed transactions until the context ends.
 func (pr *Proposer) Run() {
-	go pr.settleFlights() // nobody waits for it: Raft forgets some futures when it shuts down
+	// Run does not wait for this goroutine, because Raft never resolves some futures when it shuts down.
+	go pr.settleFlights()
 	pr.dispatch()
 }
 
-// Close refuses what is proposed from now on.
+// Close makes all further proposals fail.
 func (pr *Proposer) Close() { pr.queue.close() }
 
-// Propose returns what became of t. A leader is looked for during Timeout, and from the moment on that an attempt may have been
-// logged the outcome is for as long again. inner is for what concerns the membership: it goes on while the states are split, for a
-// split to be repaired. The error is an *rpc.Error, or a *kms.Error for what needs a level that is not taken.
-func (pr *Proposer) Propose(ctx context.Context, t *fsm.Txn, inner bool) (fsm.Outcome, error) {
+// Propose submits t and returns its outcome. It looks for a leader for up to Timeout. Once an attempt may have been
+// logged, it waits up to another Timeout for the outcome.
+//
+// membership marks a membership change. Such a change is allowed while the nodes' states are split, so that the split
+// can be repaired.
+//
+// The error is an *rpc.Error, or a *kms.Error if t needs a level that the cluster has not reached.
+func (pr *Proposer) Propose(ctx context.Context, t *fsm.Txn, membership bool) (fsm.Outcome, error) {
 	if err := pr.cfg.Refuses(); err != nil {
 		return fsm.Outcome{}, err
 	}
@@ -96,21 +108,21 @@ func (pr *Proposer) Propose(ctx context.Context, t *fsm.Txn, inner bool) (fsm.Ou
 	if err != nil {
 		return fsm.Outcome{}, rpc.Errorf(rpc.KindInvalid, "not a transaction: %v", err)
 	}
-	if !inner || !t.TakesLevel() { // who takes a level has asked the nodes themselves
+	if !membership || !t.TakesLevel() { // A caller that raises the level has already checked with the nodes.
 		if err := level.AllowWrites(pr.cfg.FSM.View(), t); err != nil {
 			return fsm.Outcome{}, err
 		}
 	}
 	p := newPending(t, wire)
-	p.inner = inner
+	p.membership = membership
 	if err := pr.queue.push(false, p); err != nil {
 		return fsm.Outcome{}, err
 	}
-	return pr.attend(ctx, p)
+	return pr.awaitOutcome(ctx, p)
 }
 
-// attend waits until p is done or its time is up.
-func (pr *Proposer) attend(ctx context.Context, p *pending) (fsm.Outcome, error) {
+// awaitOutcome waits until p is done or times out.
+func (pr *Proposer) awaitOutcome(ctx context.Context, p *pending) (fsm.Outcome, error) {
 	timer := time.NewTimer(pr.cfg.Timeout)
 	defer timer.Stop()
 	for {
@@ -118,7 +130,7 @@ func (pr *Proposer) attend(ctx context.Context, p *pending) (fsm.Outcome, error)
 		case <-p.done:
 			return p.outcome, p.err
 		case <-timer.C:
-			if fault := p.fault.Load(); fault != 0 {
+			if fault := p.unknownSince.Load(); fault != 0 {
 				if left := time.Duration(fault) + pr.cfg.Timeout - pr.cfg.Boot(); left > 0 {
 					timer.Reset(left)
 					continue
@@ -131,8 +143,8 @@ func (pr *Proposer) attend(ctx context.Context, p *pending) (fsm.Outcome, error)
 	}
 }
 
-// giveUp stops waiting for p and takes it out of the queue. Only what never left the queue is known
-// to have failed.
+// giveUp stops waiting for p and removes it from the queue. p is known to have failed only if no attempt can have
+// reached a log.
 func (pr *Proposer) giveUp(p *pending) (fsm.Outcome, error) {
 	inQueue := p.state.Swap(abandoned) == queued
 	if o, met := pr.cfg.FSM.View().Txn(p.txn.ID, p.txn.Request); met {
@@ -158,7 +170,7 @@ func (pr *Proposer) noQuorum() error {
 
 // dispatch takes transactions from the queue until the node closes.
 func (pr *Proposer) dispatch() {
-	var again <-chan time.Time // set while there is nobody to send to
+	var again <-chan time.Time // set while queued transactions cannot be sent
 	for {
 		select {
 		case <-pr.queue.wake:
@@ -166,11 +178,11 @@ func (pr *Proposer) dispatch() {
 		case <-pr.ctx.Done():
 			return
 		}
-		again, pr.patience = nil, rpc.RetryGap
+		again, pr.retryDelay = nil, rpc.RetryGap
 		for pr.send() {
 		}
 		if pr.queue.waiting() {
-			again = time.After(pr.patience)
+			again = time.After(pr.retryDelay)
 		}
 	}
 }
@@ -180,56 +192,60 @@ func (pr *Proposer) send() bool {
 	if stamp := pr.cfg.Leads(); stamp != nil {
 		split := pr.cfg.Split()
 		if split != nil {
-			outer := pr.queue.take(math.MaxInt, math.MaxInt, func(p *pending) bool { return !p.inner })
-			pr.settle(outer, split, false)
+			outer := pr.queue.take(math.MaxInt, math.MaxInt, func(p *pending) bool { return !p.membership })
+			pr.failBatch(outer, split, false)
 		}
 		now := pr.cfg.Boot()
-		batch := pr.queue.take(entryBytes, fsm.MaxTxns, func(p *pending) bool { return p.inner || split == nil && (p.remote || !pr.yields.waits(p.txn, now)) })
+		batch := pr.queue.take(maxEntryBytes, fsm.MaxTxns, func(p *pending) bool {
+			return p.membership || split == nil && (p.remote || !pr.yields.mustWait(p.txn, now))
+		})
 		return len(batch) > 0 && pr.pack(stamp, batch)
 	}
-	for _, p := range pr.queue.take(forwardBytes, forwardTxns, func(p *pending) bool { return p.remote }) {
+	for _, p := range pr.queue.take(maxForwardBytes, maxForwardTxns, func(p *pending) bool { return p.remote }) {
 		p.finish(fsm.Outcome{}, rpc.Errorf(rpc.KindNotLeader, "node %s does not lead", pr.cfg.Name))
 	}
 	leader := pr.cfg.Leader()
 	if leader == "" || leader == pr.cfg.Name {
 		return false
 	}
-	if left := pr.gathers(); left > 0 {
-		pr.patience = min(pr.patience, left)
+	if left := pr.batchDelay(); left > 0 {
+		pr.retryDelay = min(pr.retryDelay, left)
 		return false
 	}
 	select {
 	case pr.forwards <- struct{}{}:
-	default: // the next to come back wakes the dispatcher, which must be free to lead meanwhile
+	default:
+		// Do not block: the dispatcher must stay free in case this node becomes the leader. The next batch that returns
+		// wakes it.
 		return false
 	}
-	batch := pr.queue.take(forwardBytes, forwardTxns, func(p *pending) bool { return !p.remote })
+	batch := pr.queue.take(maxForwardBytes, maxForwardTxns, func(p *pending) bool { return !p.remote })
 	if len(batch) == 0 {
 		<-pr.forwards
 		return false
 	}
-	pr.underway.Add(int64(len(batch)))
-	pr.gathering, pr.callers = gathering{}, pr.callers*7/8
+	pr.forwardedTxns.Add(int64(len(batch)))
+	pr.nextBatch, pr.callers = growingBatch{}, pr.callers*7/8
 	go func() {
 		pr.forward(leader, batch)
-		pr.underway.Add(-int64(len(batch)))
+		pr.forwardedTxns.Add(-int64(len(batch)))
 		<-pr.forwards
-		pr.queue.nudge()
+		pr.queue.wakeDispatcher()
 	}()
 	return true
 }
 
-// flight is an entry given to Raft and what is in it.
+// flight is an entry that was submitted to Raft, with the transactions in it.
 type flight struct {
 	future raft.ApplyFuture
 	batch  []*pending
 }
 
-// pack writes a batch as one entry. Raft takes an entry only when its thread is not writing: what
-// arrives meanwhile becomes the next, larger one.
+// pack submits a batch to Raft as one entry. Raft accepts an entry only while it is not writing, so transactions that
+// arrive in the meantime form the next, larger entry.
 func (pr *Proposer) pack(stamp func() int64, batch []*pending) bool {
 	if err := pr.cfg.Refuses(); err != nil {
-		pr.settle(batch, err, false)
+		pr.failBatch(batch, err, false)
 		return true
 	}
 	txns := make([]fsm.Txn, len(batch))
@@ -240,10 +256,11 @@ func (pr *Proposer) pack(stamp func() int64, batch []*pending) bool {
 	if level.Taken(pr.cfg.FSM.View(), level.ShortBatches) {
 		encode = fsm.EncodeShortBatch
 	}
-	// Their bytes are at hand, but to encode them takes 0.2 µs each, and checks once more what no node could pass over in the log.
+	// The encoded bytes are already available, but encoding again costs only 0.2 µs per transaction. It also validates
+	// them once more, which matters because no node can skip a bad log entry.
 	data, err := encode(stamp(), txns)
 	if err != nil {
-		pr.settle(batch, rpc.Errorf(rpc.KindInvalid, "not a transaction: %v", err), false)
+		pr.failBatch(batch, rpc.Errorf(rpc.KindInvalid, "not a transaction: %v", err), false)
 		return true
 	}
 	future := pr.cfg.Log(data)
@@ -251,12 +268,12 @@ func (pr *Proposer) pack(stamp func() int64, batch []*pending) bool {
 	case pr.flights <- flight{future, batch}:
 		return true
 	case <-pr.ctx.Done():
-		pr.settle(batch, rpc.Errorf(rpc.KindClosed, "the node is stopping"), true)
+		pr.failBatch(batch, rpc.Errorf(rpc.KindClosed, "the node is stopping"), true)
 		return false
 	}
 }
 
-// settleFlights waits for Raft's answers, in order.
+// settleFlights waits for the results of the entries submitted to Raft, in order.
 func (pr *Proposer) settleFlights() {
 	for {
 		select {
@@ -265,14 +282,14 @@ func (pr *Proposer) settleFlights() {
 			outcomes, _ := f.future.Response().([]fsm.Outcome)
 			switch {
 			case err != nil:
-				pr.settle(f.batch, err, !neverLogged(err))
+				pr.failBatch(f.batch, err, !neverLogged(err))
 			case len(outcomes) != len(f.batch):
-				pr.settle(f.batch, rpc.Errorf(rpc.KindOutcomeUnknown, "the state machine has stopped"), true)
+				pr.failBatch(f.batch, rpc.Errorf(rpc.KindOutcomeUnknown, "the state machine has stopped"), true)
 			default:
 				now := pr.cfg.Boot()
 				for i, p := range f.batch {
-					if p.remote && pr.yields.settled(p.txn, outcomes[i].Status, now) {
-						pr.queue.nudge()
+					if p.remote && pr.yields.recordOutcome(p.txn, outcomes[i].Status, now) {
+						pr.queue.wakeDispatcher()
 					}
 					p.finish(outcomes[i], nil)
 				}
@@ -283,29 +300,30 @@ func (pr *Proposer) settleFlights() {
 	}
 }
 
-// neverLogged reports whether Raft refused an entry before it could reach any log. Everything that
-// is not listed here may have been logged.
+// neverLogged reports whether Raft refused an entry before it could reach any log. After any error not listed here, the
+// entry may have been logged.
 func neverLogged(err error) bool {
 	return errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrEnqueueTimeout) ||
 		errors.Is(err, raft.ErrLeadershipTransferInProgress)
 }
 
-// settle ends an attempt of a whole batch that failed.
-func (pr *Proposer) settle(batch []*pending, err error, logged bool) {
+// failBatch handles a failed attempt of a whole batch by finishing or requeuing each transaction.
+func (pr *Proposer) failBatch(batch []*pending, err error, logged bool) {
 	var again []*pending
 	for _, p := range batch {
-		if pr.retries(p, err, logged) {
+		if pr.handleFailure(p, err, logged) {
 			again = append(again, p)
 		}
 	}
 	pr.requeue(again)
 }
 
-// retries notes a failed attempt of p and says whether p returns to the queue; otherwise it is done.
-func (pr *Proposer) retries(p *pending, err error, logged bool) bool {
+// handleFailure records a failed attempt of p and reports whether p should be requeued. Otherwise p is finished or
+// abandoned.
+func (pr *Proposer) handleFailure(p *pending, err error, logged bool) bool {
 	if logged {
 		p.unknown.Store(true)
-		p.fault.CompareAndSwap(0, int64(pr.cfg.Boot()))
+		p.unknownSince.CompareAndSwap(0, int64(pr.cfg.Boot()))
 	}
 	switch {
 	case p.remote && logged:
@@ -314,14 +332,14 @@ func (pr *Proposer) retries(p *pending, err error, logged bool) bool {
 	case p.remote && rpc.KindOf(err) == "":
 		p.finish(fsm.Outcome{}, rpc.Errorf(rpc.KindNotLeader, "%v", err))
 		return false
-	case p.remote || !p.unknown.Load() && !rpc.Elsewhere(err):
+	case p.remote || !p.unknown.Load() && !rpc.Retryable(err):
 		p.finish(fsm.Outcome{}, asError(err))
 		return false
 	}
-	return p.state.CompareAndSwap(flying, queued) // not when nobody waits for it any more
+	return p.state.CompareAndSwap(inFlight, queued) // An abandoned transaction is not requeued.
 }
 
-// requeue puts transactions back after a moment: what just failed would fail again at once.
+// requeue returns transactions to the queue after a short delay, because an immediate retry would fail again.
 func (pr *Proposer) requeue(again []*pending) {
 	if len(again) > 0 {
 		time.AfterFunc(rpc.RetryGap, func() { _ = pr.queue.push(true, again...) })

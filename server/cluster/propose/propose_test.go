@@ -62,7 +62,7 @@ func TestQueue(t *testing.T) {
 	}
 }
 
-// What is given up while it flies must not be proposed again behind its owner's back.
+// A proposal that its caller abandons while it is in flight must not be proposed again.
 func TestRetries(t *testing.T) {
 	pr := New(t.Context(), Config{Boot: func() time.Duration { return time.Second }})
 	for _, tt := range []struct {
@@ -71,20 +71,20 @@ func TestRetries(t *testing.T) {
 		state          int32
 		err            error
 		again          bool
-		kind           rpc.Kind // of a finished one
+		kind           rpc.Kind // the error kind, if the proposal is finished
 		unknown        bool
 	}{
-		{"not logged", false, false, flying, rpc.Errorf(rpc.KindNotLeader, "x"), true, "", false},
-		{"logged", false, true, flying, errors.New("x"), true, "", true},
+		{"not logged", false, false, inFlight, rpc.Errorf(rpc.KindNotLeader, "x"), true, "", false},
+		{"logged", false, true, inFlight, errors.New("x"), true, "", true},
 		{"abandoned", false, true, abandoned, errors.New("x"), false, "", true},
-		{"final", false, false, flying, rpc.Errorf(rpc.KindSplit, "x"), false, rpc.KindSplit, false},
-		{"remote, not logged", true, false, flying, errors.New("x"), false, rpc.KindNotLeader, false},
-		{"remote, logged", true, true, flying, errors.New("x"), false, rpc.KindOutcomeUnknown, true},
-		{"remote, final", true, false, flying, rpc.Errorf(rpc.KindSplit, "x"), false, rpc.KindSplit, false},
+		{"final", false, false, inFlight, rpc.Errorf(rpc.KindSplit, "x"), false, rpc.KindSplit, false},
+		{"remote, not logged", true, false, inFlight, errors.New("x"), false, rpc.KindNotLeader, false},
+		{"remote, logged", true, true, inFlight, errors.New("x"), false, rpc.KindOutcomeUnknown, true},
+		{"remote, final", true, false, inFlight, rpc.Errorf(rpc.KindSplit, "x"), false, rpc.KindSplit, false},
 	} {
 		p := &pending{remote: tt.remote, done: make(chan struct{})}
 		p.state.Store(tt.state)
-		if got := pr.retries(p, tt.err, tt.logged); got != tt.again {
+		if got := pr.handleFailure(p, tt.err, tt.logged); got != tt.again {
 			t.Errorf("%s: again %v", tt.name, got)
 		}
 		if rpc.KindOf(p.err) != tt.kind || p.unknown.Load() != tt.unknown {
@@ -93,7 +93,7 @@ func TestRetries(t *testing.T) {
 	}
 }
 
-// Failed is not unknown: only what is listed is known to be in no log.
+// A definite failure differs from an unknown outcome: only the listed errors prove that a proposal is in no log.
 func TestNeverLogged(t *testing.T) {
 	for err, want := range map[error]bool{
 		raft.ErrNotLeader: true, raft.ErrEnqueueTimeout: true, raft.ErrLeadershipTransferInProgress: true,
@@ -111,20 +111,20 @@ func TestNeverLogged(t *testing.T) {
 		&transport.RemoteError{Code: string(rpc.KindOutcomeUnknown)}: false,
 		&transport.CallError{Sent: true, Err: errors.New("reset")}:   false,
 	} {
-		if refusedWhole(err) != want {
+		if isBatchRefusal(err) != want {
 			t.Errorf("%v: refused whole %v", err, !want)
 		}
 	}
 }
 
-// logged is an entry that Raft has applied.
+// logged is the future of an entry that Raft has applied.
 type logged struct{ outcomes any }
 
 func (l logged) Error() error  { return nil }
 func (l logged) Index() uint64 { return 1 }
 func (l logged) Response() any { return l.outcomes }
 
-// A node whose forwards are all under way leads all the same.
+// A node can act as leader even while all its forwarding slots are in use.
 func TestForwardsDoNotHoldUpALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		state := fsm.New(fsm.Options{})
@@ -143,7 +143,7 @@ func TestForwardsDoNotHoldUpALeader(t *testing.T) {
 			},
 			Leader: func() string { return "b" },
 			Forward: func(ctx context.Context, _ string, _ [][]byte) ([]Result, error) {
-				<-ctx.Done() // the leader hangs
+				<-ctx.Done() // The leader hangs.
 				return nil, ctx.Err()
 			},
 		})
@@ -211,24 +211,24 @@ func TestBatchWaitsForHalfOfTheCallers(t *testing.T) {
 		}
 		come(16, 16)
 		come(15)
-		come(1, 16) // half of the callers
+		come(1, 16) // Half of the callers have arrived.
 		come(1)
-		<-time.After(gatherAtMost - 1)
+		<-time.After(maxBatchDelay - 1)
 		come(0)
 		<-time.After(1)
-		come(0, 1) // the leader is slow and nobody else comes
+		come(0, 1) // The leader is slow, and no other caller arrives.
 		for range 3 {
 			answer <- struct{}{}
 		}
 		come(0)
-		come(1)       // the others were just answered, and may come again
-		for range 3 { // one after the other, on a busy machine
-			<-time.After(gatherAlone - 1)
+		come(1)       // The other callers just got their responses, and may come back.
+		for range 3 { // They arrive one at a time, as on a busy machine.
+			<-time.After(idleBatchDelay - 1)
 			come(1)
 		}
-		<-time.After(gatherAlone)
+		<-time.After(idleBatchDelay)
 		come(0, 4)
-		for range 12 { // the rest do not
+		for range 12 { // The remaining callers do not come back.
 			answer <- struct{}{}
 			if err := pr.queue.push(false, newPending(nil, nil)); err != nil {
 				t.Fatal(err)

@@ -8,26 +8,26 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// pending is a transaction on its way.
+// pending is a transaction that has been proposed and has no outcome yet.
 type pending struct {
-	txn    *fsm.Txn
-	wire   []byte // fsm.EncodeTxn; as long as in an entry
-	remote bool   // came from another node, which tries again itself
-	inner  bool   // concerns the membership: goes on while the states are split, for a split to be repaired
-	done   chan struct{}
+	txn        *fsm.Txn
+	wire       []byte // result of fsm.EncodeTxn; same size as in a log entry
+	remote     bool   // forwarded by another node, which does its own retries
+	membership bool   // A membership change is allowed while the states are split, so that the split can be repaired.
+	done       chan struct{}
 
 	outcome fsm.Outcome // set before done is closed
 	err     error       // set before done is closed
 
-	state atomic.Int32 // queued, flying or abandoned
-	// unknown says that an attempt may have reached a log; from fault on the outcome is looked for.
-	unknown atomic.Bool
-	fault   atomic.Int64 // boot time of the first such attempt; 0: none
+	state atomic.Int32 // queued, inFlight or abandoned
+	// unknown is set if an attempt may have reached a log. The wait for the outcome then starts at unknownSince.
+	unknown      atomic.Bool
+	unknownSince atomic.Int64 // boot time of the first such attempt, or 0
 }
 
 const (
 	queued int32 = iota
-	flying
+	inFlight
 	abandoned
 )
 
@@ -40,19 +40,19 @@ func (p *pending) finish(o fsm.Outcome, err error) {
 	close(p.done)
 }
 
-// queue is the transactions that wait to be packed or forwarded.
+// queue holds the transactions that wait to be packed or forwarded.
 type queue struct {
-	wake chan struct{} // has a token when the dispatcher should look
+	wake chan struct{} // holds a token when the dispatcher should check the queue
 
 	mu      sync.Mutex
 	items   []*pending // guarded by mu
-	refused uint64     // guarded by mu: counts those for which there was no place
+	refused uint64     // guarded by mu: transactions refused because the queue was full
 	closed  bool       // guarded by mu
 }
 
 func newQueue() *queue { return &queue{wake: make(chan struct{}, 1)} }
 
-// push adds transactions, all or none. Those that return from an attempt always fit.
+// push adds all of the transactions or none. If again is set, they are retries and the size limit does not apply.
 func (q *queue) push(again bool, items ...*pending) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -64,19 +64,20 @@ func (q *queue) push(again bool, items ...*pending) error {
 		return rpc.Errorf(rpc.KindThrottled, "too many changes wait to be replicated")
 	}
 	q.items = append(q.items, items...)
-	q.nudge()
+	q.wakeDispatcher()
 	return nil
 }
 
-// nudge has the dispatcher look.
-func (q *queue) nudge() {
+// wakeDispatcher makes the dispatcher check the queue.
+func (q *queue) wakeDispatcher() {
 	select {
 	case q.wake <- struct{}{}:
 	default:
 	}
 }
 
-// take claims waiting transactions within the limits, at least one if there is one that want accepts.
+// take claims the waiting transactions that want accepts, up to the limits. The first such transaction is claimed even
+// if it exceeds maxBytes.
 func (q *queue) take(maxBytes, maxTxns int, want func(*pending) bool) (batch []*pending) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -95,7 +96,7 @@ func (q *queue) take(maxBytes, maxTxns int, want func(*pending) bool) (batch []*
 			kept = append(kept, p)
 			continue
 		}
-		if p.state.CompareAndSwap(queued, flying) {
+		if p.state.CompareAndSwap(queued, inFlight) {
 			batch, size = append(batch, p), size+len(p.wire)
 		}
 	}
@@ -116,14 +117,14 @@ func (q *queue) waiting() bool {
 	return len(q.items) > 0
 }
 
-// Queue is how many wait in one place, how many may, and how many were refused since the start because it was full.
+// Queue describes one queue: its depth, its limit, and the number of items refused since startup because it was full.
 type Queue struct {
 	Name         string
 	Depth, Limit int
 	Refused      uint64
 }
 
-// Queues says what waits here.
+// Queues returns the statistics of the Proposer's queues.
 func (pr *Proposer) Queues() []Queue {
 	waiting, refused := pr.queue.depth()
 	return []Queue{

@@ -8,20 +8,21 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 )
 
-// yieldFor is how long at most the leader's own changes of a record wait for another node's that is decided again. That takes it
-// some milliseconds: it has to learn first what came before.
-const yieldFor = 100 * time.Millisecond
+// maxYield limits how long the leader's own changes to a record wait for another node to retry its change. The retry
+// takes a few milliseconds, because that node must first catch up with the conflicting change.
+const maxYield = 100 * time.Millisecond
 
-// yields are the records of which another node's change has just lost to a faster one. The leader is the first to know what came
-// before: while its own callers change a record all the time, nobody else's change of it would ever get through.
+// yields tracks the records on which another node's change has just lost a conflict. The leader always sees new changes
+// first. If it did not yield, a record that its own callers change constantly could never be changed through another
+// node.
 type yields struct {
 	mu    sync.Mutex
-	until map[fsm.Ref]time.Duration // guarded by mu: boot time
+	until map[fsm.Ref]time.Duration // guarded by mu: end of each wait, in boot time
 }
 
-// settled notes what became of another node's transaction, and reports whether that ended the wait for it.
-func (y *yields) settled(t *fsm.Txn, status fsm.Status, now time.Duration) bool {
-	ref, ok := changed(t)
+// recordOutcome records the outcome of another node's transaction and reports whether that ended a wait for it.
+func (y *yields) recordOutcome(t *fsm.Txn, status fsm.Status, now time.Duration) bool {
+	ref, ok := firstRecord(t)
 	if !ok {
 		return false
 	}
@@ -30,23 +31,23 @@ func (y *yields) settled(t *fsm.Txn, status fsm.Status, now time.Duration) bool 
 	maps.DeleteFunc(y.until, func(_ fsm.Ref, until time.Duration) bool { return now >= until })
 	_, waited := y.until[ref]
 	if status == fsm.Conflict || status == fsm.Stale {
-		y.until[ref] = now + yieldFor
+		y.until[ref] = now + maxYield
 		return false
 	}
 	delete(y.until, ref)
 	return waited
 }
 
-// waits reports whether a transaction of this node has to wait.
-func (y *yields) waits(t *fsm.Txn, now time.Duration) bool {
-	ref, ok := changed(t)
+// mustWait reports whether a transaction of this node has to yield to another node's retry.
+func (y *yields) mustWait(t *fsm.Txn, now time.Duration) bool {
+	ref, ok := firstRecord(t)
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	return ok && now < y.until[ref]
 }
 
-// changed returns the record that a transaction is about.
-func changed(t *fsm.Txn) (fsm.Ref, bool) {
+// firstRecord returns the first record that a transaction writes.
+func firstRecord(t *fsm.Txn) (fsm.Ref, bool) {
 	if len(t.Writes) == 0 {
 		return fsm.Ref{}, false
 	}

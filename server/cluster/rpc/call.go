@@ -1,7 +1,7 @@
-// Package rpc is how nodes call each other: typed messages over the transport, and errors whose kind says on every node what may have
-// happened.
+// Package rpc implements calls between nodes: typed messages over the transport, and errors whose Kind tells any node
+// whether the request may have taken effect.
 //
-// Messages are CBOR maps with integer keys. A reader ignores keys that it does not know, so a later release can add some.
+// Messages are CBOR maps with integer keys. A reader ignores unknown keys, so a later release can add keys.
 package rpc
 
 import (
@@ -29,10 +29,10 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// Encode returns v as messages between nodes, and what nodes note of each other, are written.
+// Encode returns the CBOR encoding of v. It is used for messages between nodes and for membership records.
 func Encode(v any) []byte { return must(encMode.Marshal(v)) }
 
-// Decode reads what Encode wrote, of this release or another: keys that T lacks are ignored.
+// Decode decodes the output of Encode from any release. Keys that T lacks are ignored.
 func Decode[T any](data []byte) (T, error) {
 	var v T
 	if err := decMode.Unmarshal(data, &v); err != nil {
@@ -41,8 +41,8 @@ func Decode[T any](data []byte) (T, error) {
 	return v, nil
 }
 
-// Call asks a node by its name and decodes its answer. One that does not decode says nothing of what the node
-// did: the error has no kind.
+// Call calls a method on the named node and decodes the response. If the response cannot be decoded, the error has no
+// Kind, because it is unknown what the node did.
 func Call[T any](ctx context.Context, t *transport.Transport, node, method string, request any) (T, error) {
 	var none T
 	payload, err := t.Call(ctx, node, method, Encode(request))
@@ -71,10 +71,10 @@ func Handle[Q, A any](t *transport.Transport, method string, h func(context.Cont
 	})
 }
 
-// RetryGap is the time between two attempts at what another node may do by then.
+// RetryGap is the delay before a failed request to another node is retried.
 const RetryGap = 20 * time.Millisecond
 
-// Within runs f, and leaves it to itself when ctx ends.
+// Within runs f and returns its error. If ctx ends first, Within returns and leaves f running.
 func Within(ctx context.Context, f func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- f() }()

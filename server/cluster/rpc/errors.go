@@ -7,47 +7,48 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// Kind says what an Error means to a caller. Its text is also the code of the error between nodes.
+// Kind classifies an Error for the caller. Its string value is also the error code between nodes.
 type Kind string
 
-// The kinds. Every one of them but KindOutcomeUnknown means that nothing was or will be applied.
+// The error kinds. Every kind except KindOutcomeUnknown means that nothing was or will be applied.
 const (
-	KindNoQuorum       Kind = "no_quorum"       // no leader with a majority behind it was found in time
-	KindOutcomeUnknown Kind = "outcome_unknown" // may or may not be applied; proposing the same transaction again is safe
-	KindCannotConfirm  Kind = "cannot_confirm"  // no fresh read index in time
-	KindNoLease        Kind = "no_lease"        // the freshness lease has ended or was never taken
-	KindQuarantined    Kind = "quarantined"     // this node's state differs from the majority's
-	KindSplit          Kind = "digest_split"    // the nodes' states differ and none has a majority: writes stop
-	KindDisk           Kind = "disk"            // this node's log cannot be written
-	KindThrottled      Kind = "throttled"       // too many proposals or waiters
-	KindTooLarge       Kind = "too_large"       // the transaction does not fit a log entry
-	KindInvalid        Kind = "invalid"         // not a transaction, name or message this node understands
-	KindRefused        Kind = "refused"         // by a rule of membership; the message says which
-	KindNoMember       Kind = "no_member"       // this node has no place in the cluster: another one can do it
-	KindNotFound       Kind = "not_found"       // no such member
-	KindClosed         Kind = "closed"          // this node is stopping
-	KindNotLeader      Kind = "not_leader"      // between nodes only: ask the leader
+	KindNoQuorum Kind = "no_quorum" // No leader with a quorum was found in time.
+	// The transaction may or may not have been applied. Proposing it again is safe.
+	KindOutcomeUnknown Kind = "outcome_unknown"
+	KindCannotConfirm  Kind = "cannot_confirm" // No fresh read index was obtained in time.
+	KindNoLease        Kind = "no_lease"       // The freshness lease has expired or was never acquired.
+	KindQuarantined    Kind = "quarantined"    // This node's state differs from the majority's.
+	KindSplit          Kind = "digest_split"   // The nodes' states differ and none has a majority, so writes stop.
+	KindDisk           Kind = "disk"           // This node's log cannot be written.
+	KindThrottled      Kind = "throttled"      // There are too many proposals or waiters.
+	KindTooLarge       Kind = "too_large"      // The transaction does not fit in a log entry.
+	KindInvalid        Kind = "invalid"        // The transaction, name or message is invalid.
+	KindRefused        Kind = "refused"        // A membership rule forbids the request; the message names the rule.
+	KindNoMember       Kind = "no_member"      // This node is not a member, but another node can serve the request.
+	KindNotFound       Kind = "not_found"      // The member does not exist.
+	KindClosed         Kind = "closed"         // This node is stopping.
+	KindNotLeader      Kind = "not_leader"     // The caller must ask the leader. This kind is used only between nodes.
 )
 
-// Error is the one error type of a replica.
+// Error is the error type of all cluster operations.
 type Error struct {
 	Kind Kind
-	Msg  string // a whole clause for an operator; holds no secret
+	Msg  string // a complete clause for an operator; never holds a secret
 
-	removed bool  // KindRefused, because Remove took the asker out
-	cause   error // of OfAsker: the refusal itself, which says who refused
+	removed bool  // The kind is KindRefused because the calling node was removed.
+	cause   error // the original refusal wrapped by AsNoMember, which names the refusing node
 }
 
-// Unwrap returns the refusal that OfAsker was given.
+// Unwrap returns the refusal that was passed to AsNoMember, if any.
 func (e *Error) Unwrap() error { return e.cause }
 
 // Error returns the message.
 func (e *Error) Error() string { return e.Msg }
 
-// codeRemoved is between nodes what an Error that is removed is here.
+// codeRemoved is the error code that carries Error.removed between nodes.
 const codeRemoved = "removed"
 
-// RPCCode carries the kind to another node.
+// RPCCode returns the code that carries the kind to another node.
 func (e *Error) RPCCode() string {
 	if e.removed {
 		return codeRemoved
@@ -61,19 +62,19 @@ func (e *Error) Is(target error) bool {
 	return ok && t.Kind == e.Kind
 }
 
-// Errorf makes an Error of a format whose result is a whole clause.
+// Errorf returns an Error of the given kind. The formatted message must be a complete clause.
 func Errorf(kind Kind, format string, args ...any) *Error {
 	return &Error{Kind: kind, Msg: fmt.Sprintf(format, args...)}
 }
 
-// Removedf makes the refusal of a node that was removed.
+// Removedf returns the error with which a removed node is refused.
 func Removedf(format string, args ...any) *Error {
 	e := Errorf(KindRefused, format, args...)
 	e.removed = true
 	return e
 }
 
-// KindOf returns the kind of err, also of one that came from another node; "" when it has none.
+// KindOf returns the kind of a local or remote error, or "" if it has none.
 func KindOf(err error) Kind {
 	if code := codeOf(err); code != codeRemoved {
 		return Kind(code)
@@ -81,14 +82,15 @@ func KindOf(err error) Kind {
 	return KindRefused
 }
 
-// WasRemoved reports whether err says that the asker has no place because it was removed.
+// WasRemoved reports whether err means that the calling node was removed from the cluster.
 func WasRemoved(err error) bool {
 	var e *Error
 	return codeOf(err) == codeRemoved || errors.As(err, &e) && codeOf(e.cause) == codeRemoved
 }
 
-// OfAsker marks a rejection of the calling node as KindNoMember. Such an error says nothing about the request itself.
-func OfAsker(err error) error {
+// AsNoMember turns a rejection of the calling node into a KindNoMember error, which says nothing about the request
+// itself. It returns other errors unchanged.
+func AsNoMember(err error) error {
 	var hello *transport.RefusedError
 	if errors.As(err, &hello) && hello.Remote || WasRemoved(err) {
 		e := Errorf(KindNoMember, "%v", err)
@@ -98,11 +100,11 @@ func OfAsker(err error) error {
 	return err
 }
 
-// UnknownMethod reports whether err says that the node asked is of a release without that call.
+// UnknownMethod reports whether err means that the called node runs a release without that method.
 func UnknownMethod(err error) bool { return codeOf(err) == transport.CodeUnknownMethod }
 
-// Elsewhere reports whether another node, or the same one later, may do what failed with err.
-func Elsewhere(err error) bool {
+// Retryable reports whether a request that failed with err may succeed on another node, or later on the same node.
+func Retryable(err error) bool {
 	switch KindOf(err) {
 	case KindInvalid, KindTooLarge, KindRefused, KindNoMember, KindNotFound, KindThrottled, KindSplit, KindOutcomeUnknown:
 		return false
@@ -119,7 +121,7 @@ func codeOf(err error) string {
 	if errors.As(err, &remote) {
 		return remote.Code
 	}
-	var refused *transport.RefusedError // at the hello
+	var refused *transport.RefusedError // refused during the handshake
 	if errors.As(err, &refused) && refused.Remote {
 		return refused.Code
 	}

@@ -26,7 +26,7 @@ func TestKindOf(t *testing.T) {
 	}
 }
 
-// Removed is a refusal like others to all but the one who asked to be removed.
+// A removal is an ordinary refusal for every caller except the node that asked to be removed.
 func TestWasRemoved(t *testing.T) {
 	for err, want := range map[error]bool{
 		Removedf("x"): true, Errorf(KindRefused, "x"): false,
@@ -41,27 +41,30 @@ func TestWasRemoved(t *testing.T) {
 	}
 }
 
-// What a node is refused for its own sake is no answer to what its users asked of it.
+// A refusal that is aimed at the node itself must not be passed on as the response to a user's request.
 func TestOfAsker(t *testing.T) {
 	for err, want := range map[error]Kind{
 		&transport.CallError{Err: &transport.RefusedError{Remote: true, Code: "refused"}}: KindNoMember,
-		&transport.CallError{Err: &transport.RefusedError{Code: "refused"}}:               "", // this node refuses the other
-		&transport.RemoteError{Code: codeRemoved}:                                         KindNoMember,
-		&transport.RemoteError{Code: string(KindNoMember)}:                                KindNoMember,
-		&transport.RemoteError{Code: string(KindRefused)}:                                 KindRefused,
+		// This node refuses the other node.
+		&transport.CallError{Err: &transport.RefusedError{Code: "refused"}}: "",
+		&transport.RemoteError{Code: codeRemoved}:                           KindNoMember,
+		&transport.RemoteError{Code: string(KindNoMember)}:                  KindNoMember,
+		&transport.RemoteError{Code: string(KindRefused)}:                   KindRefused,
 		nil: "",
 	} {
-		if got := KindOf(OfAsker(err)); got != want {
+		if got := KindOf(AsNoMember(err)); got != want {
 			t.Errorf("%v: %q, want %q", err, got, want)
 		}
-		if err != nil && WasRemoved(err) != WasRemoved(OfAsker(err)) { // who removes itself has to see it
+		// A node that removes itself must see that it was removed.
+		if err != nil && WasRemoved(err) != WasRemoved(AsNoMember(err)) {
 			t.Errorf("%v: whether the asker was removed is lost", err)
 		}
 	}
 
-	// Whom a node hears of its removal from decides whether it heeds that.
+	// Whether a node acts on its removal depends on which peer reported it.
 	var from *transport.RefusedError
-	if err := OfAsker(&transport.CallError{Err: &transport.RefusedError{Remote: true, Code: codeRemoved}}); !errors.As(err, &from) || !WasRemoved(err) {
+	if err := AsNoMember(&transport.CallError{Err: &transport.RefusedError{Remote: true,
+		Code: codeRemoved}}); !errors.As(err, &from) || !WasRemoved(err) {
 		t.Errorf("who refused is lost: %v", err)
 	}
 }

@@ -8,28 +8,27 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// Shared runs f for everyone who asks, one run at a time: a run is shared by those who joined before
-// it began, so its result is never older than the question. gap is the least time between the
-// beginnings of two runs.
+// Shared runs f on behalf of concurrent callers, one run at a time. Callers share a run only if they asked before it
+// began, so a result is never older than the call. gap is the minimum time between the starts of two runs.
 type Shared[T any] struct {
 	ctx context.Context
 	gap time.Duration
 	f   func(ctx context.Context) (T, error)
 
 	mu      sync.Mutex
-	running bool      // guarded by mu
-	next    *shot[T]  // guarded by mu: not begun; nil when nobody waits
-	begun   time.Time // of the last run; belongs to who is running
+	running bool          // guarded by mu
+	next    *sharedRun[T] // guarded by mu: the run that has not started; nil if no caller waits
+	begun   time.Time     // start of the last run; owned by the runAll goroutine
 }
 
-// shot is one run; value and err are set when done is closed.
-type shot[T any] struct {
+// sharedRun is one run of f. value and err are set before done is closed.
+type sharedRun[T any] struct {
 	done  chan struct{}
 	value T
 	err   error
 }
 
-// NewShared returns a Shared whose runs end with ctx.
+// NewShared returns a Shared that passes ctx to every run of f.
 func NewShared[T any](ctx context.Context, gap time.Duration, f func(context.Context) (T, error)) *Shared[T] {
 	return &Shared[T]{ctx: ctx, gap: gap, f: f}
 }
@@ -38,7 +37,7 @@ func NewShared[T any](ctx context.Context, gap time.Duration, f func(context.Con
 func (g *Shared[T]) Ask(ctx context.Context) (T, error) {
 	g.mu.Lock()
 	if g.next == nil {
-		g.next = &shot[T]{done: make(chan struct{})}
+		g.next = &sharedRun[T]{done: make(chan struct{})}
 	}
 	s := g.next
 	if !g.running {
@@ -58,7 +57,7 @@ func (g *Shared[T]) Ask(ctx context.Context) (T, error) {
 func (g *Shared[T]) runAll() {
 	for more := true; more; {
 		if rest := g.gap - time.Since(g.begun); rest > 0 {
-			transport.Pause(g.ctx, rest) // closing: those who still wait get the context's error from f
+			transport.Pause(g.ctx, rest) // If ctx ends, waiting callers get the context's error from f.
 		}
 		g.mu.Lock()
 		s := g.next

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 )
 
-// A run is shared only by those who asked before it began.
+// A run is shared only by the callers that asked before it began.
 func TestShared(t *testing.T) { synctest.Test(t, testShared) }
 
 func testShared(t *testing.T) {

@@ -1,12 +1,14 @@
-// Package compact is the short form of a key's record. Most keys have one material and nothing unusual; for them it takes two fifths of
-// the bytes of the general form, which is CBOR, and a fraction of the time to read. Lengths in bytes, numbers big-endian:
+// Package compact implements the compact encoding of a key's record. Most keys have one version of material and no
+// unusual settings. For these keys, the compact form is two fifths the size of the general CBOR form and much faster to
+// decode. In the layout below, lengths are in bytes and numbers are big-endian:
 //
 //	version 1 (= 2) | default policy 1 | key id 16 | material id 32 | created 8 | text...
 //
 //	text   length, as a varint | UTF-8
 //
-// The texts are account, region, state, spec, usage, origin and description, then name and value of each tag in the order of the names.
-// State, spec, usage and origin are empty where they are those of a key made with no options. No CBOR map begins with the version's byte.
+// The texts are the account, region, state, spec, usage, origin and description, followed by the name and value of each
+// tag, sorted by name. State, spec, usage and origin are stored as empty texts if they have the default values of a new
+// key. The version byte distinguishes the two forms, because no CBOR map begins with that byte.
 package compact
 
 import (
@@ -25,18 +27,18 @@ import (
 
 const version = 2
 
-// Where the parts begin.
+// Byte offsets of the fields.
 const (
-	atID       = 2
-	atMaterial = atID + 16
-	atCreated  = atMaterial + 32
-	atTexts    = atCreated + 8
+	idOffset       = 2
+	materialOffset = idOffset + 16
+	createdOffset  = materialOffset + 32
+	textsOffset    = createdOffset + 8
 )
 
 var errMalformed = errors.New("the short form of a key is malformed")
 
-// Ordinary reports whether k has nothing but what the short form holds, and perhaps a rotation. It names those fields and wants the rest to be
-// empty, so a field that is added to keys is never lost.
+// Ordinary reports whether k uses only the fields that the compact form holds, and possibly Rotation. It requires all
+// other fields to be zero, so a field that is later added to kms.Key is never silently lost.
 func Ordinary(k *kms.Key) bool {
 	if k.Schema != 1 || len(k.Materials) != 1 || kms.IsMultiRegionID(k.ID) {
 		return false
@@ -51,14 +53,16 @@ func Ordinary(k *kms.Key) bool {
 	return reflect.ValueOf(&rest).Elem().IsZero()
 }
 
-// texts returns the fields that are stored as texts; usual has what an empty one stands for.
-func texts(k *kms.Key) [len(usual)]*string {
+// textFields returns pointers to the fields that are stored as texts. An empty text stands for the corresponding entry
+// of textDefaults.
+func textFields(k *kms.Key) [len(textDefaults)]*string {
 	return [...]*string{&k.Scope.Account, &k.Scope.Region, (*string)(&k.State), (*string)(&k.Spec), (*string)(&k.Usage), (*string)(&k.Origin), &k.Description}
 }
 
-var usual = [...]string{"", "", string(kms.StateEnabled), string(kms.SymmetricDefault), string(kms.EncryptDecrypt), string(kms.OriginAWSKMS), ""}
+var textDefaults = [...]string{"", "", string(kms.StateEnabled), string(kms.SymmetricDefault),
+	string(kms.EncryptDecrypt), string(kms.OriginAWSKMS), ""}
 
-// Encode returns the short form of k, if Decode would give all of k back.
+// Encode returns the compact form of k. It returns false if that form cannot represent k exactly.
 func Encode(k *kms.Key) ([]byte, bool) {
 	id, err := kms.KeyIDBytes(k.ID)
 	if err != nil || !Ordinary(k) || k.Rotation != nil {
@@ -68,11 +72,11 @@ func Encode(k *kms.Key) ([]byte, bool) {
 	if k.DefaultPolicy {
 		b[1] = 1
 	}
-	b, _ = hex.AppendDecode(append(b, id[:]...), []byte(k.Materials[0].ID)) // Ordinary has checked it
+	b, _ = hex.AppendDecode(append(b, id[:]...), []byte(k.Materials[0].ID)) // Ordinary has validated the hex digits.
 	b = binary.BigEndian.AppendUint64(b, uint64(k.Created))
-	for i, text := range texts(k) {
+	for i, text := range textFields(k) {
 		switch *text {
-		case usual[i]:
+		case textDefaults[i]:
 			b = appendText(b, "")
 		case "":
 			return nil, false
@@ -90,19 +94,21 @@ func appendText(b []byte, text string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
 }
 
-// Is reports whether the plaintext of a key's record is in the short form.
+// Is reports whether b, the plaintext of a key's record, is in the compact form.
 func Is(b []byte) bool { return len(b) > 0 && b[0] == version }
 
-// Decode reads the short form. The key shares no memory with b.
+// Decode parses the compact form. The returned key shares no memory with b.
 func Decode(b []byte) (*kms.Key, error) {
-	if !Is(b) || len(b) < atTexts || b[1] > 1 {
+	if !Is(b) || len(b) < textsOffset || b[1] > 1 {
 		return nil, errMalformed
 	}
-	k := &kms.Key{Schema: 1, DefaultPolicy: b[1] == 1, ID: kms.KeyIDFromBytes([16]byte(b[atID:])), Created: int64(binary.BigEndian.Uint64(b[atCreated:]))}
-	k.Materials = []kms.Material{{Version: 1, ID: hex.EncodeToString(b[atMaterial:atCreated]), Created: k.Created}}
-	r := reader{rest: b[atTexts:]}
-	for i, text := range texts(k) {
-		*text = cmp.Or(r.text(), usual[i])
+	k := &kms.Key{Schema: 1, DefaultPolicy: b[1] == 1, ID: kms.KeyIDFromBytes([16]byte(b[idOffset:])),
+		Created: int64(binary.BigEndian.Uint64(b[createdOffset:]))}
+	k.Materials = []kms.Material{{Version: 1, ID: hex.EncodeToString(b[materialOffset:createdOffset]),
+		Created: k.Created}}
+	r := reader{rest: b[textsOffset:]}
+	for i, text := range textFields(k) {
+		*text = cmp.Or(r.text(), textDefaults[i])
 	}
 	for last := ""; len(r.rest) > 0; {
 		name := r.text()

@@ -38,7 +38,8 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// Every field, also one that is added later, is emptied and filled in turn: the key comes back whole, or has no short form.
+// Every field, including fields added later, is cleared and set in turn. The key must either round-trip completely or
+// have no compact form.
 func TestNoFieldIsLost(t *testing.T) {
 	k := example()
 	for _, part := range []any{k, &k.Scope, &k.Materials[0]} {
@@ -76,8 +77,9 @@ func filled(t reflect.Type) reflect.Value {
 func TestMalformedIsRefused(t *testing.T) {
 	good := string(golden(t))
 	for name, b := range map[string]string{
-		"cut in the head": good[:atTexts-1], "no texts": good[:atTexts], "cut in a text": good[:atTexts+3], "a tag without a value": good + "\x01c",
-		"a tag twice": good + "\x01b\x00", "no UTF-8": good + "\x01\xff\x00", "an unknown flag": "\x02\x02" + good[2:],
+		"cut in the head": good[:textsOffset-1], "no texts": good[:textsOffset], "cut in a text": good[:textsOffset+3],
+		"a tag without a value": good + "\x01c",
+		"a tag twice":           good + "\x01b\x00", "no UTF-8": good + "\x01\xff\x00", "an unknown flag": "\x02\x02" + good[2:],
 		"a huge length": good + strings.Repeat("\xff", 9) + "\x01",
 	} {
 		if _, err := Decode([]byte(b)); err == nil {

@@ -1,4 +1,5 @@
-// Package recordid turns the names of objects into the ids of their records and scopes. These are stored, so a label never changes.
+// Package recordid derives the IDs of records and scopes from the names of objects. The IDs are stored, so the labels
+// used to derive them must never change.
 package recordid
 
 import (
@@ -11,12 +12,12 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
-// IDs gives records and scopes their ids. An id is an HMAC of the names, so a name is unique
-// because its record is, and nobody without the index key can tell what a record is about. After the
-// barrier is wiped every id is the same and no record can be sealed under it.
+// IDs computes the IDs of records and scopes. An ID is an HMAC of the object's names. Two objects with the same name
+// would therefore share a record, which keeps names unique, and an ID reveals nothing to anyone who lacks the index
+// key. After the barrier is wiped, all IDs are the same and no record can be encrypted.
 type IDs struct{ barrier *seal.Barrier }
 
-// New returns the ids of the barrier's cluster.
+// New returns an IDs that uses the barrier's index key.
 func New(b *seal.Barrier) IDs { return IDs{b} }
 
 func (i IDs) ref(kind fsm.Kind, label string, parts ...string) fsm.Ref {
@@ -24,76 +25,76 @@ func (i IDs) ref(kind fsm.Kind, label string, parts ...string) fsm.Ref {
 	return fsm.Ref{Kind: kind, ID: fsm.ID(id[:])}
 }
 
-// Account names an account's record.
+// Account returns the reference to an account's record.
 func (i IDs) Account(account string) fsm.Ref { return i.ref(fsm.KindAccount, "account", account) }
 
-// Identity names the record of an identity of an account by kms.IdentityKey.
+// Identity returns the reference to an identity's record. The key comes from kms.IdentityKey.
 func (i IDs) Identity(account, key string) fsm.Ref {
-	if key == "" { // the root
+	if key == "" { // the account's root user
 		key = account
 	}
 	return i.ref(fsm.KindIdentity, "identity", account, key)
 }
 
-// ManagedPolicy names a managed policy's record. Names are equal without regard to case.
+// ManagedPolicy returns the reference to a managed policy's record. The name is case-insensitive.
 func (i IDs) ManagedPolicy(account, name string) fsm.Ref {
 	return i.ref(fsm.KindManagedPolicy, "managed policy", account, strings.ToLower(name))
 }
 
-// Provider names the record of an identity provider of a type.
+// Provider returns the reference to the record of an identity provider of the given kind.
 func (i IDs) Provider(account, kind, name string) fsm.Ref {
 	return i.ref(fsm.KindProvider, "provider", account, kind, name)
 }
 
-// Credential names an access key's record.
+// Credential returns the reference to an access key's record.
 func (i IDs) Credential(accessKeyID string) fsm.Ref {
 	return i.ref(fsm.KindCredential, "credential", accessKeyID)
 }
 
-// Key names a key's record; keyID is its whole id.
+// Key returns the reference to a key's record. The keyID must be the full key ID.
 func (i IDs) Key(s kms.Scope, keyID string) fsm.Ref {
 	return i.ref(fsm.KindKey, "key", s.Account, s.Region, keyID)
 }
 
-// Policy names the record of a key's policy.
+// Policy returns the reference to the record of a key's policy.
 func (i IDs) Policy(s kms.Scope, keyID string) fsm.Ref {
 	return i.ref(fsm.KindPolicy, "policy", s.Account, s.Region, keyID)
 }
 
-// Alias names an alias's record; name has the prefix "alias/".
+// Alias returns the reference to an alias's record. The name includes the "alias/" prefix.
 func (i IDs) Alias(s kms.Scope, name string) fsm.Ref {
 	return i.ref(fsm.KindAlias, "alias", s.Account, s.Region, name)
 }
 
-// Grant names a grant's record. unique is the grant's id; of a grant that has a name, a digest of the name
-// and the parameters, so that it is made once.
+// Grant returns the reference to a grant's record. For an unnamed grant, unique is the grant ID. For a named grant,
+// unique is a digest of the name and the parameters, so that repeated requests create only one grant.
 func (i IDs) Grant(s kms.Scope, keyID, unique string) fsm.Ref {
 	return i.ref(fsm.KindGrant, "grant", s.Account, s.Region, keyID, unique)
 }
 
-// AuditAnchor names the record of a node's audit key and of the latest head of its audit trail.
+// AuditAnchor returns the reference to the record that holds a node's audit key and the latest head of its audit trail.
 func (i IDs) AuditAnchor(node string) fsm.Ref {
 	return i.ref(fsm.KindAuditAnchor, "audit anchor", node)
 }
 
-// Rekey names the record of the set of key shares that is to take over.
+// Rekey returns the reference to the record of the pending set of key shares.
 func (i IDs) Rekey() fsm.Ref { return i.ref(fsm.KindRekey, "rekey") }
 
-// Usage names the record of a key's use.
+// Usage returns the reference to a key's usage record.
 func (i IDs) Usage(s kms.Scope, keyID string) fsm.Ref {
 	return i.ref(fsm.KindUsage, "usage", s.Account, s.Region, keyID)
 }
 
-// AccessKeyUsage names the record of an access key's use.
+// AccessKeyUsage returns the reference to an access key's usage record.
 func (i IDs) AccessKeyUsage(account, accessKeyID string) fsm.Ref {
 	return i.ref(fsm.KindUsage, "access key usage", account, accessKeyID)
 }
 
-// Setting names a setting's record.
+// Setting returns the reference to a setting's record.
 func (i IDs) Setting(name string) fsm.Ref { return i.ref(fsm.KindSetting, "setting", name) }
 
-// Material names the record of key material by its 64 hex digits. Material that has no such id has
-// no record: the ref's id is empty.
+// Material returns the reference to the record of the key material with the given ID of 64 hex digits. If materialID is
+// empty or not hexadecimal, there is no record and the reference has an empty ID.
 func (IDs) Material(materialID string) fsm.Ref {
 	raw, err := hex.DecodeString(materialID)
 	if err != nil {
@@ -107,7 +108,7 @@ func (i IDs) scope(parts ...string) fsm.ScopeID {
 	return fsm.ScopeID(id[:16])
 }
 
-// KeysOf is the scope of an account's keys, those of all regions.
+// KeysOf returns the scope of an account's keys in all regions.
 func (i IDs) KeysOf(account string) fsm.ScopeID { return i.scope("keys", account) }
 
 // IdentitiesOf is the scope of an account's identities of one type.
@@ -139,29 +140,29 @@ func (i IDs) GrantsOf(s kms.Scope, keyID string) fsm.ScopeID {
 // ManagedOf is the scope of the managed aliases of an account in a region.
 func (i IDs) ManagedOf(s kms.Scope) fsm.ScopeID { return i.scope("managed", s.Account, s.Region) }
 
-// Secret names a secret's record.
+// Secret returns the reference to a secret's record.
 func (i IDs) Secret(s kms.Scope, name string) fsm.Ref {
 	return i.ref(fsm.KindSecret, "secret", s.Account, s.Region, name)
 }
 
-// SecretValue names the record of one version of a secret.
+// SecretValue returns the reference to the record of one version of a secret.
 func (i IDs) SecretValue(s kms.Scope, name string, version int) fsm.Ref {
 	return i.ref(fsm.KindSecretValue, "secret value", s.Account, s.Region, name, strconv.Itoa(version))
 }
 
-// SecretsOf is the scope of an account's secrets, those of all regions.
+// SecretsOf returns the scope of an account's secrets in all regions.
 func (i IDs) SecretsOf(account string) fsm.ScopeID { return i.scope("secrets", account) }
 
-// SecretValuesOf is the scope of the values of all those secrets.
+// SecretValuesOf returns the scope of the values of all secrets of an account.
 func (i IDs) SecretValuesOf(account string) fsm.ScopeID { return i.scope("secret values", account) }
 
-// SecretValuesUnder is the scope of the values that are encrypted under a key.
+// SecretValuesUnder returns the scope of the secret values that are encrypted under a key.
 func (i IDs) SecretValuesUnder(s kms.Scope, keyID string) fsm.ScopeID {
 	return i.scope("secret values under", s.Account, s.Region, keyID)
 }
 
-// Hash returns a keyed hash of label and parts, for what must be recognized again and not guessed:
-// transaction ids, request hashes, markers. No other id has these labels.
+// Hash returns a keyed hash of label and parts. It is used for values that must be reproducible but not guessable, such
+// as transaction IDs, request hashes and markers. Its labels are separate from those of record and scope IDs.
 func (i IDs) Hash(label string, parts ...string) [32]byte {
 	return i.barrier.NameID("hash/"+label, parts...)
 }

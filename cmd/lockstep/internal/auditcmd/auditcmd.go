@@ -1,6 +1,6 @@
-// Package auditcmd holds the commands on the audit trail: what reads it through the cluster, and what verifies its files.
+// Package auditcmd implements the audit commands, which read the trail through the cluster and verify its files.
 //
-// The invariant that matters most: a trail is said to be whole only when everything that is there was checked.
+// A trail is reported as intact only after everything in it has been checked.
 package auditcmd
 
 import (
@@ -11,13 +11,13 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
-// commands makes the commands of this package.
+// commands builds the commands of this package.
 type commands struct {
 	*cli.App
 	now func() time.Time
 }
 
-// Command returns the command "audit" and what is below it.
+// Command returns the "audit" command with its subcommands.
 func Command(a *cli.App) *cobra.Command {
 	c := commands{a, time.Now}
 	return a.ClientFlags(cli.Group("audit", "Read and verify the audit trail",

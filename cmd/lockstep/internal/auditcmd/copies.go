@@ -10,15 +10,15 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// withoutCopies leaves out files that have the name and the text of another one: what the node was compressing when it died is there twice,
-// and so is what was shipped elsewhere and is not removed yet.
+// withoutCopies drops the files that have the same name and contents as another file. A file exists twice if the node
+// died while compressing it, or if it was shipped elsewhere and is not removed yet.
 func withoutCopies(all []*input) (rest []*input, err error) {
-	named := map[string][]*input{} // by the name of the plain file
+	named := map[string][]*input{} // keyed by the name of the uncompressed file
 next:
 	for _, in := range all {
 		name := strings.TrimSuffix(filepath.Base(in.path), chain.Compressed)
 		for _, other := range named[name] {
-			same, err := sameText(in, other)
+			same, err := sameContents(in, other)
 			if err != nil {
 				return nil, err
 			}
@@ -32,8 +32,9 @@ next:
 	return rest, nil
 }
 
-// sameText reports whether two files say the same, compressed or not. One that cannot be read to its end says something else.
-func sameText(a, b *input) (bool, error) {
+// sameContents reports whether two files have the same uncompressed contents. A file that cannot be read to its end
+// counts as different.
+func sameContents(a, b *input) (bool, error) {
 	var readers [2]io.Reader
 	for i, in := range []*input{a, b} {
 		r, err := in.open()

@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/verify"
 )
 
-// Damage verifies the audit file of a node and the rotated ones beside it, and returns what is wrong with them.
+// Damage verifies a node's audit file and the rotated files next to it, and returns the faults that it finds.
 func Damage(path string) ([]string, error) {
 	entries, err := os.ReadDir(filepath.Dir(path))
 	if err != nil {
@@ -24,13 +24,14 @@ func Damage(path string) ([]string, error) {
 	if len(files) == 0 {
 		return nil, nil
 	}
-	inputs, err := find(files)
+	inputs, err := findInputs(files)
 	if err != nil {
 		return nil, err
 	}
-	r, err := verify.Files(toVerify(inputs), verify.Options{Partial: true}) // old ones may have been moved elsewhere
+	// Old files may have been moved elsewhere.
+	r, err := verify.Files(toVerifyFiles(inputs), verify.Options{Partial: true})
 	if err != nil {
-		return []string{err.Error()}, nil // it names the file that cannot be read
+		return []string{err.Error()}, nil // The error names the unreadable file.
 	}
 	var damage []string
 	for _, f := range r.Faults() {

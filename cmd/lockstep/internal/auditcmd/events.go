@@ -19,10 +19,10 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// pageSize is how many records the commands ask for at a time when they want many.
+// pageSize is the number of records per request for commands that read many records.
 const pageSize = 1000
 
-// event is what the commands show of a record.
+// event holds the fields of a record that the commands show.
 type event struct {
 	Time      time.Time `json:"eventTime"`
 	ID        string    `json:"eventID"`
@@ -48,10 +48,10 @@ type event struct {
 	raw json.RawMessage
 }
 
-// errUnreadable says that a node answered something else than records.
+// errUnreadable means that a node's response contained something that is not a record.
 var errUnreadable = errors.New("a record cannot be read")
 
-// readEvent reads a record as the node answered it.
+// readEvent parses a record from a node's response.
 func readEvent(raw json.RawMessage) (e event, err error) {
 	if err := json.Unmarshal(raw, &e); err != nil {
 		return e, fmt.Errorf("%w: %w", errUnreadable, err)
@@ -60,7 +60,8 @@ func readEvent(raw json.RawMessage) (e event, err error) {
 	return e, nil
 }
 
-// principal says who called, as far as it is known. Of another account's principal that is the account and the id.
+// principal returns the best available name of the caller. For a principal of another account, it returns the account
+// and the principal id.
 func (e *event) principal() string {
 	if e.Identity.Type == "AWSAccount" && e.Identity.PrincipalID != e.Identity.AccountID {
 		return e.Identity.AccountID + " " + e.Identity.PrincipalID
@@ -68,7 +69,7 @@ func (e *event) principal() string {
 	return cmp.Or(e.Identity.ARN, e.Identity.AccessKeyID, e.Identity.PrincipalID, e.Identity.Type)
 }
 
-// filters are the flags that say which records are looked for.
+// filters holds the flags that select records.
 type filters struct {
 	request      kms.LookupEventsRequest
 	since, until string
@@ -76,11 +77,11 @@ type filters struct {
 	now          func() time.Time
 }
 
-// timeHelp says what a time may be.
+// timeHelp describes the accepted time formats.
 const timeHelp = "TIME is RFC 3339 (2026-11-26T20:53:13Z), a date (2026-11-26, from its beginning in UTC), or how long ago (90s, 1h, 30d)."
 
-// define gives cmd the flags.
-func (f *filters) define(cmd *cobra.Command) {
+// addFlags adds the filter flags to cmd.
+func (f *filters) addFlags(cmd *cobra.Command) {
 	q, flags := &f.request, cmd.Flags()
 	flags.StringVar(&q.Principal, "principal", "", "who called: ARN, principal id or access key id, or the ARN of a role for its sessions")
 	cli.KeyVar(cmd, &q.KeyID, "key", "the key that the call was about: id, ARN, alias name or alias ARN")
@@ -99,13 +100,13 @@ func (f *filters) define(cmd *cobra.Command) {
 	cli.Complete(cmd, "error", kms.Codes())
 }
 
-// defineTimes gives cmd the flags of a time range.
-func (f *filters) defineTimes(cmd *cobra.Command, since string) {
+// addTimeFlags adds the flags for a time range to cmd.
+func (f *filters) addTimeFlags(cmd *cobra.Command, since string) {
 	cmd.Flags().StringVar(&f.since, "since", since, "not before TIME")
 	cmd.Flags().StringVar(&f.until, "until", "", "not after TIME")
 }
 
-// read fills the request with what the flags say.
+// read fills in the request from the parsed flags.
 func (f *filters) read(cmd *cobra.Command) (err error) {
 	if f.request.StartTime, err = parseTime("since", f.since, f.now()); err != nil {
 		return err
@@ -119,7 +120,7 @@ func (f *filters) read(cmd *cobra.Command) (err error) {
 	return nil
 }
 
-// parseTime reads a time as timeHelp says, and writes it as RFC 3339.
+// parseTime parses a time in a format of timeHelp, and returns it in RFC 3339 format.
 func parseTime(flag, text string, now time.Time) (string, error) {
 	if text == "" {
 		return "", nil
@@ -141,15 +142,16 @@ func parseTime(flag, text string, now time.Time) (string, error) {
 			ago, err = time.ParseDuration(text)
 		}
 		if err != nil || ago < 0 {
-			return "", cli.Misuse("--%s is a time (2026-11-26T20:53:13Z), a date (2026-11-26) or how long ago (90s, 1h, 30d), not %q", flag, text)
+			return "", cli.UsageErrorf("--%s is a time (2026-11-26T20:53:13Z), a date (2026-11-26) or how long ago "+
+				"(90s, 1h, 30d), not %q", flag, text)
 		}
 		t = now.Add(-ago)
 	}
 	return t.UTC().Format("2006-01-02T15:04:05.999Z07:00"), nil
 }
 
-// eachPage hands on one page after the other until take returns false, and returns the most members that were silent at once.
-// A page may be empty though there are more: the nodes had not found anything yet.
+// eachPage calls take with each page until take returns false. It returns the largest number of nodes that were silent
+// for any page. A page may be empty even though more follow, if the nodes have not found anything yet.
 func eachPage(ctx context.Context, c *client.Client, q kms.LookupEventsRequest, take func(*kms.LookupEventsAnswer) (bool, error), opts ...client.Option) (silent int, err error) {
 	for {
 		answer, err := c.LookupEvents(ctx, &q, opts...)
@@ -165,14 +167,14 @@ func eachPage(ctx context.Context, c *client.Client, q kms.LookupEventsRequest, 
 	}
 }
 
-// tellSilent says on w that records may be missing.
-func tellSilent(w io.Writer, silent int) {
+// warnSilentNodes warns on w that records may be missing, if any nodes did not respond.
+func warnSilentNodes(w io.Writer, silent int) {
 	if silent > 0 {
 		fmt.Fprintf(w, "lockstep: %d of the nodes did not answer or cannot read all of their audit files: records of theirs are not among these\n", silent)
 	}
 }
 
-// eventTable writes records as rows. Columns grow with what is written and stay as wide as they became.
+// eventTable writes records as rows. Columns widen as needed and never shrink.
 type eventTable struct {
 	out    io.Writer
 	widths []int // nil before the first row

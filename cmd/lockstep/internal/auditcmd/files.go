@@ -18,8 +18,8 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// present returns where a file is: the node may have compressed it since it was named.
-func present(path string) string {
+// currentPath returns the current path of a file, which the node may have compressed in the meantime.
+func currentPath(path string) string {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) && !strings.HasSuffix(path, chain.Compressed) {
 		if _, err := os.Stat(path + chain.Compressed); err == nil {
 			return path + chain.Compressed
@@ -28,16 +28,16 @@ func present(path string) string {
 	return path
 }
 
-// expand returns the files that one argument names.
+// expand returns the files that an argument names: a file, a directory or a glob pattern.
 func expand(arg string) ([]string, error) {
-	arg = present(arg)
+	arg = currentPath(arg)
 	patterns := []string{arg}
 	if info, err := os.Stat(arg); err == nil && !info.IsDir() {
 		return patterns, nil
 	} else if err == nil && strings.HasSuffix(filepath.Clean(arg), ".index") {
-		return nil, nil // what the node keeps beside a file: a shell's audit.jsonl* names it too
+		return nil, nil // Skip the node's index directory, which the shell pattern audit.jsonl* also matches.
 	} else if err == nil {
-		patterns = []string{filepath.Join(escape(arg), "*.jsonl"), filepath.Join(escape(arg), "*.jsonl.gz")}
+		patterns = []string{filepath.Join(escapeGlob(arg), "*.jsonl"), filepath.Join(escapeGlob(arg), "*.jsonl.gz")}
 	} else if !strings.ContainsAny(arg, "*?[") {
 		return nil, err
 	}
@@ -60,8 +60,8 @@ func expand(arg string) ([]string, error) {
 	return all, nil
 }
 
-// escape makes a pattern that means path.
-func escape(path string) string {
+// escapeGlob returns a glob pattern that matches path literally.
+func escapeGlob(path string) string {
 	return strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`).Replace(path)
 }
 
@@ -69,15 +69,15 @@ func escape(path string) string {
 type input struct {
 	path string
 	info os.FileInfo
-	read atomic.Int64 // bytes of the file, as far as any reader came
+	read atomic.Int64 // the furthest file offset that any reader has reached
 }
 
 func (in *input) open() (io.ReadCloser, error) {
-	f, err := os.Open(present(in.path))
+	f, err := os.Open(currentPath(in.path))
 	if err != nil {
 		return nil, err
 	}
-	counted := &counter{File: f, in: in}
+	counted := &countingFile{File: f, in: in}
 	if !strings.HasSuffix(f.Name(), chain.Compressed) {
 		return counted, nil
 	}
@@ -86,22 +86,22 @@ func (in *input) open() (io.ReadCloser, error) {
 		f.Close()
 		return nil, err
 	}
-	return opened{plain, f}, nil
+	return readCloser{plain, f}, nil
 }
 
-type opened struct {
+type readCloser struct {
 	io.Reader
 	io.Closer
 }
 
-// counter is a file of which is counted how far it is read.
-type counter struct {
+// countingFile is a file that records its read progress in its input.
+type countingFile struct {
 	*os.File
 	in *input
 	at int64
 }
 
-func (c *counter) Read(b []byte) (int, error) {
+func (c *countingFile) Read(b []byte) (int, error) {
 	n, err := c.File.Read(b)
 	if c.at += int64(n); c.at > c.in.read.Load() {
 		c.in.read.Store(c.at)
@@ -111,7 +111,7 @@ func (c *counter) Read(b []byte) (int, error) {
 
 const progressEvery = 500 * time.Millisecond
 
-// showProgress tells a terminal how far the inputs are read, until the function that it returns is called.
+// showProgress shows on a terminal how much of the inputs has been read, until stop is called.
 func showProgress(w io.Writer, inputs []*input) (stop func()) {
 	f, ok := w.(*os.File)
 	if !ok || !term.IsTerminal(int(f.Fd())) {
@@ -143,7 +143,7 @@ func showProgress(w io.Writer, inputs []*input) (stop func()) {
 	}
 }
 
-// progress says how much of the inputs was read in the time.
+// progress formats the amount of the inputs that has been read, and the rate over the time took.
 func progress(inputs []*input, took time.Duration) string {
 	var done, total int64
 	for _, in := range inputs {

@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// However often a file is read, and by readers that stop early, its bytes count once.
+// TestProgress checks that the bytes of a file count once, however often it is read and even if readers stop early.
 func TestProgress(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
 	if err := os.WriteFile(path, make([]byte, 3e6), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	inputs, err := find([]string{path, path})
+	inputs, err := findInputs([]string{path, path})
 	if err != nil || len(inputs) != 1 {
 		t.Fatalf("%v, %v", inputs, err)
 	}
@@ -44,7 +44,7 @@ func TestProgress(t *testing.T) {
 	}
 }
 
-// A directory stands for its trail files, also when its name has characters of patterns.
+// TestExpand checks that a directory expands to its trail files, even if its name contains glob characters.
 func TestExpand(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a[1]*")
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -66,7 +66,7 @@ func TestExpand(t *testing.T) {
 	if got, err := expand(index); err != nil || len(got) != 0 {
 		t.Errorf("the index: %q, %v", got, err)
 	}
-	if got, err := expand(escape(dir) + "/audit*"); err != nil || len(got) != 2 {
+	if got, err := expand(escapeGlob(dir) + "/audit*"); err != nil || len(got) != 2 {
 		t.Errorf("a pattern: %q, %v", got, err)
 	}
 	for _, bad := range []string{"/nowhere", "/nowhere/*", "[", t.TempDir()} {

@@ -15,28 +15,28 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// report is what 'audit report' answers.
+// report is the output of 'audit report'.
 type report struct {
 	Key         string   `json:"key"`
 	Since       string   `json:"since,omitempty"`
 	Until       string   `json:"until,omitempty"`
 	Records     int      `json:"records"`
-	Principals  []*usage `json:"principals"` // who called most often first
+	Principals  []*usage `json:"principals"` // sorted by number of calls, highest first
 	SilentNodes int      `json:"silent_nodes,omitempty"`
 }
 
-// usage is what one principal did.
+// usage summarizes the calls of one principal.
 type usage struct {
 	Principal  string         `json:"principal"`
 	Calls      int            `json:"calls"`
-	Refused    int            `json:"refused"` // of the calls
+	Refused    int            `json:"refused"` // number of the calls that were refused
 	First      time.Time      `json:"first"`
 	Last       time.Time      `json:"last"`
 	Operations map[string]int `json:"operations"`
 	Sources    map[string]int `json:"sources"`
 }
 
-func (u *usage) note(e *event) {
+func (u *usage) add(e *event) {
 	if u.Calls == 0 {
 		u.First, u.Last = e.Time, e.Time
 	}
@@ -86,11 +86,11 @@ the audit trails of all nodes, and shows progress on standard error if that take
 						byName[u.Principal] = u
 						r.Principals = append(r.Principals, u)
 					}
-					u.note(&e)
+					u.add(&e)
 					r.Records++
 					scan.at = e.Time
 				}
-				scan.tell(r.Records)
+				scan.report(r.Records)
 				return true, nil
 			})
 			if err != nil {
@@ -99,23 +99,24 @@ the audit trails of all nodes, and shows progress on standard error if that take
 			slices.SortFunc(r.Principals, func(a, b *usage) int {
 				return cmp.Or(cmp.Compare(b.Calls, a.Calls), cmp.Compare(a.Principal, b.Principal))
 			})
-			tellSilent(c.Err, r.SilentNodes)
+			warnSilentNodes(c.Err, r.SilentNodes)
 			return c.Print(r, r.table)
 		},
 	}
-	f.defineTimes(cmd, "30d")
+	f.addTimeFlags(cmd, "30d")
 	return cli.Calls(cmd, "LookupEvents")
 }
 
 func (r *report) table(w io.Writer) {
 	cli.Row(w, "PRINCIPAL", "CALLS", "REFUSED", "FIRST", "LAST", "OPERATIONS", "SOURCES")
 	for _, u := range r.Principals {
-		cli.Row(w, u.Principal, u.Calls, u.Refused, u.First, u.Last, counts(u.Operations), counts(u.Sources))
+		cli.Row(w, u.Principal, u.Calls, u.Refused, u.First, u.Last, formatTopCounts(u.Operations),
+			formatTopCounts(u.Sources))
 	}
 }
 
-// counts renders the five that are counted most, and how many others there are.
-func counts(of map[string]int) string {
+// formatTopCounts formats the five names with the highest counts, and the number of other names.
+func formatTopCounts(of map[string]int) string {
 	const shown = 5
 	names := slices.SortedFunc(maps.Keys(of), func(a, b string) int { return cmp.Or(cmp.Compare(of[b], of[a]), cmp.Compare(a, b)) })
 	var parts []string
@@ -128,15 +129,15 @@ func counts(of map[string]int) string {
 	return strings.Join(parts, ", ")
 }
 
-// scanProgress tells now and then how far a long scan is.
+// scanProgress periodically reports the progress of a long scan.
 type scanProgress struct {
 	out  io.Writer
 	now  func() time.Time
-	last time.Time // when it was told
-	at   time.Time // of the record that was read
+	last time.Time // time of the last report
+	at   time.Time // time of the last record that was read
 }
 
-func (p *scanProgress) tell(records int) {
+func (p *scanProgress) report(records int) {
 	const every = 2 * time.Second
 	if p.now().Sub(p.last) >= every {
 		p.last = p.now()

@@ -28,7 +28,7 @@ operator account that may lockstep:ReadAudit see the records of all accounts, an
 		Example: "  lockstep audit search --key alias/payments --since 1h\n  lockstep audit search --error access_denied --since 2026-11-26 --all\n  lockstep audit search --principal AKIA... --event Decrypt -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if limit < 1 {
-				return cli.Misuse("--limit is at least 1")
+				return cli.UsageErrorf("--limit is at least 1")
 			}
 			if err := f.read(cmd); err != nil {
 				return err
@@ -49,19 +49,19 @@ operator account that may lockstep:ReadAudit see the records of all accounts, an
 			if err != nil {
 				return err
 			}
-			tellSilent(c.Err, silent)
+			warnSilentNodes(c.Err, silent)
 			return out.end(silent)
 		},
 	}
-	f.define(cmd)
-	f.defineTimes(cmd, "")
+	f.addFlags(cmd)
+	f.addTimeFlags(cmd, "")
 	cmd.Flags().IntVar(&limit, "limit", 50, "show at most this many")
 	cmd.Flags().BoolVar(&all, "all", false, "show all that there are")
 	cmd.MarkFlagsMutuallyExclusive("limit", "all")
 	return cli.Calls(cmd, "LookupEvents")
 }
 
-// withLimit asks for as many records at a time as are wanted.
+// withLimit returns q with a page size that suits the number of records wanted.
 func withLimit(q kms.LookupEventsRequest, limit int, all bool) kms.LookupEventsRequest {
 	q.Limit = min(limit, pageSize)
 	if all {
@@ -70,7 +70,7 @@ func withLimit(q kms.LookupEventsRequest, limit int, all bool) kms.LookupEventsR
 	return q
 }
 
-// listing writes records as they come: of many, none are kept.
+// listing writes records as they arrive, without keeping them in memory.
 type listing struct {
 	out   io.Writer
 	json  bool
@@ -112,7 +112,7 @@ func (l *listing) add(records []json.RawMessage) error {
 	return l.table.write(events)
 }
 
-// end ends a listing.
+// end writes the end of a JSON listing. It does nothing for a table.
 func (l *listing) end(silent int) error {
 	if !l.json {
 		return nil

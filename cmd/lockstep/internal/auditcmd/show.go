@@ -33,7 +33,7 @@ answer (X-Request-Id), in the message of a refusal and in the nodes' logs.`,
 				if most = max(most, silent); len(found.Events) == 0 {
 					continue
 				}
-				tellSilent(c.Err, silent)
+				warnSilentNodes(c.Err, silent)
 				if found.SilentNodes = silent; c.JSON() {
 					return cli.PrintJSON(c.Out, found)
 				}
@@ -44,7 +44,7 @@ answer (X-Request-Id), in the message of a refusal and in the nodes' logs.`,
 				}
 				return nil
 			}
-			tellSilent(c.Err, most)
+			warnSilentNodes(c.Err, most)
 			return fmt.Errorf("there is no record of %s that you may see", kms.Printable(args[0]))
 		},
 	}

@@ -26,7 +26,7 @@ not answer, another one is asked; what a node recorded while it could not be ask
 		Example: "  lockstep audit tail\n  lockstep audit tail --error access_denied --lines 0\n  lockstep audit tail --key alias/payments -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if lines < 0 || lines > pageSize || interval < 100*time.Millisecond {
-				return cli.Misuse("--lines is 0 to %d, --interval at least 100ms", pageSize)
+				return cli.UsageErrorf("--lines is 0 to %d, --interval at least 100ms", pageSize)
 			}
 			if err := f.read(cmd); err != nil {
 				return err
@@ -35,43 +35,45 @@ not answer, another one is asked; what a node recorded while it could not be ask
 			if err != nil {
 				return err
 			}
-			t := &follower{commands: c, client: client, query: f.request, nodes: map[string]mark{}, table: eventTable{out: c.Out}}
+			t := &follower{commands: c, client: client, query: f.request, nodes: map[string]nodeCursor{},
+				table: eventTable{out: c.Out}}
 			return t.run(cmd.Context(), lines, interval)
 		},
 	}
-	f.define(cmd)
+	f.addFlags(cmd)
 	cmd.Flags().IntVarP(&lines, "lines", "n", 10, "number of past records to show first")
 	cmd.Flags().DurationVar(&interval, "interval", time.Second, "time between polls")
 	return cli.Calls(cmd, "LookupEvents")
 }
 
-// margin is how much earlier than others a record may say that it began although it is new: clocks of nodes differ by less.
-const margin = 10 * time.Second
+// clockSkewMargin is how much older than other records a new record may appear to be. The nodes' clocks differ by less
+// than this.
+const clockSkewMargin = 10 * time.Second
 
-// mark is the latest record of a node that was shown.
-type mark struct {
+// nodeCursor identifies the latest record of a node that was shown.
+type nodeCursor struct {
 	seq  uint64
 	time time.Time
 }
 
-// follower shows new records. Those of a node are numbered, so what is new of it is what has a greater number than the
-// latest that was shown.
+// follower shows new records. Each node numbers its records, so a record is new if its number is greater than that of
+// the node's latest shown record.
 type follower struct {
 	commands
 	client *client.Client
 	query  kms.LookupEventsRequest
 	table  eventTable
 
-	own    []string // request ids of the latest looks, whose records are not shown
-	nodes  map[string]mark
-	begun  time.Time // records that are earlier are shown of no node that was unknown then
-	newest time.Time // of all records that were seen
-	whole  time.Time // newest, when all nodes answered last
-	away   int       // nodes that were silent last
-	failed bool      // nobody answered last
+	ownRequestIDs []string // request ids of the latest polls, whose own records are not shown
+	nodes         map[string]nodeCursor
+	begun         time.Time // for a node that was unknown at the start, earlier records are not shown
+	newest        time.Time // time of the newest record seen
+	completeUpTo  time.Time // value of newest when all nodes last responded
+	silentNodes   int       // number of nodes that were silent in the last poll
+	failed        bool      // no node responded to the last poll
 }
 
-// run shows the last records, and looks for new ones until ctx ends.
+// run shows the most recent records, and then polls for new records until ctx ends.
 func (t *follower) run(ctx context.Context, lines int, interval time.Duration) error {
 	if err := t.start(ctx, lines); err != nil {
 		return err
@@ -84,7 +86,7 @@ func (t *follower) run(ctx context.Context, lines int, interval time.Duration) e
 			return nil
 		case <-tick.C:
 		}
-		fresh, err := t.look(ctx)
+		fresh, err := t.poll(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -93,7 +95,7 @@ func (t *follower) run(ctx context.Context, lines int, interval time.Duration) e
 			if err := t.show(fresh); err != nil {
 				return err
 			}
-		case errors.Is(err, errUnreadable) || !passing(err):
+		case errors.Is(err, errUnreadable) || !isTransient(err):
 			return err
 		case !t.failed:
 			t.failed = true
@@ -102,9 +104,9 @@ func (t *follower) run(ctx context.Context, lines int, interval time.Duration) e
 	}
 }
 
-// passing reports whether an error is one of the cluster's state, and not of the request. What is no *kms.Error did not
-// come from a node.
-func passing(err error) bool {
+// isTransient reports whether err is caused by the state of the cluster and not by the request. This includes any error
+// that is not a *kms.Error, because such an error did not come from a node.
+func isTransient(err error) bool {
 	switch kms.CodeOf(err).Class() {
 	case kms.ClassUnavailable, kms.ClassThrottled, kms.ClassUnknown, kms.ClassInternal:
 		return true
@@ -112,33 +114,33 @@ func passing(err error) bool {
 	return false
 }
 
-// start shows the last records, and notes what is there.
+// start shows the most recent records, and records each node's current position.
 func (t *follower) start(ctx context.Context, lines int) error {
 	var last []event
 	silent, err := t.pages(ctx, func(events []event) bool {
 		last = append(last, events...)
-		return len(last) == 0 // of an empty page, the next one
+		return len(last) == 0 // Continue only while the pages are empty.
 	})
 	if err != nil {
 		return err
 	}
-	t.begun = t.now().Add(-margin)
+	t.begun = t.now().Add(-clockSkewMargin)
 	for _, e := range last {
-		t.seen(&e)
+		t.markSeen(&e)
 	}
 	if !t.newest.IsZero() {
 		t.begun = t.newest
 	}
-	t.settle(silent)
+	t.noteSilentNodes(silent)
 	last = last[:min(lines, len(last))]
 	slices.Reverse(last)
 	return t.show(last)
 }
 
-// look returns what is new, oldest first.
-func (t *follower) look(ctx context.Context) (fresh []event, err error) {
+// poll returns the new records, oldest first.
+func (t *follower) poll(ctx context.Context) (fresh []event, err error) {
 	met := map[string]bool{}
-	since := t.whole.Add(-margin)
+	since := t.completeUpTo.Add(-clockSkewMargin)
 	silent, err := t.pages(ctx, func(events []event) bool {
 		for i := range events {
 			e := &events[i]
@@ -152,24 +154,24 @@ func (t *follower) look(ctx context.Context) (fresh []event, err error) {
 		return !deep && (len(met) < len(t.nodes) || len(met) == 0)
 	})
 	if err != nil {
-		return nil, err // nothing is noted: the next look sees it again
+		return nil, err // No state was updated, so the next poll sees the same records.
 	}
 	slices.Reverse(fresh)
 	slices.SortStableFunc(fresh, func(a, b event) int { return a.Time.Compare(b.Time) })
 	for i := range fresh {
-		t.seen(&fresh[i])
+		t.markSeen(&fresh[i])
 	}
-	t.settle(silent)
+	t.noteSilentNodes(silent)
 	return fresh, nil
 }
 
-// pages hands on the newest records, page by page, until take returns false.
+// pages calls take with the newest records, page by page, until take returns false.
 func (t *follower) pages(ctx context.Context, take func([]event) bool) (silent int, err error) {
 	q, meta := t.query, client.Meta{}
 	q.Limit = pageSize
 	return eachPage(ctx, t.client, q, func(a *kms.LookupEventsAnswer) (bool, error) {
 		const kept = 100
-		t.own = append(t.own[max(0, len(t.own)-kept):], meta.RequestID)
+		t.ownRequestIDs = append(t.ownRequestIDs[max(0, len(t.ownRequestIDs)-kept):], meta.RequestID)
 		var events []event
 		for _, raw := range a.Events {
 			e, err := readEvent(raw)
@@ -182,18 +184,19 @@ func (t *follower) pages(ctx context.Context, take func([]event) bool) (silent i
 	}, client.WithMeta(&meta))
 }
 
-// isNew reports whether a record was not shown. A chain that begins again, since its files were lost, is told by its time.
+// isNew reports whether a record has not been shown yet. If a node lost its files and restarted its numbering, its new
+// records are recognized by their time.
 func (t *follower) isNew(e *event) bool {
 	last, known := t.nodes[e.Additional.Node]
 	if !known {
 		return e.Time.After(t.begun)
 	}
-	return e.Additional.Seq > last.seq || e.Time.After(last.time.Add(margin))
+	return e.Additional.Seq > last.seq || e.Time.After(last.time.Add(clockSkewMargin))
 }
 
-func (t *follower) seen(e *event) {
+func (t *follower) markSeen(e *event) {
 	last := t.nodes[e.Additional.Node]
-	if e.Additional.Seq > last.seq || e.Time.After(last.time.Add(margin)) {
+	if e.Additional.Seq > last.seq || e.Time.After(last.time.Add(clockSkewMargin)) {
 		last.seq = e.Additional.Seq
 	}
 	if e.Time.After(last.time) {
@@ -205,18 +208,21 @@ func (t *follower) seen(e *event) {
 	}
 }
 
-// settle notes how many nodes were silent. What they record meanwhile is looked for until all answer again.
-func (t *follower) settle(silent int) {
-	if silent > t.away {
-		tellSilent(t.Err, silent)
+// noteSilentNodes records how many nodes were silent. Until all nodes respond again, polls search back far enough to
+// find the records of the silent nodes.
+func (t *follower) noteSilentNodes(silent int) {
+	if silent > t.silentNodes {
+		warnSilentNodes(t.Err, silent)
 	}
-	if t.away = silent; silent == 0 {
-		t.whole = t.newest
+	if t.silentNodes = silent; silent == 0 {
+		t.completeUpTo = t.newest
 	}
 }
 
 func (t *follower) show(events []event) error {
-	events = slices.DeleteFunc(events, func(e event) bool { return e.RequestID != "" && slices.Contains(t.own, e.RequestID) })
+	events = slices.DeleteFunc(events, func(e event) bool {
+		return e.RequestID != "" && slices.Contains(t.ownRequestIDs, e.RequestID)
+	})
 	if !t.JSON() {
 		return t.table.write(events)
 	}

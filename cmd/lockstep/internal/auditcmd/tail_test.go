@@ -22,24 +22,24 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// trail is what the nodes of a cluster recorded, and which of them do not answer.
+// trail is a fake cluster: the records of its nodes, and which nodes do not respond.
 type trail struct {
 	records []record
 	away    map[string]bool
-	down    bool // nobody answers
-	page    int  // records of a page
+	down    bool // no node responds
+	page    int  // records per page
 }
 
 type record struct {
 	node string
 	seq  int
 	time time.Time
-	at   time.Time // of its place: it never goes back
+	at   time.Time // time of the record's position in the trail; never decreases
 }
 
 func (r *record) id() string { return r.node + "-" + strconv.Itoa(r.seq) }
 
-// add records something that began at a time.
+// add records an event that began at the given time.
 func (t *trail) add(node string, at time.Time) {
 	r := record{node: node, seq: 1, time: at, at: at}
 	for _, o := range t.records {
@@ -53,7 +53,7 @@ func (t *trail) add(node string, at time.Time) {
 	t.records = append(t.records, r)
 }
 
-// ServeHTTP answers LookupEvents. A marker is how many of the records have been shown.
+// ServeHTTP serves LookupEvents. A marker is the number of records already returned.
 func (t *trail) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	if t.down {
 		w.WriteHeader(http.StatusServiceUnavailable)
@@ -88,14 +88,14 @@ func (t *trail) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	_ = json.NewEncoder(w).Encode(answer)
 }
 
-// Whatever nodes are away in between, and in whatever order calls that overlap are recorded, every record that is made
-// after the beginning is shown once.
+// TestTail checks that every record written after the start is shown exactly once, whichever nodes are down meanwhile
+// and in whatever order overlapping calls are recorded.
 func TestTail(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		now := time.Date(2026, 11, 26, 12, 0, 0, 0, time.UTC)
 		nodes := []string{"a", "b", "c"}[:rapid.IntRange(1, 3).Draw(t, "nodes")]
 		tr := &trail{away: map[string]bool{}, page: rapid.IntRange(1, 10).Draw(t, "page")}
-		for _, n := range nodes { // a node begins with a record of its start
+		for _, n := range nodes { // A node's first record is that of its start.
 			tr.add(n, now)
 		}
 		server := httptest.NewServer(tr)
@@ -106,8 +106,8 @@ func TestTail(t *testing.T) {
 		}
 		var out bytes.Buffer
 		f := &follower{commands: commands{&cli.App{Streams: cli.Streams{Out: &out, Err: io.Discard}}, func() time.Time { return now }},
-			client: cl, nodes: map[string]mark{}, table: eventTable{out: &out}}
-		tr.page = max(tr.page, len(tr.records)) // the first page has every node
+			client: cl, nodes: map[string]nodeCursor{}, table: eventTable{out: &out}}
+		tr.page = max(tr.page, len(tr.records)) // The first page covers every node.
 		if err := f.start(context.Background(), 0); err != nil {
 			t.Fatal(err)
 		}
@@ -126,14 +126,14 @@ func TestTail(t *testing.T) {
 					tr.add(rapid.SampledFrom(nodes).Draw(t, "node"), now.Add(-time.Duration(rapid.IntRange(0, 4000).Draw(t, "ms"))*time.Millisecond))
 				}
 			}
-			if fresh, err := f.look(context.Background()); err == nil {
+			if fresh, err := f.poll(context.Background()); err == nil {
 				_ = f.show(fresh)
-			} else if !tr.down || !passing(err) {
+			} else if !tr.down || !isTransient(err) {
 				t.Fatal(err)
 			}
 		}
 		tr.down, tr.away = false, map[string]bool{}
-		fresh, err := f.look(context.Background())
+		fresh, err := f.poll(context.Background())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
-// verdict is the JSON form of what verify found.
-type verdict struct {
+// verifyResult is the JSON output of 'audit verify'.
+type verifyResult struct {
 	Whole bool `json:"whole"` // no node has a fault
 	*verify.Report
 }
@@ -60,18 +60,18 @@ stop) is only a remark. Exit status: 0 intact, 1 a fault or an unreadable file, 
 }
 
 func (c commands) verifyFiles(args []string, o verify.Options) error {
-	inputs, err := find(args)
+	inputs, err := findInputs(args)
 	if err != nil {
 		return err
 	}
 	stop := showProgress(c.Err, inputs)
-	r, err := verify.Files(toVerify(inputs), o)
+	r, err := verify.Files(toVerifyFiles(inputs), o)
 	stop()
 	if err != nil {
 		return err
 	}
 	faults := r.Faults()
-	if err := c.Print(verdict{len(faults) == 0, r}, func(w io.Writer) { describe(w, r) }); err != nil {
+	if err := c.Print(verifyResult{len(faults) == 0, r}, func(w io.Writer) { printVerifyReport(w, r) }); err != nil {
 		return err
 	}
 	switch {
@@ -83,7 +83,7 @@ func (c commands) verifyFiles(args []string, o verify.Options) error {
 	return nil
 }
 
-func toVerify(inputs []*input) []verify.File {
+func toVerifyFiles(inputs []*input) []verify.File {
 	files := make([]verify.File, len(inputs))
 	for i, in := range inputs {
 		files[i] = verify.File{Name: in.path, Open: in.open}
@@ -91,7 +91,7 @@ func toVerify(inputs []*input) []verify.File {
 	return files
 }
 
-func describe(w io.Writer, r *verify.Report) {
+func printVerifyReport(w io.Writer, r *verify.Report) {
 	cli.Row(w, "NODE", "FILES", "RECORDS", "HEADS", "FIRST", "LAST", "SIGNED UP TO", "RESULT")
 	for _, n := range r.Nodes {
 		signed, result := "", "whole"
@@ -106,7 +106,7 @@ func describe(w io.Writer, r *verify.Report) {
 		case n.Heads == 0:
 			result = "whole, not signed"
 		}
-		cli.Row(w, n.Name, n.Files, n.Records, n.Heads, moment(n.FirstTime), moment(n.LastTime), signed, result)
+		cli.Row(w, n.Name, n.Files, n.Records, n.Heads, formatTime(n.FirstTime), formatTime(n.LastTime), signed, result)
 	}
 	for _, n := range r.Nodes {
 		if n.Fault != nil {
@@ -124,15 +124,15 @@ func describe(w io.Writer, r *verify.Report) {
 	}
 }
 
-func moment(t time.Time) string {
+func formatTime(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
 	return t.UTC().Format(time.RFC3339)
 }
 
-// find returns the files that the arguments name, each once.
-func find(args []string) ([]*input, error) {
+// findInputs returns the files that the arguments name, without duplicates.
+func findInputs(args []string) ([]*input, error) {
 	var all []*input
 	for _, arg := range args {
 		paths, err := expand(arg)
@@ -140,7 +140,7 @@ func find(args []string) ([]*input, error) {
 			return nil, err
 		}
 		for _, path := range paths {
-			path = present(path)
+			path = currentPath(path)
 			info, err := os.Stat(path)
 			if err != nil {
 				return nil, err

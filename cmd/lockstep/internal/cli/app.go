@@ -1,8 +1,8 @@
-// Package cli is what the client commands share: flags, the connection, and how answers are printed.
+// Package cli holds the code that the client commands share: flags, the connection, and the printing of responses.
 //
-// It promises that every command reads the same flags and variables, prints tables or JSON as asked, and that an error in the command line
-// can be told from a refusal. The invariant that matters most: what is printed is what the node answered, so "it would succeed" stands for
-// a dry run and "done" for nothing less.
+// Every command reads the same flags and environment variables, and prints tables or JSON as requested. An error in the
+// command line is distinguishable from a refusal by the cluster. The output always reflects the node's response: "it
+// would succeed" means a dry run, and "done" means that the change was made.
 package cli
 
 import (
@@ -19,10 +19,10 @@ import (
 // defaultAddr is where the first node of 'lockstep dev' listens.
 const defaultAddr = "http://127.0.0.1:8200"
 
-// App holds what the client commands share. Flags are filled when a command line is parsed.
+// App holds the state that the client commands share. Its flag fields are set when the command line is parsed.
 type App struct {
 	Streams
-	Version string // of the program
+	Version string // version of the program
 
 	addr           string
 	region         string
@@ -37,15 +37,16 @@ type App struct {
 	idempotencyKey string
 }
 
-// KeyHelp says what KEY is.
+// KeyHelp is the help text for the argument KEY.
 const KeyHelp = "KEY is a key id, key ARN, alias name (alias/NAME) or alias ARN."
 
-// OperationKey is the annotation that names the operations a command calls, separated by blanks.
+// OperationKey is the annotation that lists the operations that a command calls, separated by spaces.
 const OperationKey = "operations"
 
 // HasIdentity reports whether an access key, a session token or a client certificate is given.
 func (a *App) HasIdentity() bool {
-	return a.Env("LOCKSTEP_ACCESS_KEY_ID") != "" || a.Env("LOCKSTEP_SESSION_TOKEN") != "" || a.Given(a.clientCert, "LOCKSTEP_CLIENT_CERT", "") != ""
+	return a.Env("LOCKSTEP_ACCESS_KEY_ID") != "" || a.Env("LOCKSTEP_SESSION_TOKEN") != "" ||
+		a.FlagOrEnv(a.clientCert, "LOCKSTEP_CLIENT_CERT", "") != ""
 }
 
 // ByCertificate reports whether a client certificate is the only identity that is given.
@@ -53,13 +54,13 @@ func (a *App) ByCertificate() bool {
 	return a.Env("LOCKSTEP_ACCESS_KEY_ID") == "" && a.Env("LOCKSTEP_SESSION_TOKEN") == "" && a.HasIdentity()
 }
 
-// Calls notes which operations cmd calls.
+// Calls annotates cmd with the operations that it calls.
 func Calls(cmd *cobra.Command, operations ...string) *cobra.Command {
 	cmd.Annotations = map[string]string{OperationKey: strings.Join(operations, " ")}
 	return cmd
 }
 
-// ClientFlags gives cmd and what is below it the flags of client commands.
+// ClientFlags adds the common client flags to cmd and its subcommands.
 func (a *App) ClientFlags(cmd *cobra.Command) *cobra.Command {
 	f := cmd.PersistentFlags()
 	f.StringVar(&a.addr, "addr", "", "comma-separated URLs of the nodes (LOCKSTEP_ADDR, default "+defaultAddr+")")
@@ -74,7 +75,7 @@ func (a *App) ClientFlags(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// WriteFlags gives a command that changes something the flags of writes.
+// WriteFlags adds the flags for writes to a command that changes something.
 func (a *App) WriteFlags(cmd *cobra.Command) *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&a.wait, "wait", "", "all: return when every node honours the change; none: do not wait for the others")
@@ -84,7 +85,7 @@ func (a *App) WriteFlags(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// WriteOptions returns the options that writeFlags asked for, and a Meta that the answer fills.
+// WriteOptions returns the client options that the flags of WriteFlags select, and a Meta that the response fills in.
 func (a *App) WriteOptions() ([]client.Option, *client.Meta, error) {
 	meta := &client.Meta{}
 	opts := []client.Option{client.WithMeta(meta)}
@@ -95,30 +96,30 @@ func (a *App) WriteOptions() ([]client.Option, *client.Meta, error) {
 	case a.wait == "all":
 		opts = append(opts, client.WaitAll(a.waitTimeout))
 	case a.waitTimeout != 0:
-		return nil, nil, Misuse("--wait-timeout goes with --wait all")
+		return nil, nil, UsageErrorf("--wait-timeout goes with --wait all")
 	case a.wait == "none":
 		opts = append(opts, client.WaitNone())
 	case a.wait != "":
-		return nil, nil, Misuse("--wait is all or none, not %q", a.wait)
+		return nil, nil, UsageErrorf("--wait is all or none, not %q", a.wait)
 	}
 	return opts, meta, nil
 }
 
-// Given returns the flag, or the variable, or otherwise.
-func (a *App) Given(flag, variable, otherwise string) string {
+// FlagOrEnv returns flag if it is not empty, then the environment variable if it is set, and otherwise fallback.
+func (a *App) FlagOrEnv(flag, variable, fallback string) string {
 	if flag != "" {
 		return flag
 	}
 	if v := a.Env(variable); v != "" {
 		return v
 	}
-	return otherwise
+	return fallback
 }
 
 // Addrs returns the nodes' URLs.
 func (a *App) Addrs() []string {
 	var all []string
-	for addr := range strings.SplitSeq(a.Given(a.addr, "LOCKSTEP_ADDR", defaultAddr), ",") {
+	for addr := range strings.SplitSeq(a.FlagOrEnv(a.addr, "LOCKSTEP_ADDR", defaultAddr), ",") {
 		if addr = strings.TrimSpace(addr); addr != "" {
 			all = append(all, addr)
 		}
@@ -126,18 +127,18 @@ func (a *App) Addrs() []string {
 	return all
 }
 
-// CheckOutput refuses an --output that there is not. A command that connects need not call it.
+// CheckOutput rejects an invalid --output value. A command that connects need not call it.
 func (a *App) CheckOutput() error {
 	if a.output != "table" && a.output != "json" {
-		return Misuse("--output is table or json, not %q", a.output)
+		return UsageErrorf("--output is table or json, not %q", a.output)
 	}
 	return nil
 }
 
-// Connect returns a client of all nodes.
+// Connect returns a client for all configured nodes.
 func (a *App) Connect() (*client.Client, error) { return a.ConnectTo(a.Addrs()) }
 
-// ConnectTo returns a client of these nodes.
+// ConnectTo returns a client for the given nodes.
 func (a *App) ConnectTo(addrs []string) (*client.Client, error) {
 	cfg, err := a.ClientConfig()
 	if err != nil {
@@ -146,19 +147,20 @@ func (a *App) ConnectTo(addrs []string) (*client.Client, error) {
 	cfg.Addrs = addrs
 	c, err := client.New(cfg)
 	if err != nil {
-		return nil, WrongUse(err)
+		return nil, AsUsageError(err)
 	}
 	return c, nil
 }
 
-// ConnectIn returns a client of all nodes for a region, whichever one the flags name.
+// ConnectIn returns a client for all configured nodes and the given region, ignoring the region in the flags.
 func (a *App) ConnectIn(region string) (*client.Client, error) {
 	there := *a
 	there.region = region
 	return there.Connect()
 }
 
-// ClientConfig returns what flags and variables say about the cluster. It reads the certificate files anew.
+// ClientConfig returns the client configuration from the flags and environment variables. It reads the certificate
+// files on every call.
 func (a *App) ClientConfig() (client.Config, error) {
 	if err := a.CheckOutput(); err != nil {
 		return client.Config{}, err
@@ -172,8 +174,8 @@ func (a *App) ClientConfig() (client.Config, error) {
 		AccessKeyID:     a.Env("LOCKSTEP_ACCESS_KEY_ID"),
 		SecretAccessKey: a.Env("LOCKSTEP_SECRET_ACCESS_KEY"),
 		SessionToken:    a.Env("LOCKSTEP_SESSION_TOKEN"),
-		Region:          a.Given(a.region, "LOCKSTEP_REGION", ""),
-		Account:         a.Given(a.account, "LOCKSTEP_ACCOUNT", ""),
+		Region:          a.FlagOrEnv(a.region, "LOCKSTEP_REGION", ""),
+		Account:         a.FlagOrEnv(a.account, "LOCKSTEP_ACCOUNT", ""),
 		TLS:             tlsConfig,
 		Timeout:         a.timeout,
 		UserAgent:       "lockstep-cli/" + a.Version,
@@ -182,16 +184,17 @@ func (a *App) ClientConfig() (client.Config, error) {
 
 func (a *App) tls() (*tls.Config, error) {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
-	if file := a.Given(a.caCert, "LOCKSTEP_CACERT", ""); file != "" {
+	if file := a.FlagOrEnv(a.caCert, "LOCKSTEP_CACERT", ""); file != "" {
 		pool, err := transport.LoadPool(file)
 		if err != nil {
 			return nil, err
 		}
 		cfg.RootCAs = pool
 	}
-	certFile, keyFile := a.Given(a.clientCert, "LOCKSTEP_CLIENT_CERT", ""), a.Given(a.clientKey, "LOCKSTEP_CLIENT_KEY", "")
+	certFile, keyFile := a.FlagOrEnv(a.clientCert, "LOCKSTEP_CLIENT_CERT", ""),
+		a.FlagOrEnv(a.clientKey, "LOCKSTEP_CLIENT_KEY", "")
 	if (certFile == "") != (keyFile == "") {
-		return nil, Misuse("a client certificate and its key go together")
+		return nil, UsageErrorf("a client certificate and its key go together")
 	}
 	if certFile != "" {
 		pair, err := transport.LoadPair(certFile, keyFile)

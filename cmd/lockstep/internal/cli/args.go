@@ -7,13 +7,13 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Exactly takes one argument for each name.
+// Exactly requires one argument for each name.
 func Exactly(names ...string) cobra.PositionalArgs { return Between(len(names), len(names), names...) }
 
-// AtMost takes no more arguments than names.
+// AtMost accepts at most one argument for each name.
 func AtMost(names ...string) cobra.PositionalArgs { return Between(0, len(names), names...) }
 
-// Between takes at least least and at most most arguments; names are what the message calls them.
+// Between requires between least and most arguments. Error messages refer to the arguments by names.
 func Between(least, most int, names ...string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) < least {
@@ -29,5 +29,5 @@ func Between(least, most int, names ...string) cobra.PositionalArgs {
 	}
 }
 
-// AtLeast takes one argument for each name, and more of the last one.
+// AtLeast requires one argument for each name, and accepts more for the last name.
 func AtLeast(names ...string) cobra.PositionalArgs { return Between(len(names), math.MaxInt, names...) }

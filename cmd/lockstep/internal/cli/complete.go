@@ -12,30 +12,30 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// patience is how long the shell waits for names: who types on is faster.
-const patience = 2 * time.Second
+// completionTimeout limits how long shell completion waits for names. After that, typing the name is faster.
+const completionTimeout = 2 * time.Second
 
 const aliasName = "alias/NAME"
 
-// NamesKey is the annotation of flags that KeyVar defined.
-const NamesKey = "names a key"
+// KeyFlagAnnotation marks the flags that KeyVar defined.
+const KeyFlagAnnotation = "names a key"
 
-// KeyVar defines a flag that names a key, which CompleteKeys has the shell complete.
+// KeyVar defines a flag whose value names a key. CompleteKeys adds shell completion for such flags.
 func KeyVar(cmd *cobra.Command, p *string, flag, usage string) {
 	cmd.Flags().StringVar(p, flag, "", usage)
-	_ = cmd.Flags().SetAnnotation(flag, NamesKey, nil)
+	_ = cmd.Flags().SetAnnotation(flag, KeyFlagAnnotation, nil)
 }
 
-// CompleteKeys has the shell offer the keys and aliases that there are, wherever below cmd an argument is called KEY, and aliases
-// where one that there is has to be named.
+// CompleteKeys adds shell completion to cmd and its subcommands. It offers the existing keys and aliases for an
+// argument called KEY, and the aliases for an argument that must name an existing alias.
 func (a *App) CompleteKeys(cmd *cobra.Command) {
 	for _, child := range cmd.Commands() {
 		a.CompleteKeys(child)
 	}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if _, ok := f.Annotations[NamesKey]; ok {
+		if _, ok := f.Annotations[KeyFlagAnnotation]; ok {
 			_ = cmd.RegisterFlagCompletionFunc(f.Name, func(cmd *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
-				return a.keys(cmd.Context(), typed, true), cobra.ShellCompDirectiveNoFileComp
+				return a.keyCompletions(cmd.Context(), typed, true), cobra.ShellCompDirectiveNoFileComp
 			})
 		}
 	})
@@ -46,15 +46,15 @@ func (a *App) CompleteKeys(cmd *cobra.Command) {
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		switch {
 		case len(args) < len(names) && names[len(args)] == "KEY":
-			return a.keys(cmd.Context(), typed, true), cobra.ShellCompDirectiveNoFileComp
+			return a.keyCompletions(cmd.Context(), typed, true), cobra.ShellCompDirectiveNoFileComp
 		case len(args) < len(names) && names[len(args)] == aliasName && cmd.Name() != "create":
-			return a.keys(cmd.Context(), typed, false), cobra.ShellCompDirectiveNoFileComp
+			return a.keyCompletions(cmd.Context(), typed, false), cobra.ShellCompDirectiveNoFileComp
 		}
 		return nil, cobra.ShellCompDirectiveDefault
 	}
 }
 
-// argumentsOf returns what a command calls its arguments.
+// argumentsOf returns the names of a command's arguments, taken from cmd.Use.
 func argumentsOf(cmd *cobra.Command) (names []string) {
 	for _, word := range strings.Fields(cmd.Use)[1:] {
 		if strings.HasPrefix(word, "-") {
@@ -65,13 +65,13 @@ func argumentsOf(cmd *cobra.Command) (names []string) {
 	return names
 }
 
-// keys lists the aliases that begin with what was typed, and ids of keys if wanted. Nobody is told why there are none.
-func (a *App) keys(ctx context.Context, typed string, ids bool) (found []cobra.Completion) {
+// keyCompletions lists the aliases that begin with typed, and also the key ids if ids is set. It ignores errors.
+func (a *App) keyCompletions(ctx context.Context, typed string, ids bool) (found []cobra.Completion) {
 	c, err := a.Connect()
 	if err != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()
 	for q := (&kms.ListAliasesRequest{Limit: 100}); ; {
 		page, err := c.ListAliases(ctx, q)
@@ -87,7 +87,7 @@ func (a *App) keys(ctx context.Context, typed string, ids bool) (found []cobra.C
 			break
 		}
 	}
-	if !ids || strings.HasPrefix(typed, "al") { // no id begins so
+	if !ids || strings.HasPrefix(typed, "al") { // No key id begins with "al".
 		return found
 	}
 	for q := (&kms.ListRequest{Limit: 1000}); ; {

@@ -47,7 +47,8 @@ func (a *App) WithCredentials(file string) (*App, error) {
 	return &with, nil
 }
 
-// parseCredentials quotes nothing in its errors: any part of the file may be a secret.
+// parseCredentials parses a credentials file. Its errors quote nothing from the file, because any part of it may be a
+// secret.
 func parseCredentials(content []byte) (map[string]string, error) {
 	// The identity comes from the file alone. A session token left in the environment would otherwise win over its access key.
 	variables := map[string]string{idVariable: "", secretVariable: "", tokenVariable: ""}

@@ -17,32 +17,32 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
-// usageError is an error in the command line: exit status 2.
+// usageError is an error in the command line. It causes exit status 2.
 type usageError struct{ error }
 
-// Unwrap returns the error inside.
+// Unwrap returns the wrapped error.
 func (e usageError) Unwrap() error { return e.error }
 
-// Misuse returns an error in the command line.
-func Misuse(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
+// UsageErrorf returns a formatted error in the command line.
+func UsageErrorf(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
 
-// WrongUse returns err as an error in the command line.
-func WrongUse(err error) error { return usageError{err} }
+// AsUsageError marks err as an error in the command line.
+func AsUsageError(err error) error { return usageError{err} }
 
-// IsMisuse reports whether err is an error in the command line.
-func IsMisuse(err error) bool {
+// IsUsageError reports whether err is an error in the command line.
+func IsUsageError(err error) bool {
 	_, wrong := errors.AsType[usageError](err)
 	return wrong
 }
 
-// Remedy returns err with what to do about it, where the error itself cannot know: it comes from a library, and the cause is a setting
-// of this program.
-func (a *App) Remedy(err error) error {
+// WithRemedy adds advice to an error that comes from a library but is caused by a setting of this program, which the
+// library cannot know.
+func (a *App) WithRemedy(err error) error {
 	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		if errors.As(e.Err, new(x509.HostnameError)) {
 			return fmt.Errorf("%w: use an address that the certificate names ('lockstep cert server --host' makes one for others)", err)
 		}
-		if file := a.Given(a.caCert, "LOCKSTEP_CACERT", ""); file != "" {
+		if file := a.FlagOrEnv(a.caCert, "LOCKSTEP_CACERT", ""); file != "" {
 			return fmt.Errorf("%w: %s, which LOCKSTEP_CACERT or --cacert names, does not hold the CA of this certificate", err, file)
 		}
 		return fmt.Errorf("%w: set LOCKSTEP_CACERT to the PEM file of the CA that signed the nodes' certificates", err)
@@ -53,23 +53,24 @@ func (a *App) Remedy(err error) error {
 	return err
 }
 
-// OneLine returns the text of err on one line, as a terminal may show it.
+// OneLine returns the text of err on one line, escaped for display on a terminal.
 func OneLine(err error) string {
 	line := strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' }), "; ")
 	return string(text.Shown([]byte(line)))
 }
 
-// Passing reports whether err says that the cluster cannot be reached or cannot serve at present, as opposed to refusing the request.
-func Passing(err error) bool {
+// IsTransient reports whether err says that the cluster cannot be reached or cannot serve at present, as opposed to
+// refusing the request.
+func IsTransient(err error) bool {
 	switch e := err.(type) {
 	case *client.Error:
 		return e.Status == http.StatusTooManyRequests || e.Status >= http.StatusInternalServerError
 	case *url.Error, *net.OpError:
 		return true
 	case interface{ Unwrap() []error }:
-		return slices.ContainsFunc(e.Unwrap(), Passing)
+		return slices.ContainsFunc(e.Unwrap(), IsTransient)
 	case interface{ Unwrap() error }:
-		return Passing(e.Unwrap())
+		return IsTransient(e.Unwrap())
 	}
 	return errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.DeadlineExceeded)
 }

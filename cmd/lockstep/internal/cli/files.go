@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 )
 
-// WriteFile writes a file that is whole at every moment, whatever was there before.
+// WriteFile creates or replaces a file atomically, so that readers never see a partial file.
 func WriteFile(path string, data []byte, mode os.FileMode) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".lockstep-*")
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/term"
 )
 
-// Width returns how many characters a line of the output may have: those of the terminal, and 0, any number, where there is none,
-// since programs want all of it.
+// Width returns the width of the terminal in characters. It returns 0, meaning unlimited, if the output is not a
+// terminal, because programs need the full text.
 func (a *App) Width() int {
 	f, ok := a.Out.(*os.File)
 	if !ok || !term.IsTerminal(int(f.Fd())) {
@@ -24,14 +24,15 @@ func (a *App) Width() int {
 }
 
 const (
-	gap      = 2  // between columns
-	shortest = 12 // a cell is not cut below this
-	ellipsis = "…"
+	columnGap    = 2  // spaces between columns
+	minCellWidth = 12 // cells are not truncated below this width
+	ellipsis     = "…"
 )
 
-// fit cuts the cells of tables, rows of tab-separated cells, so that they are as wide as a terminal: the widest columns first, but not
-// the first one, which names what the row is about. Lines of two cells are no table: their value is wanted whole.
-func fit(text string, width int) string {
+// fitToWidth truncates the tables in text, which are rows of tab-separated cells, to the width of the terminal. It
+// shortens the widest columns first, but not the first column, which identifies the row. Lines with only two cells are
+// name-value pairs and are left unchanged.
+func fitToWidth(text string, width int) string {
 	if width <= 0 {
 		return text
 	}
@@ -60,13 +61,13 @@ func fitTable(lines []string, width int) {
 			widths[j] = max(widths[j], utf8.RuneCountInString(cell))
 		}
 	}
-	total := gap * (len(widths) - 1)
+	total := columnGap * (len(widths) - 1)
 	for _, w := range widths {
 		total += w
 	}
 	for ; total > width; total-- {
 		widest := 1 + slices.Index(widths[1:], slices.Max(widths[1:]))
-		if widths[widest] <= shortest {
+		if widths[widest] <= minCellWidth {
 			break
 		}
 		widths[widest]--
@@ -74,20 +75,21 @@ func fitTable(lines []string, width int) {
 	for i, row := range rows {
 		left := width
 		for j := range row {
-			if after := left - widths[j] - gap; after < 1 && j+1 < len(widths) { // the next column would begin right of the terminal
-				row[j] = cut(row[j], left-1)
+			// The next column would start beyond the edge of the terminal.
+			if after := left - widths[j] - columnGap; after < 1 && j+1 < len(widths) {
+				row[j] = truncate(row[j], left-1)
 				row[j], row = strings.TrimSuffix(row[j], ellipsis)+ellipsis, row[:j+1]
 				break
 			}
-			row[j] = cut(row[j], min(widths[j], left))
-			left -= widths[j] + gap
+			row[j] = truncate(row[j], min(widths[j], left))
+			left -= widths[j] + columnGap
 		}
 		lines[i] = strings.Join(row, "\t") + "\n"
 	}
 }
 
-// cut returns s with at most n characters.
-func cut(s string, n int) string {
+// truncate shortens s to at most n characters, ending with an ellipsis.
+func truncate(s string, n int) string {
 	if utf8.RuneCountInString(s) <= n {
 		return s
 	}

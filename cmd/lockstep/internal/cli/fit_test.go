@@ -20,7 +20,7 @@ func TestFit(t *testing.T) {
 		60: "alias/payme…  Ena",
 	} {
 		var b bytes.Buffer
-		if err := write(&b, width, table); err != nil {
+		if err := writeTable(&b, width, table); err != nil {
 			t.Fatal(err)
 		}
 		if !strings.Contains(b.String(), want) || !strings.Contains(b.String(), strings.Repeat("k", 36)) {
@@ -32,9 +32,10 @@ func TestFit(t *testing.T) {
 			}
 		}
 	}
-	for width := 40; width < 130; width++ { // many columns: what has no room is left out, with a sign
+	// With many columns, text that does not fit is omitted, and the omission is marked.
+	for width := 40; width < 130; width++ {
 		var b bytes.Buffer
-		err := write(&b, width, func(w io.Writer) {
+		err := writeTable(&b, width, func(w io.Writer) {
 			Row(w, "NODE", "ADDRESS", "STATE", "LEADS", "CRYPTO", "WRITES", "LEASE", "LAG", "INDEX", "AUDIT", "DISK LASTS", "VERSION")
 			Row(w, "node-0", "http://127.0.0.1:9200", "unsealed", true, true, true, "59.3s", "0.7s", 160, "ok", "-", "dev")
 		})
@@ -47,7 +48,8 @@ func TestFit(t *testing.T) {
 	}
 	var b bytes.Buffer
 	secret := strings.Repeat("s", 99)
-	if err := write(&b, 80, func(w io.Writer) { Pairs(w, "SECRET", secret) }); err != nil || !strings.Contains(b.String(), secret) {
+	if err := writeTable(&b, 80, func(w io.Writer) { Pairs(w, "SECRET", secret) }); err != nil ||
+		!strings.Contains(b.String(), secret) {
 		t.Errorf("a value is cut: %s %v", b.String(), err)
 	}
 }

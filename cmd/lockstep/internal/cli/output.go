@@ -26,19 +26,20 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Print writes v as JSON, or calls table. What people typed reaches no terminal as it is, see package text.
+// Print writes v as JSON, or calls table. User-supplied text is escaped before it reaches the terminal (see package
+// text).
 func (a *App) Print(v any, table func(w io.Writer)) error {
 	if a.output == "json" {
 		return PrintJSON(a.Out, v)
 	}
-	return write(a.Out, a.Width(), table)
+	return writeTable(a.Out, a.Width(), table)
 }
 
-// Draw is Print of what is drawn again and again, after what takes the last one away. Its lines end as a terminal wants them that hands
-// over single keys.
+// Draw is like Print, for output that is redrawn repeatedly. It first writes clear, which erases the previous output.
+// On a terminal, lines end with CRLF, as raw mode requires.
 func (a *App) Draw(clear string, table func(w io.Writer)) error {
 	var b bytes.Buffer
-	if err := write(&b, a.Width(), table); err != nil {
+	if err := writeTable(&b, a.Width(), table); err != nil {
 		return err
 	}
 	drawn := b.String()
@@ -49,11 +50,11 @@ func (a *App) Draw(clear string, table func(w io.Writer)) error {
 	return err
 }
 
-func write(out io.Writer, width int, table func(w io.Writer)) error {
+func writeTable(out io.Writer, width int, table func(w io.Writer)) error {
 	var rows, b bytes.Buffer
 	table(&rows)
-	w := tabwriter.NewWriter(&b, 0, 4, gap, ' ', 0)
-	_, _ = io.WriteString(w, fit(rows.String(), width)) // into memory
+	w := tabwriter.NewWriter(&b, 0, 4, columnGap, ' ', 0)
+	_, _ = io.WriteString(w, fitToWidth(rows.String(), width)) // Writing to memory cannot fail.
 	w.Flush()
 	_, err := out.Write(text.Shown(b.Bytes()))
 	return err
@@ -72,7 +73,8 @@ func PrintJSON(w io.Writer, v any) error {
 	return err
 }
 
-// PrintChanged is print for a change: it also says who may still honour the old state.
+// PrintChanged is like Print, for the result of a change. It also returns an error if some nodes may still honour the
+// old state.
 func (a *App) PrintChanged(v any, meta *client.Meta, table func(w io.Writer)) error {
 	if err := a.Print(v, table); err != nil {
 		return err
@@ -93,12 +95,12 @@ func Row(w io.Writer, cells ...any) {
 		if i > 0 {
 			fmt.Fprint(w, "\t")
 		}
-		fmt.Fprint(w, Cell(cell(c)))
+		fmt.Fprint(w, Cell(formatCell(c)))
 	}
 	fmt.Fprintln(w)
 }
 
-// Cell returns s as it stands in a table: quoted when it would leave its place there.
+// Cell formats s for a table cell. It quotes s if s contains characters that would break the layout.
 func Cell(s string) string {
 	if strings.ContainsFunc(s, text.Hidden) {
 		return strconv.QuoteToGraphic(s)
@@ -106,7 +108,7 @@ func Cell(s string) string {
 	return s
 }
 
-func cell(c any) string {
+func formatCell(c any) string {
 	switch c := c.(type) {
 	case time.Time:
 		return c.UTC().Format(time.RFC3339)
@@ -119,7 +121,7 @@ func cell(c any) string {
 		if c == nil {
 			return "-"
 		}
-		return cell(*c)
+		return formatCell(*c)
 	case []byte:
 		return base64.StdEncoding.EncodeToString(c)
 	default:
@@ -137,8 +139,8 @@ func Pairs(w io.Writer, cells ...any) {
 	}
 }
 
-// Given writes NAME value lines of what is there: no empty text, false, zero or nil.
-func Given(w io.Writer, cells ...any) {
+// NonZeroPairs is like Pairs, but skips values that are empty, false, zero or nil.
+func NonZeroPairs(w io.Writer, cells ...any) {
 	for i := 0; i+1 < len(cells); i += 2 {
 		if v := reflect.ValueOf(cells[i+1]); v.IsValid() && !v.IsZero() {
 			Row(w, cells[i], cells[i+1])
@@ -146,8 +148,8 @@ func Given(w io.Writer, cells ...any) {
 	}
 }
 
-// Words returns a list on one line.
-func Words[T ~string](list []T) string {
+// JoinWords joins a list with commas.
+func JoinWords[T ~string](list []T) string {
 	var b strings.Builder
 	for i, s := range list {
 		if i > 0 {
@@ -158,11 +160,11 @@ func Words[T ~string](list []T) string {
 	return b.String()
 }
 
-// maxInput bounds what a command reads from a file or standard input. The largest thing there is to
-// read is a ciphertext of 6144 bytes in base64.
+// maxInput limits the bytes that a command reads from a file or standard input. The largest expected input is a
+// ciphertext of 6144 bytes in base64.
 const maxInput = 1 << 20
 
-// JSON reports whether answers are printed as JSON.
+// JSON reports whether responses are printed as JSON.
 func (a *App) JSON() bool { return a.output == "json" }
 
 // Input returns the content of file, or of standard input when file is empty or "-".
@@ -186,13 +188,13 @@ func (a *App) Input(file string) ([]byte, error) {
 	return b, nil
 }
 
-// Asks reports whether Ask can ask somebody at a terminal. A script has said what it wants.
-func (a *App) Asks() bool {
+// CanAsk reports whether standard input is a terminal, so that Ask can prompt the user. Scripts are not prompted.
+func (a *App) CanAsk() bool {
 	f, ok := a.In.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// Ask asks on the terminal and returns the line that is typed.
+// Ask prompts on the terminal and returns the line that the user types.
 func (a *App) Ask(question string) (string, error) {
 	fmt.Fprint(a.Err, question)
 	typed, err := bufio.NewReader(a.In).ReadString('\n')
@@ -202,34 +204,34 @@ func (a *App) Ask(question string) (string, error) {
 	return strings.TrimSpace(typed), nil
 }
 
-// Text is Input of what people write, see package text. PEM is the same of PEM blocks.
-func (a *App) Text(file string) ([]byte, error) { return a.decoded(file, text.Decode) }
-func (a *App) PEM(file string) ([]byte, error)  { return a.decoded(file, text.WholePEM) }
+// Text is like Input, for text that people write (see package text). PEM does the same for PEM blocks.
+func (a *App) Text(file string) ([]byte, error) { return a.readDecoded(file, text.Decode) }
+func (a *App) PEM(file string) ([]byte, error)  { return a.readDecoded(file, text.WholePEM) }
 
-func (a *App) decoded(file string, decode func([]byte) ([]byte, error)) ([]byte, error) {
+func (a *App) readDecoded(file string, decode func([]byte) ([]byte, error)) ([]byte, error) {
 	raw, err := a.Input(file)
 	if err != nil {
 		return nil, err
 	}
 	b, err := decode(raw)
 	if err != nil {
-		return nil, fmt.Errorf("%s %w", nameOf(file), err)
+		return nil, fmt.Errorf("%s %w", inputName(file), err)
 	}
 	return b, nil
 }
 
-func nameOf(file string) string {
+func inputName(file string) string {
 	if file == "" || file == "-" {
 		return "standard input"
 	}
 	return file
 }
 
-// Document returns the policy document in file, or on standard input when file is empty or "-", as it is
-// written: positions in messages about it are then those of the file.
+// Document returns the policy document in file, or on standard input if file is empty or "-". It does not reformat the
+// document, so that positions in error messages match the file.
 func (a *App) Document(file string) (kms.PolicyDocument, error) {
 	b, err := a.Text(file)
-	name := nameOf(file)
+	name := inputName(file)
 	switch {
 	case err != nil:
 		return "", err
@@ -241,12 +243,13 @@ func (a *App) Document(file string) (kms.PolicyDocument, error) {
 	return kms.PolicyDocument(b), nil
 }
 
-// Lines returns a JSON document as it was written, but for what is hidden in it, and with a newline at its end.
-func Lines(document string) []byte {
+// DocumentBytes returns a JSON document for printing: unchanged, except that invisible characters are escaped and a
+// final newline is ensured.
+func DocumentBytes(document string) []byte {
 	return text.Shown([]byte(strings.TrimSuffix(document, "\n") + "\n"))
 }
 
-// DecodeBase64 decodes standard base64 with blanks and newlines around and inside it.
+// DecodeBase64 decodes standard base64, ignoring spaces and newlines.
 func DecodeBase64(b []byte) ([]byte, error) {
 	b, err := text.Decode(b)
 	if err != nil {
@@ -259,7 +262,7 @@ func DecodeBase64(b []byte) ([]byte, error) {
 	return out, nil
 }
 
-// Base64OrBytes returns the ciphertext, signature or MAC that a file holds, in base64 or as bytes.
+// Base64OrBytes returns the ciphertext, signature or MAC in b, which holds either base64 or raw bytes.
 func Base64OrBytes(b []byte) ([]byte, error) {
 	out, err := DecodeBase64(b)
 	if err != nil && bytes.ContainsFunc(b, func(r rune) bool { return r == utf8.RuneError || r < ' ' && !unicode.IsSpace(r) }) {
@@ -284,15 +287,15 @@ func parsePairs(what string, given []string) (map[string]string, error) {
 	for _, kv := range given {
 		name, value, ok := strings.Cut(kv, "=")
 		if _, twice := pairs[name]; !ok || twice {
-			return nil, Misuse("the %s %q is not NAME=VALUE with a name of its own", what, kv)
+			return nil, UsageErrorf("the %s %q is not NAME=VALUE with a name of its own", what, kv)
 		}
 		pairs[name] = value
 	}
 	return pairs, nil
 }
 
-// Context renders an encryption context on one line.
-func Context(context map[string]string) string {
+// FormatContext formats an encryption context on one line.
+func FormatContext(context map[string]string) string {
 	var list []string
 	for _, name := range slices.Sorted(maps.Keys(context)) {
 		list = append(list, name+"="+context[name])

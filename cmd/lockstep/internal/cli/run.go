@@ -11,24 +11,26 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Method is the client's method of one operation.
+// Method is the signature of the client method for one operation.
 type Method[Request, Answer any] = func(*client.Client, context.Context, *Request, ...client.Option) (*Answer, error)
 
-// Silent makes a Method of one that answers nothing.
-func Silent[Request any](method func(*client.Client, context.Context, *Request, ...client.Option) error) Method[Request, kms.Empty] {
+// NoResponse adapts a client method that returns only an error to a Method.
+func NoResponse[Request any](method func(*client.Client, context.Context, *Request,
+	...client.Option) error) Method[Request, kms.Empty] {
 	return func(c *client.Client, ctx context.Context, r *Request, opts ...client.Option) (*kms.Empty, error) {
 		return &kms.Empty{}, method(c, ctx, r, opts...)
 	}
 }
 
-// Bare is the Method of an operation whose request is empty.
-func Bare[Answer any](call func(*client.Client, context.Context, ...client.Option) (*Answer, error)) Method[kms.Empty, Answer] {
+// NoRequest adapts a client method that takes no request to a Method.
+func NoRequest[Answer any](call func(*client.Client, context.Context, ...client.Option) (
+	*Answer, error)) Method[kms.Empty, Answer] {
 	return func(c *client.Client, ctx context.Context, _ *kms.Empty, opts ...client.Option) (*Answer, error) {
 		return call(c, ctx, opts...)
 	}
 }
 
-// Run calls one operation as the flags say and prints its answer.
+// Run connects as the flags specify, calls one operation and prints its response.
 func Run[Request, Answer any](ctx context.Context, a *App, method Method[Request, Answer], r *Request, table func(io.Writer, *Answer)) error {
 	c, err := a.Connect()
 	if err != nil {
@@ -37,14 +39,14 @@ func Run[Request, Answer any](ctx context.Context, a *App, method Method[Request
 	return Call(ctx, a, c, method, r, table)
 }
 
-// Call is Run with a client that is there already.
+// Call is like Run, but uses an existing client.
 func Call[Request, Answer any](ctx context.Context, a *App, c *client.Client, method Method[Request, Answer], r *Request, table func(io.Writer, *Answer)) error {
 	return call(ctx, a, c, method, r, func(answer *Answer, meta *client.Meta) error {
 		return a.PrintChanged(answer, meta, func(w io.Writer) { table(w, answer) })
 	})
 }
 
-// RunRaw is Run for an answer that is bytes: without -o json they are written as they are.
+// RunRaw is like Run for a response that consists of bytes. Unless -o json is given, the bytes are written unchanged.
 func RunRaw[Request, Answer any](ctx context.Context, a *App, method Method[Request, Answer], r *Request, content func(*Answer) []byte) error {
 	c, err := a.Connect()
 	if err != nil {
@@ -53,7 +55,7 @@ func RunRaw[Request, Answer any](ctx context.Context, a *App, method Method[Requ
 	return CallRaw(ctx, a, c, method, r, content)
 }
 
-// CallRaw is RunRaw with a client that is there already.
+// CallRaw is like RunRaw, but uses an existing client.
 func CallRaw[Request, Answer any](ctx context.Context, a *App, c *client.Client, method Method[Request, Answer], r *Request, content func(*Answer) []byte) error {
 	return call(ctx, a, c, method, r, func(answer *Answer, _ *client.Meta) error {
 		if a.JSON() {
@@ -70,7 +72,7 @@ func call[Request, Answer any](ctx context.Context, a *App, c *client.Client, me
 		return err
 	}
 	answer, err := method(c, ctx, r, opts...)
-	if kms.CodeOf(err) == kms.CodeDryRun { // nobody else is answered that
+	if kms.CodeOf(err) == kms.CodeDryRun { // Only a dry run that would succeed gets this code.
 		return a.Print(map[string]bool{"would_succeed": true}, func(w io.Writer) { fmt.Fprintln(w, "It would succeed; nothing was done.") })
 	}
 	if err != nil {
@@ -79,20 +81,20 @@ func call[Request, Answer any](ctx context.Context, a *App, c *client.Client, me
 	return done(answer, meta)
 }
 
-// Page says what part of a listing is wanted.
+// Page points to the limit and marker that select a part of a listing.
 type Page struct {
 	Limit  *int
 	Marker *string
 }
 
-// PageFlags gives a listing its flags.
+// PageFlags defines the --limit and --marker flags of a listing command.
 func PageFlags(cmd *cobra.Command, p Page) {
 	cmd.Flags().IntVar(p.Limit, "limit", 0, "show at most this many (default: all)")
 	cmd.Flags().StringVar(p.Marker, "marker", "", "continue a listing that --limit cut short")
 }
 
-// List reads every page, or one when a limit is given, and prints the entries. parts returns where an
-// answer keeps its entries and its marker.
+// List reads all pages, or only one page if a limit is given, and prints the entries. parts returns pointers to a
+// response's entries and to its next marker.
 func List[Request, Answer, Entry any](ctx context.Context, a *App, method Method[Request, Answer], r *Request, p Page,
 	parts func(*Answer) (*[]Entry, *string), table func(io.Writer, []Entry)) error {
 	c, err := a.Connect()

@@ -7,34 +7,35 @@ import (
 	"unicode"
 )
 
-// sharePrefix begins every key share. It cannot occur inside one, whose alphabet has neither o nor 1.
+// sharePrefix matches the start of a key share. The prefix cannot occur inside a share, because the share alphabet has
+// neither o nor 1.
 var sharePrefix = regexp.MustCompile(`(?i)lockstep1`)
 
-// besideShares are comments, and the labels with which init and rekey print shares.
-var besideShares = regexp.MustCompile(`(?m)(^|\s)(#[^\r\n]*|SHARE \d+\b)`)
+// shareAnnotations matches comments and the labels that init and rekey print next to shares.
+var shareAnnotations = regexp.MustCompile(`(?m)(^|\s)(#[^\r\n]*|SHARE \d+\b)`)
 
-// SplitShares returns the key shares in a text, each once. They may be separated by white space or commas, or by
-// nothing, as when files without a final newline were joined. Any other word is returned too, so that a damaged share
-// is refused and not skipped.
+// SplitShares returns the distinct key shares in a text. Shares may be separated by white space or commas. They may
+// also follow each other directly, as when files without a final newline are concatenated. Other words are returned
+// too, so that a damaged share is rejected instead of skipped.
 func SplitShares(text string) (all []string) {
-	text = sharePrefix.ReplaceAllString(besideShares.ReplaceAllString(text, " "), " $0")
+	text = sharePrefix.ReplaceAllString(shareAnnotations.ReplaceAllString(text, " "), " $0")
 	for word := range strings.FieldsFuncSeq(text, func(r rune) bool {
 		return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) || strings.ContainsRune(`,;"'`, r)
 	}) {
 		if !slices.Contains(all, word) {
 			all = append(all, word)
 		}
-		if len(all) > mostShares {
+		if len(all) > maxShareWords {
 			break
 		}
 	}
 	return all
 }
 
-// mostShares is more than a set has. It bounds the work for a file that holds something else.
-const mostShares = 1024
+// maxShareWords is larger than any set of shares. It limits the work for a file that holds something else.
+const maxShareWords = 1024
 
-// HasShare reports whether a text seems to hold a key share.
-func HasShare(text string) bool { return likeShare.MatchString(text) }
+// HasShare reports whether a text appears to contain a key share.
+func HasShare(text string) bool { return sharePattern.MatchString(text) }
 
-var likeShare = regexp.MustCompile(`(?i)lockstep1[0-9a-z]{60}`)
+var sharePattern = regexp.MustCompile(`(?i)lockstep1[0-9a-z]{60}`)

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Streams are what a command reads and writes. Environment variables are looked up in Env.
+// Streams holds a command's standard input, output and error. Env looks up environment variables.
 type Streams struct {
 	In  io.Reader
 	Out io.Writer
@@ -19,12 +19,12 @@ type Streams struct {
 	Env func(string) string
 }
 
-// SystemStreams are those of the process.
+// SystemStreams returns the streams and the environment of the process.
 func SystemStreams() Streams {
 	return Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Getenv}
 }
 
-// Group returns a command that only holds others.
+// Group returns a command that only contains subcommands.
 func Group(use, short, long string, children ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Long: long, Args: func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
@@ -36,7 +36,8 @@ func Group(use, short, long string, children ...*cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// missingCommand says where a newcomer begins, or which commands a group has.
+// missingCommand returns the error for a missing subcommand. At the top level it suggests where to start; for a group
+// it lists the subcommands.
 func missingCommand(group *cobra.Command) error {
 	if !group.HasParent() {
 		return errors.New("a command is missing: 'lockstep dev' starts a cluster to try things on, 'lockstep status' shows one that runs")
@@ -47,12 +48,13 @@ func missingCommand(group *cobra.Command) error {
 			names = append(names, one.Name())
 		}
 	}
-	return fmt.Errorf("a command is missing: one of %s", Words(names))
+	return fmt.Errorf("a command is missing: one of %s", JoinWords(names))
 }
 
-// suggestion names the commands that may have been meant: those of that name in a group, or one here that is called nearly so.
+// suggestion returns a "did you mean" hint. It suggests the commands with the typed name one level down, or else a
+// similarly named command at this level.
 func suggestion(cmd *cobra.Command, typed string) string {
-	if paths := below(cmd, typed); len(paths) > 0 {
+	if paths := findSubcommandPaths(cmd, typed); len(paths) > 0 {
 		return fmt.Sprintf("; did you mean %s?", strings.Join(paths, " or "))
 	}
 	cmd.SuggestionsMinimumDistance = 2
@@ -62,7 +64,7 @@ func suggestion(cmd *cobra.Command, typed string) string {
 	return ""
 }
 
-func below(cmd *cobra.Command, name string) (quoted []string) {
+func findSubcommandPaths(cmd *cobra.Command, name string) (quoted []string) {
 	for _, group := range cmd.Commands() {
 		for _, one := range group.Commands() {
 			if one.Name() == name {
@@ -73,7 +75,7 @@ func below(cmd *cobra.Command, name string) (quoted []string) {
 	return quoted
 }
 
-// Complete has the shell complete the values of a flag.
+// Complete registers shell completions for the values of a flag.
 func Complete[T ~string](cmd *cobra.Command, flag string, words []T) {
 	list := make([]string, 0, len(words))
 	for _, w := range words {
@@ -82,10 +84,10 @@ func Complete[T ~string](cmd *cobra.Command, flag string, words []T) {
 	_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(list, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// WordVar defines a flag that is one word of a list, which the shell completes. The cluster judges it: one
-// of a later release may know more.
+// WordVar defines a flag whose value is one of words, with shell completion. Validation is left to the cluster, because
+// a later release may accept more values.
 func WordVar[T ~string](cmd *cobra.Command, p *T, flag string, words []T, usage string) {
-	cmd.Flags().Var(word[T]{p}, flag, usage)
+	cmd.Flags().Var(stringValue[T]{p}, flag, usage)
 	Complete(cmd, flag, words)
 }
 
@@ -99,15 +101,15 @@ func DryRunVar(cmd *cobra.Command, dry *bool) {
 	cmd.Flags().BoolVar(dry, "dry-run", false, "only say whether it would succeed")
 }
 
-// word is a flag's value of a string type.
-type word[T ~string] struct{ p *T }
+// stringValue implements a flag value for a named string type.
+type stringValue[T ~string] struct{ p *T }
 
-func (w word[T]) String() string {
+func (w stringValue[T]) String() string {
 	if w.p == nil {
 		return ""
 	}
 	return string(*w.p)
 }
 
-func (w word[T]) Set(s string) error { *w.p = T(s); return nil }
-func (w word[T]) Type() string       { return "string" }
+func (w stringValue[T]) Set(s string) error { *w.p = T(s); return nil }
+func (w stringValue[T]) Type() string       { return "string" }

@@ -17,8 +17,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// publicKeyDER returns the public key in a file, PEM or DER. The cluster judges what it is, but a private
-// key that was given by mistake is not sent.
+// publicKeyDER returns the DER form of the public key in a PEM or DER file. The cluster validates the key, but a
+// private key that was given by mistake is rejected here so that it is never sent.
 func publicKeyDER(file []byte) ([]byte, error) {
 	var block *pem.Block
 	blocks, err := text.PEM(file)
@@ -31,7 +31,7 @@ func publicKeyDER(file []byte) ([]byte, error) {
 	case block != nil:
 		return block.Bytes, nil
 	}
-	// In DER a private key of any kind begins with a version, and no public key does.
+	// In DER, every kind of private key starts with a version number, and no public key does.
 	_, err = asn1.Unmarshal(file, &struct{ Version int }{})
 	if err == nil || bytes.Contains(blocks, []byte("PRIVATE KEY")) {
 		return nil, errors.New("the file holds a private key, not a public key")
@@ -67,7 +67,7 @@ it in base64. It is the x-coordinate as it is: derive keys from it before use.
 	_ = cmd.MarkFlagRequired("public-key")
 	rawVar(cmd, &raw, false, "secret")
 	cli.WordVar(cmd, &r.KeyAgreementAlgorithm, "algorithm", kms.KeyAgreementAlgorithms, "key agreement algorithm")
-	useFlags(cmd, &r.GrantTokens, &r.DryRun)
+	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "DeriveSharedSecret")
 }
 
@@ -85,7 +85,7 @@ func (a commands) encapsulate() *cobra.Command {
 		},
 	}
 	cli.WordVar(cmd, &r.EncapsulationAlgorithm, "algorithm", kms.EncapsulationAlgorithms, "encapsulation algorithm")
-	useFlags(cmd, &r.GrantTokens, &r.DryRun)
+	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "Encapsulate")
 }
 
@@ -99,7 +99,7 @@ func (a commands) decapsulate() *cobra.Command {
 		Example: "  lockstep decapsulate alias/kem --in secret.ciphertext",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			r.KeyID = args[0]
-			if r.SharedSecretCiphertextBlob, err = a.blob(args, 1, file, "CIPHERTEXT"); err != nil {
+			if r.SharedSecretCiphertextBlob, err = a.readCiphertext(args, 1, file, "CIPHERTEXT"); err != nil {
 				return err
 			}
 			return runBytes(cmd.Context(), a.App, (*client.Client).Decapsulate, r, raw,
@@ -109,6 +109,6 @@ func (a commands) decapsulate() *cobra.Command {
 	cmd.Flags().StringVar(&file, "in", "", "file with the ciphertext (default: standard input)")
 	rawVar(cmd, &raw, false, "secret")
 	cli.WordVar(cmd, &r.EncapsulationAlgorithm, "algorithm", kms.EncapsulationAlgorithms, "encapsulation algorithm")
-	useFlags(cmd, &r.GrantTokens, &r.DryRun)
+	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "Decapsulate")
 }

@@ -53,7 +53,7 @@ plaintext; 'lockstep decrypt' gives it back.
 	f.IntVar(&length, "bytes", 0, "length in bytes, 1 to 1024, instead of --spec")
 	f.BoolVar(&without, "without-plaintext", false, "answer the encrypted key only")
 	f.StringArrayVar(&context, "context", nil, contextHelp)
-	useFlags(cmd, &r.GrantTokens, &r.DryRun)
+	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "GenerateDataKey", "GenerateDataKeyWithoutPlaintext")
 }
 
@@ -90,7 +90,7 @@ The private key is PKCS #8 and the public one SubjectPublicKeyInfo, both in DER 
 	_ = cmd.MarkFlagRequired("spec")
 	cmd.Flags().BoolVar(&without, "without-plaintext", false, "answer the private key encrypted only")
 	cmd.Flags().StringArrayVar(&context, "context", nil, contextHelp)
-	useFlags(cmd, &r.GrantTokens, &r.DryRun)
+	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext")
 }
 
@@ -104,7 +104,7 @@ func (a commands) random() *cobra.Command {
 			if len(args) == 1 {
 				var err error
 				if n, err = strconv.Atoi(args[0]); err != nil {
-					return cli.Misuse("%q is not a number of bytes", args[0])
+					return cli.UsageErrorf("%q is not a number of bytes", args[0])
 				}
 			}
 			return runBytes(cmd.Context(), a.App, (*client.Client).GenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: &n}, raw,

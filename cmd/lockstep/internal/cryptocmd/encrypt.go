@@ -1,8 +1,7 @@
-// Package cryptocmd holds the commands that use keys: encryption, data keys, signatures, message
-// authentication, key agreement and encapsulation, and random bytes.
+// Package cryptocmd holds the commands that use keys: encryption, data keys, signatures, message authentication, key
+// agreement and encapsulation, and random bytes.
 //
-// It promises that plaintext goes to standard output and nowhere else, and that a signature or MAC which
-// is not right ends with exit status 1.
+// Plaintext is written only to standard output. An invalid signature or MAC results in exit status 1.
 package cryptocmd
 
 import (
@@ -17,7 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// commands makes the commands of this package.
+// commands builds the commands of this package.
 type commands struct{ *cli.App }
 
 // Commands returns the commands that use keys.
@@ -36,8 +35,8 @@ const (
 	algorithmHelp = "encryption algorithm, for RSA keys (default SYMMETRIC_DEFAULT)"
 )
 
-// useFlags gives a command that uses a key the flags that all of them have.
-func useFlags(cmd *cobra.Command, tokens *[]string, dry *bool) {
+// addKeyUseFlags defines the flags that all commands that use a key have in common.
+func addKeyUseFlags(cmd *cobra.Command, tokens *[]string, dry *bool) {
 	cli.GrantTokenVar(cmd, tokens)
 	cli.DryRunVar(cmd, dry)
 }
@@ -62,7 +61,7 @@ func (a commands) encrypt() *cobra.Command {
 					return err
 				}
 			} else if file != "" {
-				return cli.Misuse("--in and --plaintext-text exclude each other")
+				return cli.UsageErrorf("--in and --plaintext-text exclude each other")
 			}
 			if r.EncryptionContext, err = cli.ParseContext(context); err != nil {
 				return err
@@ -76,16 +75,16 @@ func (a commands) encrypt() *cobra.Command {
 	rawVar(cmd, &raw, false, "ciphertext")
 	f.StringArrayVar(&context, "context", nil, contextHelp)
 	cli.WordVar(cmd, &r.EncryptionAlgorithm, "algorithm", kms.EncryptionAlgorithms, algorithmHelp)
-	useFlags(cmd, &r.GrantTokens, &r.DryRun)
+	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "Encrypt")
 }
 
-// blob returns the ciphertext given as argument at position i, in base64, or read from file, in base64 or as it is.
-// The text that Vault's clients keep goes to the cluster whole.
-func (a commands) blob(args []string, i int, file, name string) ([]byte, error) {
+// readCiphertext returns the ciphertext from the base64 argument at position i, or else from file, which may hold
+// base64 or raw bytes. A ciphertext in Vault's text format is passed to the cluster unchanged.
+func (a commands) readCiphertext(args []string, i int, file, name string) ([]byte, error) {
 	if len(args) > i {
 		if file != "" {
-			return nil, cli.Misuse("--in and %s exclude each other", name)
+			return nil, cli.UsageErrorf("--in and %s exclude each other", name)
 		}
 		if strings.HasPrefix(args[i], kms.VaultPrefix) {
 			return []byte(args[i]), nil
@@ -115,7 +114,7 @@ is, or in base64 with --raw=false. The ciphertext of a symmetric key names its k
 		Example: `  lockstep decrypt < hello.encrypted
   lockstep decrypt --key alias/app --context purpose=backup --in password.encrypted > password.txt`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if r.CiphertextBlob, err = a.blob(args, 0, file, "CIPHERTEXT"); err != nil {
+			if r.CiphertextBlob, err = a.readCiphertext(args, 0, file, "CIPHERTEXT"); err != nil {
 				return err
 			}
 			if r.EncryptionContext, err = cli.ParseContext(context); err != nil {
@@ -130,7 +129,7 @@ is, or in base64 with --raw=false. The ciphertext of a symmetric key names its k
 	rawVar(cmd, &raw, true, "plaintext")
 	f.StringArrayVar(&context, "context", nil, "encryption context that it was encrypted with, NAME=VALUE, repeatable")
 	cli.WordVar(cmd, &r.EncryptionAlgorithm, "algorithm", kms.EncryptionAlgorithms, algorithmHelp)
-	useFlags(cmd, &r.GrantTokens, &r.DryRun)
+	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "Decrypt")
 }
 
@@ -148,7 +147,7 @@ the node: the plaintext does not leave it.
 		Example: "  lockstep re-encrypt alias/new < old.encrypted > new.encrypted",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			r.KeyID = args[0]
-			if r.CiphertextBlob, err = a.blob(args, 1, file, "CIPHERTEXT"); err != nil {
+			if r.CiphertextBlob, err = a.readCiphertext(args, 1, file, "CIPHERTEXT"); err != nil {
 				return err
 			}
 			if r.SourceEncryptionContext, err = cli.ParseContext(sourceContext); err != nil {
@@ -166,8 +165,9 @@ the node: the plaintext does not leave it.
 	rawVar(cmd, &raw, false, "new ciphertext")
 	f.StringArrayVar(&sourceContext, "source-context", nil, "encryption context of the old ciphertext, NAME=VALUE, repeatable")
 	f.StringArrayVar(&context, "context", nil, "encryption context of the new ciphertext, NAME=VALUE, repeatable")
-	cli.WordVar(cmd, &r.SourceEncryptionAlgorithm, "source-algorithm", kms.EncryptionAlgorithms, "that it was encrypted with, for RSA keys (default SYMMETRIC_DEFAULT)")
+	cli.WordVar(cmd, &r.SourceEncryptionAlgorithm, "source-algorithm", kms.EncryptionAlgorithms,
+		"encryption algorithm of the old ciphertext, for RSA keys (default SYMMETRIC_DEFAULT)")
 	cli.WordVar(cmd, &r.DestinationEncryptionAlgorithm, "algorithm", kms.EncryptionAlgorithms, algorithmHelp)
-	useFlags(cmd, &r.GrantTokens, &r.DryRun)
+	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "ReEncrypt")
 }

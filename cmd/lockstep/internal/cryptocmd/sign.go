@@ -12,9 +12,10 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// choose fills an algorithm that was not given: the only one that the key has. Where there are several,
-// the error lists them.
-func choose[T ~string](ctx context.Context, c *client.Client, key string, given *T, of func(*kms.KeyMetadata) []T) error {
+// chooseAlgorithm sets *given to the key's only algorithm, unless an algorithm was given. If the key has several
+// algorithms, the error lists them.
+func chooseAlgorithm[T ~string](ctx context.Context, c *client.Client, key string, given *T,
+	of func(*kms.KeyMetadata) []T) error {
 	if *given != "" {
 		return nil
 	}
@@ -29,28 +30,29 @@ func choose[T ~string](ctx context.Context, c *client.Client, key string, given 
 		*given = list[0]
 		return nil
 	default:
-		return cli.Misuse("--algorithm is missing; the key has %s", cli.Words(list))
+		return cli.UsageErrorf("--algorithm is missing; the key has %s", cli.JoinWords(list))
 	}
 }
 
-// begin reads the message, connects, and chooses the algorithm.
-func begin[T ~string](ctx context.Context, a commands, o *messageFlags, key string, message *kms.Sensitive, given *T, of func(*kms.KeyMetadata) []T) (c *client.Client, err error) {
+// prepareMessageCall reads the message, connects to the cluster and chooses the algorithm.
+func prepareMessageCall[T ~string](ctx context.Context, a commands, o *messageFlags, key string, message *kms.Sensitive,
+	given *T, of func(*kms.KeyMetadata) []T) (c *client.Client, err error) {
 	if *message, err = a.Input(o.in); err != nil {
 		return nil, err
 	}
 	if c, err = a.Connect(); err != nil {
 		return nil, err
 	}
-	return c, choose(ctx, c, key, given, of)
+	return c, chooseAlgorithm(ctx, c, key, given, of)
 }
 
 func signingAlgorithms(k *kms.KeyMetadata) []kms.SigningAlgorithm { return k.SigningAlgorithms }
 func macAlgorithms(k *kms.KeyMetadata) []kms.MacAlgorithm         { return k.MacAlgorithms }
 
-// messageFlags are those of what reads a message and a signature or MAC.
+// messageFlags holds the flags of the commands that read a message and produce or check a signature or MAC.
 type messageFlags struct {
-	in  string // the message
-	raw bool   // signature or MAC as bytes
+	in  string // file with the message
+	raw bool   // whether the signature or MAC is raw bytes instead of base64
 }
 
 func (o *messageFlags) add(cmd *cobra.Command, what string) {
@@ -58,8 +60,8 @@ func (o *messageFlags) add(cmd *cobra.Command, what string) {
 	rawVar(cmd, &o.raw, false, what)
 }
 
-func rawVar(cmd *cobra.Command, p *bool, usual bool, what string) {
-	cmd.Flags().BoolVar(p, "raw", usual, "the "+what+" is bytes and not base64")
+func rawVar(cmd *cobra.Command, p *bool, defaultValue bool, what string) {
+	cmd.Flags().BoolVar(p, "raw", defaultValue, "the "+what+" is bytes and not base64")
 }
 
 func formatFlag(cmd *cobra.Command, p *kms.SignatureFormat) {
@@ -74,16 +76,16 @@ func messageTypeFlag(cmd *cobra.Command, p *kms.MessageType) {
 	cli.WordVar(cmd, p, "message-type", kms.MessageTypes, "what the input is (default RAW): the message, its digest, or its mu for ML-DSA")
 }
 
-// proof returns the signature or MAC to verify: the argument, or the content of file.
-func (a commands) proof(args []string, file string, o *messageFlags, name string) ([]byte, error) {
+// readProof returns the signature or MAC to verify, from the argument or from file.
+func (a commands) readProof(args []string, file string, o *messageFlags, name string) ([]byte, error) {
 	if (len(args) > 1) == (file != "") {
-		return nil, cli.Misuse("give the %s as argument or with --%s", name, name)
+		return nil, cli.UsageErrorf("give the %s as argument or with --%s", name, name)
 	}
 	if len(args) > 1 {
 		return cli.DecodeBase64([]byte(args[1]))
 	}
 	if file == "-" && (o.in == "" || o.in == "-") {
-		return nil, cli.Misuse("message and %s cannot both come from standard input", name)
+		return nil, cli.UsageErrorf("message and %s cannot both come from standard input", name)
 	}
 	b, err := a.Input(file)
 	if err != nil || o.raw {
@@ -92,7 +94,7 @@ func (a commands) proof(args []string, file string, o *messageFlags, name string
 	return cli.Base64OrBytes(b)
 }
 
-// printBytes runs what answers bytes: printed in base64, or as they are when raw.
+// printBytes calls an operation that returns bytes and prints them in base64, or unchanged if raw is set.
 func printBytes[Request, Answer any](ctx context.Context, a *cli.App, c *client.Client, method cli.Method[Request, Answer], r *Request, raw bool, of func(*Answer) []byte) error {
 	if raw {
 		return cli.CallRaw(ctx, a, c, method, r, of)
@@ -100,7 +102,7 @@ func printBytes[Request, Answer any](ctx context.Context, a *cli.App, c *client.
 	return cli.Call(ctx, a, c, method, r, func(w io.Writer, answer *Answer) { cli.Row(w, of(answer)) })
 }
 
-// runBytes is printBytes with a client of its own.
+// runBytes is like printBytes, but creates its own client.
 func runBytes[Request, Answer any](ctx context.Context, a *cli.App, method cli.Method[Request, Answer], r *Request, raw bool, of func(*Answer) []byte) error {
 	c, err := a.Connect()
 	if err != nil {
@@ -123,7 +125,8 @@ its digest: --message-type DIGEST.
   echo -n "$HEADER.$CLAIMS" | lockstep sign alias/signer --signature-format raw --raw | basenc --base64url -w0 | tr -d =`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.KeyID = args[0]
-			c, err := begin(cmd.Context(), a, &o, r.KeyID, &r.Message, &r.SigningAlgorithm, signingAlgorithms)
+			c, err := prepareMessageCall(cmd.Context(), a, &o, r.KeyID, &r.Message, &r.SigningAlgorithm,
+				signingAlgorithms)
 			if err != nil {
 				return err
 			}
@@ -134,7 +137,7 @@ its digest: --message-type DIGEST.
 	algorithmFlag(cmd, &r.SigningAlgorithm, kms.SigningAlgorithms)
 	messageTypeFlag(cmd, &r.MessageType)
 	formatFlag(cmd, &r.SignatureFormat)
-	useFlags(cmd, &r.GrantTokens, &r.DryRun)
+	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "Sign", "DescribeKey")
 }
 
@@ -151,10 +154,11 @@ is not or that it could not be checked.
 		Example: "  lockstep verify alias/signer --signature release.sig --in release.txt\n  lockstep verify alias/signer MEUCIQ... --algorithm ECDSA_SHA_256 < release.txt",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			r.KeyID = args[0]
-			if r.Signature, err = a.proof(args, file, &o, "signature"); err != nil {
+			if r.Signature, err = a.readProof(args, file, &o, "signature"); err != nil {
 				return err
 			}
-			c, err := begin(cmd.Context(), a, &o, r.KeyID, &r.Message, &r.SigningAlgorithm, signingAlgorithms)
+			c, err := prepareMessageCall(cmd.Context(), a, &o, r.KeyID, &r.Message, &r.SigningAlgorithm,
+				signingAlgorithms)
 			if err != nil {
 				return err
 			}
@@ -168,7 +172,7 @@ is not or that it could not be checked.
 	algorithmFlag(cmd, &r.SigningAlgorithm, kms.SigningAlgorithms)
 	messageTypeFlag(cmd, &r.MessageType)
 	formatFlag(cmd, &r.SignatureFormat)
-	useFlags(cmd, &r.GrantTokens, &r.DryRun)
+	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "Verify", "DescribeKey")
 }
 
@@ -181,7 +185,7 @@ func (a commands) generateMac() *cobra.Command {
 		Example: "  lockstep generate-mac alias/mac --in token.txt > token.mac",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.KeyID = args[0]
-			c, err := begin(cmd.Context(), a, &o, r.KeyID, &r.Message, &r.MacAlgorithm, macAlgorithms)
+			c, err := prepareMessageCall(cmd.Context(), a, &o, r.KeyID, &r.Message, &r.MacAlgorithm, macAlgorithms)
 			if err != nil {
 				return err
 			}
@@ -190,7 +194,7 @@ func (a commands) generateMac() *cobra.Command {
 	}
 	o.add(cmd, "MAC")
 	algorithmFlag(cmd, &r.MacAlgorithm, kms.MacAlgorithms)
-	useFlags(cmd, &r.GrantTokens, &r.DryRun)
+	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "GenerateMac", "DescribeKey")
 }
 
@@ -207,10 +211,10 @@ or that it could not be checked.
 		Example: "  lockstep verify-mac alias/mac --mac token.mac --in token.txt",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			r.KeyID = args[0]
-			if r.Mac, err = a.proof(args, file, &o, "mac"); err != nil {
+			if r.Mac, err = a.readProof(args, file, &o, "mac"); err != nil {
 				return err
 			}
-			c, err := begin(cmd.Context(), a, &o, r.KeyID, &r.Message, &r.MacAlgorithm, macAlgorithms)
+			c, err := prepareMessageCall(cmd.Context(), a, &o, r.KeyID, &r.Message, &r.MacAlgorithm, macAlgorithms)
 			if err != nil {
 				return err
 			}
@@ -222,6 +226,6 @@ or that it could not be checked.
 	o.add(cmd, "MAC")
 	cmd.Flags().StringVar(&file, "mac", "", "file with the MAC")
 	algorithmFlag(cmd, &r.MacAlgorithm, kms.MacAlgorithms)
-	useFlags(cmd, &r.GrantTokens, &r.DryRun)
+	addKeyUseFlags(cmd, &r.GrantTokens, &r.DryRun)
 	return cli.Calls(cmd, "VerifyMac", "DescribeKey")
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 )
 
-// secrets is dev.json: what a kept dev cluster needs to come up again.
+// secrets is the content of dev.json, which a persistent dev cluster needs in order to start again.
 type secrets struct {
 	Shares          []string `json:"shares"`
 	Threshold       int      `json:"threshold"`
@@ -36,25 +36,25 @@ type node struct {
 	name   string
 	dir    string
 	config string
-	cmd    *exec.Cmd     // of the present process, nil when it ended
-	stdin  *os.File      // write end of its standard input: closing it ends the child
-	done   chan struct{} // closed when the present process was reaped
-	died   error         // how the last process ended when it was not asked to
+	cmd    *exec.Cmd     // the running process, or nil if it has exited
+	stdin  *os.File      // write end of the child's standard input; closing it stops the child
+	done   chan struct{} // closed when the current process has been reaped
+	died   error         // set if the last process exited unexpectedly
 }
 
 // cluster is a running dev cluster.
 type cluster struct {
-	o          options
-	executable string
-	dir        string
-	temporary  bool
-	lock       *os.File
-	spawn      *spawner
-	events     chan string // what watch prints
-	ready      atomic.Bool // it was: from then on the env file exists
-	wroteEnv   atomic.Bool // the env file is this cluster's
-	secrets    atomic.Pointer[secrets]
-	controlled bool // the control socket is open
+	opts        options
+	executable  string
+	dir         string
+	temporary   bool
+	lock        *os.File
+	spawn       *spawner
+	events      chan string // lines for watch to print
+	ready       atomic.Bool // set once the cluster has become ready; the env file exists from then on
+	wroteEnv    atomic.Bool // set once this cluster has written the env file
+	secrets     atomic.Pointer[secrets]
+	controlOpen bool // set once the control socket is open
 
 	mu       sync.Mutex
 	nodes    []*node // guarded by mu (the pointed-to values too)
@@ -66,7 +66,7 @@ func newCluster(o options) (_ *cluster, err error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &cluster{o: o, executable: executable, dir: o.data, events: make(chan string, 64), spawn: newSpawner()}
+	d := &cluster{opts: o, executable: executable, dir: o.data, events: make(chan string, 64), spawn: newSpawner()}
 	if d.dir == "" {
 		d.temporary = true
 		if d.dir, err = os.MkdirTemp("", "lockstep-dev-"); err != nil {
@@ -95,7 +95,7 @@ func newCluster(o options) (_ *cluster, err error) {
 	return d, d.writeConfigs()
 }
 
-// takeLock keeps a second dev away from the same folder.
+// takeLock prevents a second 'lockstep dev' from using the same folder.
 func (d *cluster) takeLock() error {
 	f, err := os.OpenFile(filepath.Join(d.dir, "dev.lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -109,15 +109,15 @@ func (d *cluster) takeLock() error {
 	return nil
 }
 
-func (d *cluster) apiAddr(i int) string   { return fmt.Sprintf("127.0.0.1:%d", d.o.basePort+i) }
-func (d *cluster) peerAddr(i int) string  { return fmt.Sprintf("127.0.0.1:%d", d.o.basePort+100+i) }
-func (d *cluster) vaultAddr(i int) string { return fmt.Sprintf("127.0.0.1:%d", d.o.basePort+200+i) }
+func (d *cluster) apiAddr(i int) string   { return fmt.Sprintf("127.0.0.1:%d", d.opts.basePort+i) }
+func (d *cluster) peerAddr(i int) string  { return fmt.Sprintf("127.0.0.1:%d", d.opts.basePort+100+i) }
+func (d *cluster) vaultAddr(i int) string { return fmt.Sprintf("127.0.0.1:%d", d.opts.basePort+200+i) }
 
-// checkPorts names a taken port before anything is started.
+// checkPorts reports a port that is in use before any node is started.
 func (d *cluster) checkPorts() error {
-	for i := range d.o.nodes {
+	for i := range d.opts.nodes {
 		addrs := []string{d.apiAddr(i), d.peerAddr(i)}
-		if d.o.vault {
+		if d.opts.vault {
 			addrs = append(addrs, d.vaultAddr(i))
 		}
 		for _, addr := range addrs {
@@ -149,7 +149,7 @@ func (d *cluster) loadSecrets() error {
 	return nil
 }
 
-// saveSecrets writes dev.json before anything depends on it: the answer of init is given once.
+// saveSecrets writes dev.json. It must run right after init, because init returns the secrets only once.
 func (d *cluster) saveSecrets(s secrets) error {
 	raw, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {
@@ -160,7 +160,7 @@ func (d *cluster) saveSecrets(s secrets) error {
 }
 
 func (d *cluster) startAll() error {
-	for i := range d.o.nodes {
+	for i := range d.opts.nodes {
 		if err := d.start(i); err != nil {
 			return err
 		}
@@ -168,8 +168,8 @@ func (d *cluster) startAll() error {
 	return nil
 }
 
-// start starts node i. Its standard input is a pipe that only this process holds: however this
-// process ends, the pipe closes and the child follows.
+// start starts node i. The child's standard input is a pipe that only this process holds open. However this process
+// ends, the pipe closes and the child exits.
 func (d *cluster) start(i int) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -190,8 +190,8 @@ func (d *cluster) start(i int) error {
 	cmd := exec.Command(d.executable, "server", "--config", n.config, "--exit-with-stdin")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = r, log, log
 	cmd.Env = nodeEnvironment()
-	// A signal typed at the terminal goes to this process, which stops the children in order.
-	platform.Apart(cmd)
+	// Signals from the terminal must reach only this process, which then stops the children in an orderly way.
+	platform.DetachChild(cmd)
 	if err := d.spawn.start(cmd); err != nil {
 		w.Close()
 		return fmt.Errorf("starting %s: %w", n.name, err)
@@ -201,13 +201,17 @@ func (d *cluster) start(i int) error {
 	return nil
 }
 
-// common are the groups of settings that every node may have alike, so that nodes take them from the environment.
-var common = []string{"LOCKSTEP_BACKUP_", "LOCKSTEP_LEAN_HTTP", "LOCKSTEP_LIMITS_", "LOCKSTEP_LOG_", "LOCKSTEP_RAFT_"}
+// inheritedEnvPrefixes lists the groups of settings that can be the same on all nodes, which the nodes therefore
+// inherit from the environment.
+var inheritedEnvPrefixes = []string{"LOCKSTEP_BACKUP_", "LOCKSTEP_LEAN_HTTP", "LOCKSTEP_LIMITS_", "LOCKSTEP_LOG_",
+	"LOCKSTEP_RAFT_"}
 
-// nodeEnvironment is this process's environment without the other LOCKSTEP_* variables, which would override the nodes' configuration.
+// nodeEnvironment returns this process's environment without the LOCKSTEP_* variables outside inheritedEnvPrefixes.
+// Those variables would override the nodes' configuration.
 func nodeEnvironment() []string {
 	return slices.DeleteFunc(os.Environ(), func(variable string) bool {
-		return strings.HasPrefix(variable, "LOCKSTEP_") && !slices.ContainsFunc(common, func(group string) bool { return strings.HasPrefix(variable, group) })
+		return strings.HasPrefix(variable, "LOCKSTEP_") && !slices.ContainsFunc(inheritedEnvPrefixes,
+			func(group string) bool { return strings.HasPrefix(variable, group) })
 	})
 }
 
@@ -226,30 +230,31 @@ func (d *cluster) reap(i int, n *node, cmd *exec.Cmd, done chan struct{}) {
 	d.mu.Unlock()
 	close(done)
 	if !stopping {
-		d.say("%s (process %d) ended: %v. Bring it back with: %s", n.name, cmd.Process.Pid, err, d.restartCommand(i))
+		d.printEvent("%s (process %d) ended: %v. Bring it back with: %s", n.name, cmd.Process.Pid, err,
+			d.restartCommand(i))
 	}
 }
 
 func (d *cluster) restartCommand(i int) string { return d.command(fmt.Sprint("restart ", i)) }
 
-// command is how the user types a command about this dev cluster.
+// command returns the command line that the user must type to run a subcommand against this dev cluster.
 func (d *cluster) command(words string) string {
 	line := selfCommand(d.executable) + " dev " + words
-	if d.o.basePort != defaultPort {
-		line += fmt.Sprintf(" --base-port %d", d.o.basePort)
+	if d.opts.basePort != defaultPort {
+		line += fmt.Sprintf(" --base-port %d", d.opts.basePort)
 	}
 	return line
 }
 
-// say queues a line for watch; nobody waits for the terminal.
-func (d *cluster) say(format string, args ...any) {
+// printEvent queues a line for watch to print. It never blocks on the terminal.
+func (d *cluster) printEvent(format string, args ...any) {
 	select {
 	case d.events <- fmt.Sprintf(format, args...):
 	default:
 	}
 }
 
-// firstDeath returns how a node ended, if one did.
+// firstDeath returns the error of the first node that exited unexpectedly, or nil.
 func (d *cluster) firstDeath() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -267,14 +272,14 @@ func lastLines(path string, n int) string {
 	return strings.Join(lines[max(0, len(lines)-n):], "\n")
 }
 
-// close stops the children and removes what was temporary.
+// close stops the children and removes the temporary files.
 func (d *cluster) close() error {
 	d.mu.Lock()
 	d.stopping = true
 	var waits []chan struct{}
 	for _, n := range d.nodes {
 		if n.cmd != nil {
-			n.stdin.Close() // which asks it to stop
+			n.stdin.Close() // Closing standard input asks the child to stop.
 			waits = append(waits, n.done)
 		}
 	}
@@ -290,8 +295,8 @@ func (d *cluster) close() error {
 	}
 	d.spawn.close()
 	var errs []error
-	if d.wroteEnv.Load() { // another dev's file says that its cluster is ready
-		if err := os.Remove(d.o.envFile); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if d.wroteEnv.Load() { // Do not remove an env file that another dev cluster wrote to signal that it is ready.
+		if err := os.Remove(d.opts.envFile); err != nil && !errors.Is(err, os.ErrNotExist) {
 			errs = append(errs, err)
 		}
 	}
@@ -321,14 +326,14 @@ func (d *cluster) client(i int) *client.Client {
 	}
 	c, err := client.New(cfg)
 	if err != nil {
-		panic("client of a loopback address: " + err.Error()) // the address is ours and well-formed
+		panic("client of a loopback address: " + err.Error()) // This cannot happen, because the address is well-formed.
 	}
 	return c
 }
 
-// firstSealed returns a node that answers that it is sealed.
+// firstSealed returns the index of the first node that reports being sealed.
 func (d *cluster) firstSealed(ctx context.Context) (int, bool) {
-	for i := range d.o.nodes {
+	for i := range d.opts.nodes {
 		if h, err := d.client(i).Health(ctx); err == nil && h.Initialized && h.Sealed {
 			return i, true
 		}
@@ -337,7 +342,7 @@ func (d *cluster) firstSealed(ctx context.Context) (int, bool) {
 }
 
 func (d *cluster) allReady(ctx context.Context) bool {
-	for i := range d.o.nodes {
+	for i := range d.opts.nodes {
 		if h, err := d.client(i).Health(ctx); err != nil || !h.CanServeCrypto {
 			return false
 		}
@@ -345,12 +350,12 @@ func (d *cluster) allReady(ctx context.Context) bool {
 	return true
 }
 
-// describe says of each node why it is not ready.
-func (d *cluster) describe() string {
+// notReadyReasons returns the reason for each node that is not ready.
+func (d *cluster) notReadyReasons() string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	var parts []string
-	for i := range d.o.nodes {
+	for i := range d.opts.nodes {
 		h, err := d.client(i).Health(ctx)
 		switch {
 		case err != nil:
@@ -362,8 +367,8 @@ func (d *cluster) describe() string {
 	return strings.Join(parts, ", ")
 }
 
-// spawner starts children from one OS thread that lives as long as the cluster: the kernel sends
-// the parent-death signal when the thread that forked ends, not the process.
+// spawner starts children from one OS thread that lives as long as the cluster. This is needed because the kernel sends
+// the parent-death signal when the forking thread exits, not when the process does.
 type spawner struct {
 	requests chan func()
 }

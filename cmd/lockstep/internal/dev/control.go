@@ -16,9 +16,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// The control socket carries one request a connection, "restart N\n" or "unseal SHARE...\n", and one answer line that
-// begins "ok " or "error ". It lies in a folder that only this user may enter; dev clusters with
-// different base ports have sockets of their own.
+// controlPath returns the path of the control socket for a base port. The socket is in a folder that only this user can
+// access. Each connection carries one request, "restart N\n" or "unseal SHARE...\n", and one response line that starts
+// with "ok " or "error ".
 
 func controlPath(basePort int) (string, error) {
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("lockstep-dev-control-%d", os.Getuid()))
@@ -31,29 +31,29 @@ func controlPath(basePort int) (string, error) {
 	return filepath.Join(dir, fmt.Sprintf("%d.sock", basePort)), nil
 }
 
-// maxRequest has room for the shares of a whole threshold.
+// maxRequest is large enough for a full threshold of shares.
 const maxRequest = 8 << 10
 
-// openControl serves the socket from now on. The API port has to be ours by now.
+// openControl starts serving the control socket. This cluster must already own the API port.
 func (d *cluster) openControl(ctx context.Context) error {
-	if d.controlled {
+	if d.controlOpen {
 		return nil
 	}
 	l, err := d.listenControl()
 	if err != nil {
 		return err
 	}
-	d.controlled = true
+	d.controlOpen = true
 	go d.serveControl(ctx, l)
 	return nil
 }
 
 func (d *cluster) listenControl() (net.Listener, error) {
-	path, err := controlPath(d.o.basePort)
+	path, err := controlPath(d.opts.basePort)
 	if err != nil {
 		return nil, err
 	}
-	// The API port is ours by now, so a socket that is already there was left by a dev that died.
+	// This cluster owns the API port, so an existing socket must be left over from a dev process that died.
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
@@ -69,7 +69,7 @@ func (d *cluster) listenControl() (net.Listener, error) {
 }
 
 func (d *cluster) serveControl(ctx context.Context, l net.Listener) {
-	stop := context.AfterFunc(ctx, func() { l.Close() }) // closing also removes the socket
+	stop := context.AfterFunc(ctx, func() { l.Close() }) // Closing the listener also removes the socket.
 	defer stop()
 	for {
 		conn, err := l.Accept()
@@ -93,11 +93,11 @@ func (d *cluster) serveControl(ctx context.Context, l net.Listener) {
 	}
 }
 
-// control carries out one request.
+// control handles one request from the control socket.
 func (d *cluster) control(ctx context.Context, line string) (string, error) {
 	words := strings.Fields(line)
 	if len(words) > 1 && words[0] == "unseal" {
-		return d.takeShares(ctx, words[1:])
+		return d.applyNewShares(ctx, words[1:])
 	}
 	if len(words) != 2 || words[0] != "restart" {
 		return "", errors.New("the request is not understood")
@@ -106,8 +106,8 @@ func (d *cluster) control(ctx context.Context, line string) (string, error) {
 	if err != nil {
 		return "", errors.New("the request is not understood")
 	}
-	if n < 0 || n >= d.o.nodes {
-		return "", fmt.Errorf("there is no node %d; the nodes are 0 to %d", n, d.o.nodes-1)
+	if n < 0 || n >= d.opts.nodes {
+		return "", fmt.Errorf("there is no node %d; the nodes are 0 to %d", n, d.opts.nodes-1)
 	}
 	if err := d.start(n); err != nil {
 		return "", err
@@ -121,12 +121,12 @@ func (d *cluster) control(ctx context.Context, line string) (string, error) {
 		return "", err
 	}
 	answer := fmt.Sprintf("node-%d is up again and unsealed", n)
-	d.say("%s", answer)
+	d.printEvent("%s", answer)
 	return answer, nil
 }
 
-// unsealNode waits until node n can serve, giving it shares when it asks for them. With fewer than
-// a majority running it can be unsealed but not ready; then it says why when the time is over.
+// unsealNode waits until node n can serve, and submits shares whenever it is sealed. If less than a majority is
+// running, the node can be unsealed but not ready. unsealNode then returns the reason when ctx ends.
 func (d *cluster) unsealNode(ctx context.Context, n int) error {
 	for {
 		h, err := d.client(n).Health(ctx)
@@ -134,10 +134,10 @@ func (d *cluster) unsealNode(ctx context.Context, n int) error {
 		case err == nil && h.CanServeCrypto:
 			return nil
 		case err == nil && h.Initialized && h.Sealed:
-			// A share that another attempt has delivered meanwhile is refused as a duplicate;
-			// the next look at health settles it.
+			// Other errors are ignored. A share that another attempt has already delivered is refused as a duplicate,
+			// and the next health check shows the result.
 			if kms.CodeOf(d.unseal(ctx, n)) == kms.CodeShareSuperseded {
-				return fmt.Errorf("node-%d is up and sealed: %s", n, d.superseded())
+				return fmt.Errorf("node-%d is up and sealed: %s", n, d.supersededAdvice())
 			}
 		}
 		timer := time.NewTimer(10 * time.Millisecond)
@@ -154,7 +154,7 @@ func (d *cluster) unsealNode(ctx context.Context, n int) error {
 	}
 }
 
-// askDev sends one request to the dev that runs on basePort.
+// askDev sends one request to the 'lockstep dev' process that runs on basePort.
 func askDev(ctx context.Context, basePort int, request string) (string, error) {
 	path, err := controlPath(basePort)
 	if err != nil {

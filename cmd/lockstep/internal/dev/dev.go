@@ -1,7 +1,8 @@
-// Package dev starts a cluster on this machine: real servers, initialized and unsealed.
+// Package dev starts a cluster of real servers on this machine, and initializes and unseals it.
 //
-// It promises that its children end with it, however it ends, and that the env file exists only while the cluster is ready. The invariant
-// that matters most: what differs from a production node is HTTP on loopback and the shares in a file, nothing else.
+// The child processes exit with the parent, however it ends, and the env file exists only while the cluster is ready. A
+// dev node differs from a production node in only two ways: it serves plain HTTP on loopback, and its key shares are
+// stored in a file.
 package dev
 
 import (
@@ -26,11 +27,11 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-const defaultPort = 8200 // of the first node's API
+const defaultPort = 8200 // API port of the first node
 
 // options are the flags of 'lockstep dev'.
 type options struct {
-	nodes     int // with the replicas, once the options are checked
+	nodes     int // includes the replicas, once the options have been validated
 	replicas  int
 	basePort  int
 	data      string
@@ -62,7 +63,7 @@ Otherwise it uses a temporary folder that is removed on exit.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 			defer stop()
-			out := nonblock.New(cmd.OutOrStdout(), nil) // the cluster outlives who reads this
+			out := nonblock.New(cmd.OutOrStdout(), nil) // The cluster keeps running even if nobody reads its output.
 			defer out.Close()
 			return runDev(ctx, o, out)
 		},
@@ -84,7 +85,7 @@ Otherwise it uses a temporary folder that is removed on exit.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			n, err := strconv.Atoi(args[0])
 			if err != nil || n < 0 {
-				return cli.Misuse("%q is not a node number; the first node is 0", args[0])
+				return cli.UsageErrorf("%q is not a node number; the first node is 0", args[0])
 			}
 			answer, err := askDev(cmd.Context(), o.basePort, fmt.Sprint("restart ", n))
 			if err != nil {
@@ -100,18 +101,18 @@ Otherwise it uses a temporary folder that is removed on exit.`,
 func (o *options) check() error {
 	switch all := o.nodes + o.replicas; {
 	case o.nodes < 1 || o.nodes > 7:
-		return cli.Misuse("--nodes is between 1 and 7")
+		return cli.UsageErrorf("--nodes is between 1 and 7")
 	case o.replicas < 0 || o.replicas > 50:
-		return cli.Misuse("--replicas is between 0 and 50")
+		return cli.UsageErrorf("--replicas is between 0 and 50")
 	case o.basePort < 1024 || o.basePort+100+all > 65535:
-		return cli.Misuse("--base-port is between 1024 and %d", 65535-100-all)
+		return cli.UsageErrorf("--base-port is between 1024 and %d", 65535-100-all)
 	case o.vault && o.basePort+200+all > 65535:
-		return cli.Misuse("with --vault, --base-port is between 1024 and %d", 65535-200-all)
+		return cli.UsageErrorf("with --vault, --base-port is between 1024 and %d", 65535-200-all)
 	}
 	return nil
 }
 
-// runDev is the whole life of a dev cluster.
+// runDev runs a dev cluster from start to shutdown.
 func runDev(ctx context.Context, o options, out io.Writer) (err error) {
 	if err := o.check(); err != nil {
 		return err
@@ -124,7 +125,7 @@ func runDev(ctx context.Context, o options, out io.Writer) (err error) {
 	}
 	defer func() { err = errors.Join(err, d.close()) }()
 	if o.envFile != "" {
-		// The file says "ready"; one left from an earlier run must not.
+		// The env file signals readiness, so remove any file left from an earlier run.
 		if err := os.Remove(o.envFile); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("removing the old env file: %w", err)
 		}
@@ -153,9 +154,9 @@ func runDev(ctx context.Context, o options, out io.Writer) (err error) {
 	return nil
 }
 
-// bringUp initializes the cluster unless dev.json says that it is, and unseals every node.
-func (d *cluster) bringUp(whole context.Context, out io.Writer) error {
-	ctx, cancel := context.WithTimeout(whole, time.Minute)
+// bringUp initializes the cluster, unless dev.json shows that this was already done, and unseals every node.
+func (d *cluster) bringUp(parent context.Context, out io.Writer) error {
+	ctx, cancel := context.WithTimeout(parent, time.Minute)
 	defer cancel()
 	if d.secrets.Load() == nil {
 		if err := d.initialize(ctx); err != nil {
@@ -163,35 +164,35 @@ func (d *cluster) bringUp(whole context.Context, out io.Writer) error {
 		}
 	}
 	for {
-		// Shares go to one node, which relays them to the others; a node that was not up yet gets
-		// them from the relay, and one that missed the attempt in the next round.
+		// The shares go to one node, which relays them to the others, including nodes that were not up yet. A node that
+		// misses the attempt gets them in the next round.
 		if n, sealed := d.firstSealed(ctx); sealed {
 			err := d.unseal(ctx, n)
 			if err != nil && ctx.Err() != nil {
 				return err
 			}
-			if kms.CodeOf(err) == kms.CodeShareSuperseded && ctx != whole {
-				if err := d.openControl(whole); err != nil {
+			if kms.CodeOf(err) == kms.CodeShareSuperseded && ctx != parent {
+				if err := d.openControl(parent); err != nil {
 					return err
 				}
-				fmt.Fprintf(out, "The nodes are sealed: %s\n", d.superseded())
-				ctx = whole // it takes as long as the user does
+				fmt.Fprintf(out, "The nodes are sealed: %s\n", d.supersededAdvice())
+				ctx = parent // Drop the timeout while waiting for the user.
 			}
 		}
 		if d.allReady(ctx) {
 			return nil
 		}
 		if err := d.pause(ctx, 50*time.Millisecond); err != nil {
-			return fmt.Errorf("the cluster did not become ready: %s", d.describe())
+			return fmt.Errorf("the cluster did not become ready: %s", d.notReadyReasons())
 		}
 	}
 }
 
 func (d *cluster) initialize(ctx context.Context) error {
 	c := d.client(0)
-	for again := false; ; again = true { // an answer may have been lost
+	for again := false; ; again = true { // Retries set Again, because an earlier response may have been lost.
 		threshold, shares := 3, 5
-		if d.o.nodes == 1 {
+		if d.opts.nodes == 1 {
 			threshold, shares = 1, 1
 		}
 		answer, err := c.Init(ctx, client.InitRequest{Shares: shares, Threshold: threshold, Again: again})
@@ -208,12 +209,12 @@ func (d *cluster) initialize(ctx context.Context) error {
 	}
 }
 
-// unseal submits as many shares to node n as the threshold asks for. One that an earlier round gave
-// already is no obstacle.
+// unseal submits a threshold of shares to node n. It ignores the error for a share that an earlier round already
+// submitted.
 func (d *cluster) unseal(ctx context.Context, n int) error {
 	c, s := d.client(n), d.secrets.Load()
 	for _, share := range s.Shares[:s.Threshold] {
-		_, err := c.Unseal(ctx, client.UnsealRequest{Share: kms.SensitiveString(share), Cluster: d.o.nodes > 1})
+		_, err := c.Unseal(ctx, client.UnsealRequest{Share: kms.SensitiveString(share), Cluster: d.opts.nodes > 1})
 		if err != nil && kms.CodeOf(err) != kms.CodeShareDuplicate {
 			return err
 		}
@@ -221,7 +222,7 @@ func (d *cluster) unseal(ctx context.Context, n int) error {
 	return nil
 }
 
-// pause waits d or until ctx ends or a node dies.
+// pause waits for the given time or until ctx ends. It fails immediately if a node has died.
 func (d *cluster) pause(ctx context.Context, wait time.Duration) error {
 	if err := d.firstDeath(); err != nil {
 		return err
@@ -236,13 +237,13 @@ func (d *cluster) pause(ctx context.Context, wait time.Duration) error {
 	}
 }
 
-// selfCommand is how the user can call this same program again.
+// selfCommand returns the command with which the user can run this program again.
 func selfCommand(executable string) string {
 	if strings.Contains(executable, string(filepath.Separator)+"go-build") {
 		return "go run ./cmd/lockstep"
 	}
 	if runtime.GOOS == "windows" {
-		return "& '" + executable + "'" // for PowerShell, whatever is in the path
+		return "& '" + executable + "'" // quoted for PowerShell, so that any path works
 	}
 	return executable
 }

@@ -15,17 +15,17 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// writeConfigs lays out one folder a node: certificates of a CA made for this cluster, and the
-// configuration. A kept folder keeps its certificates.
+// writeConfigs writes each node's configuration into its own folder, and creates certificates from a CA made for this
+// cluster. Existing certificates are reused.
 func (d *cluster) writeConfigs() error {
 	if err := d.makeCertificates(); err != nil {
 		return err
 	}
 	var peers strings.Builder
-	for i := range d.o.nodes {
+	for i := range d.opts.nodes {
 		fmt.Fprintf(&peers, "  - {name: node-%d, addr: %q}\n", i, d.peerAddr(i))
 	}
-	for i := range d.o.nodes {
+	for i := range d.opts.nodes {
 		n := &node{name: fmt.Sprintf("node-%d", i), dir: filepath.Join(d.dir, fmt.Sprintf("node-%d", i))}
 		n.config = filepath.Join(n.dir, "config.yaml")
 		if err := os.MkdirAll(n.dir, 0o700); err != nil {
@@ -50,11 +50,11 @@ audit:
 dev: true
 `, n.name, filepath.Join(n.dir, "data"), d.apiAddr(i), d.apiAddr(i), d.peerAddr(i), d.peerAddr(i),
 			d.certPath("ca.pem"), d.certPath(n.name+".pem"), d.certPath(n.name+"-key.pem"),
-			peers.String(), d.o.accountID, strings.Join(d.o.regions, ", "), filepath.Join(n.dir, "audit.jsonl"))
-		if d.o.vault {
+			peers.String(), d.opts.accountID, strings.Join(d.opts.regions, ", "), filepath.Join(n.dir, "audit.jsonl"))
+		if d.opts.vault {
 			text += "vault_listen: " + d.vaultAddr(i) + "\n"
 		}
-		if i >= d.o.nodes-d.o.replicas {
+		if i >= d.opts.nodes-d.opts.replicas {
 			text += "replica: true\n"
 		}
 		if err := cli.WriteFile(n.config, []byte(text), 0o600); err != nil {
@@ -67,7 +67,7 @@ dev: true
 
 func (d *cluster) certPath(name string) string { return filepath.Join(d.dir, "certs", name) }
 
-// environment is the content of the env file, in CONTRACT order.
+// environment returns the variables of the env file, in a fixed order.
 func (d *cluster) environment() [][2]string {
 	var addrs, pids []string
 	d.mu.Lock()
@@ -91,17 +91,17 @@ func (d *cluster) environment() [][2]string {
 		{"AWS_ENDPOINT_URL_KMS", addrs[0]},
 		{"AWS_ENDPOINT_URL_STS", addrs[0]},
 		{"AWS_ENDPOINT_URL_IAM", addrs[0]},
-		{"AWS_ENDPOINT_URL", addrs[0]}, // so that no tool takes this access key to AWS
+		{"AWS_ENDPOINT_URL", addrs[0]}, // keeps tools from sending this access key to AWS
 		{"AWS_ACCESS_KEY_ID", s.AccessKeyID},
 		{"AWS_SECRET_ACCESS_KEY", s.SecretAccessKey},
-		{"AWS_REGION", d.o.regions[0]},
-		{"AWS_DEFAULT_REGION", d.o.regions[0]}, // what boto3 reads, and older clients
+		{"AWS_REGION", d.opts.regions[0]},
+		{"AWS_DEFAULT_REGION", d.opts.regions[0]}, // read by boto3 and older clients
 	}, d.vaultEnvironment()...)
 }
 
-// vaultEnvironment is what --vault adds to the env file.
+// vaultEnvironment returns the variables that --vault adds to the env file.
 func (d *cluster) vaultEnvironment() [][2]string {
-	if !d.o.vault {
+	if !d.opts.vault {
 		return nil
 	}
 	var addrs []string
@@ -116,9 +116,10 @@ func (d *cluster) vaultEnvironment() [][2]string {
 	}
 }
 
-// writeEnv writes the env file, last and atomically: when it exists, the cluster is ready.
+// writeEnv writes the env file atomically, as the last step of startup. The file's existence means that the cluster is
+// ready.
 func (d *cluster) writeEnv() error {
-	if d.o.envFile == "" || !d.ready.Load() {
+	if d.opts.envFile == "" || !d.ready.Load() {
 		return nil
 	}
 	var b strings.Builder
@@ -126,13 +127,13 @@ func (d *cluster) writeEnv() error {
 		fmt.Fprintf(&b, "%s=%s\n", kv[0], kv[1])
 	}
 	d.wroteEnv.Store(true)
-	return cli.WriteFile(d.o.envFile, []byte(b.String()), 0o600)
+	return cli.WriteFile(d.opts.envFile, []byte(b.String()), 0o600)
 }
 
-// printWelcome prints lines that work when pasted into another terminal.
+// printWelcome prints example commands that can be pasted into another terminal.
 func (d *cluster) printWelcome(out io.Writer, took time.Duration) {
 	self := selfCommand(d.executable)
-	first, second := "http://"+d.apiAddr(0), "http://"+d.apiAddr(min(1, d.o.nodes-1))
+	first, second := "http://"+d.apiAddr(0), "http://"+d.apiAddr(min(1, d.opts.nodes-1))
 	leader, pid := d.leader()
 	if runtime.GOOS == "windows" {
 		d.printPowerShell(out, took, leader, pid)
@@ -143,7 +144,7 @@ Lockstep is ready after %.1f s: %d nodes, unsealed with %d of %d shares.
 
 In another terminal, first:
 
-`, took.Seconds(), d.o.nodes, d.secrets.Load().Threshold, len(d.secrets.Load().Shares))
+`, took.Seconds(), d.opts.nodes, d.secrets.Load().Threshold, len(d.secrets.Load().Shares))
 	for _, kv := range d.environment()[:3] {
 		fmt.Fprintf(out, "  export %s='%s'\n", kv[0], kv[1])
 	}
@@ -164,8 +165,8 @@ The same from AWS's clients:
   export AWS_ACCESS_KEY_ID="$LOCKSTEP_ACCESS_KEY_ID" AWS_SECRET_ACCESS_KEY="$LOCKSTEP_SECRET_ACCESS_KEY" AWS_DEFAULT_REGION=%[4]s
   aws --endpoint-url %[3]s kms describe-key --key-id alias/second
 
-`, self, first, second, d.o.regions[0])
-	if d.o.vault {
+`, self, first, second, d.opts.regions[0])
+	if d.opts.vault {
 		fmt.Fprintf(out, `The same from Vault's clients:
 
   export VAULT_ADDR=http://%s
@@ -174,7 +175,7 @@ The same from AWS's clients:
 
 `, d.vaultAddr(0))
 	}
-	if d.o.nodes > 1 && leader >= 0 {
+	if d.opts.nodes > 1 && leader >= 0 {
 		fmt.Fprintf(out, `Kill the leader (node-%d); the others go on encrypting, and accept writes again within about a second:
 
   kill -9 %d
@@ -183,14 +184,14 @@ The same from AWS's clients:
 
 `, leader, pid, self, d.restartCommand(leader))
 	}
-	d.printPlaces(out)
+	d.printDataLocation(out)
 }
 
 // printPowerShell is printWelcome for Windows.
 func (d *cluster) printPowerShell(out io.Writer, took time.Duration, leader, pid int) {
 	self := selfCommand(d.executable)
 	fmt.Fprintf(out, "\nLockstep is ready after %.1f s: %d nodes, unsealed with %d of %d shares.\n\nIn another PowerShell, first:\n\n",
-		took.Seconds(), d.o.nodes, d.secrets.Load().Threshold, len(d.secrets.Load().Shares))
+		took.Seconds(), d.opts.nodes, d.secrets.Load().Threshold, len(d.secrets.Load().Shares))
 	for _, kv := range append(d.environment()[:3], d.vaultEnvironment()...) {
 		fmt.Fprintf(out, "  $env:%s = '%s'\n", kv[0], kv[1])
 	}
@@ -203,7 +204,7 @@ Create a key and use it; the command line fails over between the nodes:
   %[1]s operator members
 
 `, self)
-	if d.o.nodes > 1 && leader >= 0 {
+	if d.opts.nodes > 1 && leader >= 0 {
 		fmt.Fprintf(out, `Kill the leader (node-%d); the others go on encrypting, and accept writes again within about a second:
 
   taskkill /F /PID %d
@@ -212,10 +213,10 @@ Create a key and use it; the command line fails over between the nodes:
 
 `, leader, pid, self, d.restartCommand(leader))
 	}
-	d.printPlaces(out)
+	d.printDataLocation(out)
 }
 
-func (d *cluster) printPlaces(out io.Writer) {
+func (d *cluster) printDataLocation(out io.Writer) {
 	fmt.Fprintf(out, "Data, logs and audit records: %s\n", d.dir)
 	if d.temporary {
 		fmt.Fprintln(out, "They are removed at the end; --data DIR keeps them.")
@@ -223,11 +224,11 @@ func (d *cluster) printPlaces(out io.Writer) {
 	fmt.Fprintln(out, "Ctrl-C stops the cluster.")
 }
 
-// leader returns the number and process id of the node that leads, -1 when none says so.
+// leader returns the index and process id of the leader. The index is -1 if no node reports being the leader.
 func (d *cluster) leader() (node, pid int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	for i := range d.o.nodes {
+	for i := range d.opts.nodes {
 		if h, err := d.client(i).Health(ctx); err == nil && h.Leader {
 			d.mu.Lock()
 			defer d.mu.Unlock()
@@ -240,7 +241,7 @@ func (d *cluster) leader() (node, pid int) {
 	return -1, 0
 }
 
-// watch prints what happens until ctx ends.
+// watch prints the cluster's events until ctx ends.
 func (d *cluster) watch(ctx context.Context, out io.Writer) {
 	for {
 		select {
@@ -252,7 +253,7 @@ func (d *cluster) watch(ctx context.Context, out io.Writer) {
 	}
 }
 
-// makeCertificates makes a CA and one certificate a node, unless an earlier start did.
+// makeCertificates creates a CA and a certificate for each node, unless they already exist.
 func (d *cluster) makeCertificates() error {
 	dir := filepath.Join(d.dir, "certs")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -267,7 +268,7 @@ func (d *cluster) makeCertificates() error {
 	if err != nil {
 		return err
 	}
-	for i := range d.o.nodes {
+	for i := range d.opts.nodes {
 		name := fmt.Sprintf("node-%d", i)
 		if _, err := os.Stat(d.certPath(name + "-key.pem")); err == nil {
 			continue

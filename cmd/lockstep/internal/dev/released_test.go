@@ -8,10 +8,10 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 )
 
-// TestReleased holds the variables of the env file against what release 1 wrote.
+// TestReleased compares the variables of the env file with those that release 1 wrote.
 func TestReleased(t *testing.T) {
 	var now []string
-	d := &cluster{nodes: []*node{{}}, o: options{nodes: 1, regions: []string{"us-east-1"}}}
+	d := &cluster{nodes: []*node{{}}, opts: options{nodes: 1, regions: []string{"us-east-1"}}}
 	d.secrets.Store(new(secrets))
 	for _, variable := range d.environment() {
 		now = append(now, "variable "+variable[0])
@@ -19,7 +19,8 @@ func TestReleased(t *testing.T) {
 	released.Hold(t, "dev-environment", now)
 }
 
-// Nodes take from the environment what all of them may have alike, and nothing that is one node's or a client's.
+// TestNodeEnvironment checks that nodes inherit the variables that all of them can share, and none that is specific to
+// one node or to a client.
 func TestNodeEnvironment(t *testing.T) {
 	for _, variable := range []string{"LOCKSTEP_BACKUP_TO", "LOCKSTEP_LOG_LEVEL", "LOCKSTEP_NAME", "LOCKSTEP_API_LISTEN", "LOCKSTEP_ADDR", "AWS_REGION"} {
 		t.Setenv(variable, "x")

@@ -16,7 +16,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// A rekey replaces the shares in dev.json, and only who did it has the new ones: they are given to the running cluster, which keeps them.
+// sharePrefix starts every key share. After a rekey the shares in dev.json are obsolete, and only the user has the new
+// shares. 'lockstep dev unseal' passes them to the running cluster, which stores them.
 
 const sharePrefix = "lockstep1"
 
@@ -46,7 +47,7 @@ pipe in the whole output of 'lockstep operator rekey'.`,
 				}
 			}
 			if len(shares) == 0 {
-				return cli.Misuse("no key share was given; one begins with %s", sharePrefix)
+				return cli.UsageErrorf("no key share was given; one begins with %s", sharePrefix)
 			}
 			answer, err := askDev(cmd.Context(), o.basePort, "unseal "+strings.Join(shares, " "))
 			if err != nil {
@@ -58,18 +59,19 @@ pipe in the whole output of 'lockstep operator rekey'.`,
 	}
 }
 
-// superseded says what to do when the shares that are kept unseal nothing any more.
-func (d *cluster) superseded() string {
+// supersededAdvice tells the user what to do when the stored shares no longer unseal the cluster.
+func (d *cluster) supersededAdvice() string {
 	return "a rekey has replaced the key shares in dev.json. Give a threshold of the new ones: " + d.command("unseal")
 }
 
-// takeShares has every node that runs unseal with new shares, and keeps them. A node that is unsealed says whether they are right.
-func (d *cluster) takeShares(ctx context.Context, shares []string) (string, error) {
+// applyNewShares unseals every running node with new shares and stores them. Even a node that is already unsealed
+// reports whether the shares are valid.
+func (d *cluster) applyNewShares(ctx context.Context, shares []string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 45*time.Second)
 	defer cancel()
 	var c *client.Client
 	need := 0
-	for i := range d.o.nodes {
+	for i := range d.opts.nodes {
 		if status, err := d.client(i).SealStatus(ctx); err == nil && status.Initialized {
 			c, need = d.client(i), status.Threshold
 			break
@@ -82,7 +84,7 @@ func (d *cluster) takeShares(ctx context.Context, shares []string) (string, erro
 		return "", fmt.Errorf("%d key shares are needed, and %d were given", need, len(shares))
 	}
 	for _, share := range shares {
-		_, err := c.Unseal(ctx, client.UnsealRequest{Share: kms.SensitiveString(share), Cluster: d.o.nodes > 1})
+		_, err := c.Unseal(ctx, client.UnsealRequest{Share: kms.SensitiveString(share), Cluster: d.opts.nodes > 1})
 		if err != nil && kms.CodeOf(err) != kms.CodeShareDuplicate {
 			return "", err
 		}
@@ -92,8 +94,8 @@ func (d *cluster) takeShares(ctx context.Context, shares []string) (string, erro
 	if err := d.saveSecrets(kept); err != nil {
 		return "", err
 	}
-	for i := range d.o.nodes {
-		if d.runs(i) {
+	for i := range d.opts.nodes {
+		if d.isRunning(i) {
 			if err := d.unsealNode(ctx, i); err != nil {
 				return "", err
 			}
@@ -102,7 +104,7 @@ func (d *cluster) takeShares(ctx context.Context, shares []string) (string, erro
 	return "the nodes are unsealed, and the new key shares are kept", d.writeEnv()
 }
 
-func (d *cluster) runs(i int) bool {
+func (d *cluster) isRunning(i int) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.nodes[i].cmd != nil

@@ -21,8 +21,9 @@ manage the access keys of the account's root.`,
 		a.accessKeyDelete(), a.accessKeyLastUsed())
 }
 
-// ofUser gives cmd --root, and the arguments USER and names, without USER when --root is given.
-func ofUser(cmd *cobra.Command, names ...string) {
+// userOrRootArgs adds the --root flag to cmd and declares its arguments: USER followed by names. USER is omitted if
+// --root is given.
+func userOrRootArgs(cmd *cobra.Command, names ...string) {
 	root := cmd.Flags().Bool("root", false, "of the account's root instead of a user")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if *root {
@@ -32,8 +33,8 @@ func ofUser(cmd *cobra.Command, names ...string) {
 	}
 }
 
-// ofUserInto fills a request of a command with ofUser.
-func ofUserInto(cmd *cobra.Command, user *string, to ...*string) func([]string) error {
+// userOrRootInto returns a function that copies the arguments declared by userOrRootArgs into a request.
+func userOrRootInto(cmd *cobra.Command, user *string, to ...*string) func([]string) error {
 	return func(args []string) error {
 		if root, _ := cmd.Flags().GetBool("root"); root {
 			args = append([]string{kms.RootName}, args...)
@@ -46,8 +47,9 @@ func (a commands) accessKeyCreate() *cobra.Command {
 	r := &kms.IdentityRequest{}
 	cmd := &cobra.Command{Use: "create USER", Short: "Create an access key; prints its secret, once",
 		Example: "  lockstep access-key create ann\n  lockstep access-key create --root -o json"}
-	ofUser(cmd)
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpCreateAccessKey, (*client.Client).CreateAccessKey), r, ofUserInto(cmd, &r.Name),
+	userOrRootArgs(cmd)
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateAccessKey, (*client.Client).CreateAccessKey), r,
+		userOrRootInto(cmd, &r.Name),
 		func(w io.Writer, answer *kms.AccessKeyAnswer) {
 			describeAccessKey(w, answer)
 			cli.Row(w, "SECRET ACCESS KEY", string(answer.SecretAccessKey))
@@ -63,8 +65,9 @@ func (a commands) accessKeyList() *cobra.Command {
 	r := &kms.IdentityRequest{}
 	cmd := &cobra.Command{Use: "list USER", Short: "List the access keys of a user",
 		Example: "  lockstep access-key list ann\n  lockstep access-key list --root"}
-	ofUser(cmd)
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpListAccessKeys, (*client.Client).ListAccessKeys), r, ofUserInto(cmd, &r.Name),
+	userOrRootArgs(cmd)
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpListAccessKeys, (*client.Client).ListAccessKeys), r,
+		userOrRootInto(cmd, &r.Name),
 		func(w io.Writer, answer *kms.ListAccessKeysAnswer) {
 			cli.Row(w, "ACCESS KEY ID", "STATUS", "CREATED")
 			for _, k := range answer.AccessKeys {
@@ -77,16 +80,18 @@ func (a commands) accessKeyStatus(use, short string, status kms.AccessKeyStatus)
 	r := &kms.UpdateAccessKeyRequest{Status: status}
 	cmd := &cobra.Command{Use: use + " USER ACCESS-KEY-ID", Short: short,
 		Example: "  lockstep access-key " + use + " ann AKIAIOSFODNN7EXAMPLE\n  lockstep access-key " + use + " --root AKIAIOSFODNN7EXAMPLE --wait all"}
-	ofUser(cmd, "ACCESS-KEY-ID")
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpUpdateAccessKey, (*client.Client).UpdateAccessKey), r, ofUserInto(cmd, &r.Name, &r.AccessKeyID), describeAccessKey)
+	userOrRootArgs(cmd, "ACCESS-KEY-ID")
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdateAccessKey, (*client.Client).UpdateAccessKey), r,
+		userOrRootInto(cmd, &r.Name, &r.AccessKeyID), describeAccessKey)
 }
 
 func (a commands) accessKeyDelete() *cobra.Command {
 	r := &kms.DeleteAccessKeyRequest{}
 	cmd := &cobra.Command{Use: "delete USER ACCESS-KEY-ID", Short: "Delete an access key",
 		Example: "  lockstep access-key delete ann AKIAIOSFODNN7EXAMPLE --wait all"}
-	ofUser(cmd, "ACCESS-KEY-ID")
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpDeleteAccessKey, (*client.Client).DeleteAccessKey), r, ofUserInto(cmd, &r.Name, &r.AccessKeyID),
+	userOrRootArgs(cmd, "ACCESS-KEY-ID")
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteAccessKey, (*client.Client).DeleteAccessKey), r,
+		userOrRootInto(cmd, &r.Name, &r.AccessKeyID),
 		cli.Say(func() string { return r.AccessKeyID + " is deleted." }))
 }
 
@@ -95,9 +100,11 @@ func (a commands) accessKeyLastUsed() *cobra.Command {
 	cmd := &cobra.Command{Use: "last-used ACCESS-KEY-ID", Short: "Say when an access key was last used",
 		Long:    "Shows when an access key was last used. If a node is down or was killed, its last hour of uses may be missing.",
 		Example: "  lockstep access-key last-used AKIAIOSFODNN7EXAMPLE"}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpGetAccessKeyLastUsed, (*client.Client).GetAccessKeyLastUsed), r, cli.Into(&r.AccessKeyID),
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpGetAccessKeyLastUsed, (*client.Client).GetAccessKeyLastUsed),
+		r, cli.Into(&r.AccessKeyID),
 		func(w io.Writer, answer *kms.AccessKeyLastUsedAnswer) {
 			cli.Pairs(w, "USER", answer.UserName, "LAST USED", answer.LastUsedDate)
-			cli.Given(w, "SERVICE", answer.ServiceName, "REGION", answer.Region, "NODES SILENT", answer.SilentNodes)
+			cli.NonZeroPairs(w, "SERVICE", answer.ServiceName, "REGION", answer.Region, "NODES SILENT",
+				answer.SilentNodes)
 		})
 }

@@ -14,17 +14,17 @@ import (
 )
 
 func (a commands) simulate() *cobra.Command {
-	return a.ask("simulate", "Show whether a request would be allowed, and by which policy",
+	return a.simulationCommand("simulate", "Show whether a request would be allowed, and by which policy",
 		"Says whether a principal may do something, and which policy decides that. Nothing is done.", verdictTable)
 }
 
 func (a commands) explain() *cobra.Command {
-	return a.ask("explain", "Explain why a request would be allowed or denied",
-		"Says in sentences what 'lockstep policy simulate' says in a table.", sentences)
+	return a.simulationCommand("explain", "Explain why a request would be allowed or denied",
+		"Says in sentences what 'lockstep policy simulate' says in a table.", verdictSentences)
 }
 
-// ask is a command that asks what would be decided.
-func (a commands) ask(use, short, long string, table func(io.Writer, *kms.Verdict)) *cobra.Command {
+// simulationCommand builds a command that simulates an authorization decision and prints the verdict with table.
+func (a commands) simulationCommand(use, short, long string, table func(io.Writer, *kms.Verdict)) *cobra.Command {
 	r := &kms.SimulateRequest{}
 	var context []string
 	cmd := &cobra.Command{Use: use, Short: short,
@@ -42,14 +42,15 @@ Statements that have no Sid are counted from 0.`,
 	_ = cmd.MarkFlagRequired("principal")
 	_ = cmd.MarkFlagRequired("action")
 	cli.Complete(cmd, "action", vocabulary.Actions())
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpSimulatePrincipalPolicy, (*client.Client).SimulatePrincipalPolicy), r, func([]string) (err error) {
-		r.Context, err = conditions(context)
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpSimulatePrincipalPolicy,
+		(*client.Client).SimulatePrincipalPolicy), r, func([]string) (err error) {
+		r.Context, err = parseConditions(context)
 		return err
 	}, func(w io.Writer, answer *kms.SimulateAnswer) { table(w, &answer.Verdict) })
 }
 
-// conditions turns NAME=VALUE flags into condition keys.
-func conditions(given []string) (map[string][]string, error) {
+// parseConditions parses NAME=VALUE flags into condition keys.
+func parseConditions(given []string) (map[string][]string, error) {
 	if len(given) == 0 {
 		return nil, nil
 	}
@@ -57,15 +58,15 @@ func conditions(given []string) (map[string][]string, error) {
 	for _, kv := range given {
 		name, value, ok := strings.Cut(kv, "=")
 		if !ok || name == "" {
-			return nil, cli.Misuse("the condition key %q is not NAME=VALUE", kv)
+			return nil, cli.UsageErrorf("the condition key %q is not NAME=VALUE", kv)
 		}
 		keys[name] = append(keys[name], value)
 	}
 	return keys, nil
 }
 
-// statement says which statement of a policy decided: its Sid or its number from 0 on.
-func statement(v *kms.Verdict) string {
+// statementLabel identifies the policy statement that made the decision, by its Sid or by its zero-based index.
+func statementLabel(v *kms.Verdict) string {
 	switch {
 	case v.StatementID != "":
 		return v.StatementID
@@ -78,11 +79,11 @@ func statement(v *kms.Verdict) string {
 
 func verdictTable(w io.Writer, v *kms.Verdict) {
 	cli.Pairs(w, "DECISION", v.Decision, "REASON", v.Reason)
-	cli.Given(w, "SOURCE", v.Source, "POLICY", v.PolicyID, "STATEMENT", statement(v), "GRANT", v.GrantID)
+	cli.NonZeroPairs(w, "SOURCE", v.Source, "POLICY", v.PolicyID, "STATEMENT", statementLabel(v), "GRANT", v.GrantID)
 }
 
-// sentences prints a verdict one sentence a line.
-func sentences(w io.Writer, v *kms.Verdict) {
+// verdictSentences prints a verdict as sentences, one per line.
+func verdictSentences(w io.Writer, v *kms.Verdict) {
 	may := "may not"
 	if v.Decision == "allowed" {
 		may = "may"
@@ -94,7 +95,7 @@ func sentences(w io.Writer, v *kms.Verdict) {
 	fmt.Fprintf(w, "%s %s do %s on %s (%s).\n", v.PrincipalARN, may, v.Action, resource, v.Decision)
 	fmt.Fprintln(w, v.Reason)
 	decides := strings.TrimSpace(v.Source + " " + v.PolicyID)
-	if at := statement(v); at != "" {
+	if at := statementLabel(v); at != "" {
 		decides = "statement " + at + " of the " + decides
 	}
 	if v.GrantID != "" {
@@ -114,9 +115,10 @@ accounts that the key policy names come last: they also need permission from the
 
 ` + cli.KeyHelp,
 		Example: "  lockstep who-can alias/app kms:Decrypt\n  lockstep who-can alias/app kms:ScheduleKeyDeletion -o json"}
-	return cli.Listing(a.App, cmd, cli.Answering(kms.OpWhoCan, (*client.Client).WhoCan), r, cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(&r.KeyID, &r.Action),
+	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpWhoCan, (*client.Client).WhoCan), r,
+		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(&r.KeyID, &r.Action),
 		func(all *kms.WhoCanAnswer) (*[]kms.Verdict, *string) {
-			others = append(others, all.Others...) // each page has its own
+			others = append(others, all.Others...) // Each page has its own Others, so accumulate them.
 			all.Others = others
 			return &all.Allowed, &all.NextMarker
 		},
@@ -124,7 +126,7 @@ accounts that the key policy names come last: they also need permission from the
 			cli.Row(w, "PRINCIPAL", "SOURCE", "POLICY", "STATEMENT", "GRANT")
 			for i := range allowed {
 				v := &allowed[i]
-				cli.Row(w, v.PrincipalARN, v.Source, v.PolicyID, statement(v), v.GrantID)
+				cli.Row(w, v.PrincipalARN, v.Source, v.PolicyID, statementLabel(v), v.GrantID)
 			}
 			for _, other := range others {
 				cli.Row(w, other, "another account or service")

@@ -1,8 +1,8 @@
-// Package iamcmd holds the commands on identities: users, groups and roles, their access keys and policies, who
-// else may vouch for an identity, sessions, and questions about what policies decide.
+// Package iamcmd implements the commands for identities: users, groups and roles, their access keys and policies,
+// identity providers, sessions, and policy simulation.
 //
-// It promises that a policy is sent as its file has it, so that a position in an error message is one of the file. The invariant that
-// matters most: a secret is printed once, by the command that made it, and nowhere else.
+// A policy is sent exactly as it appears in its file, so a position in an error message refers to that file. The most
+// important invariant is that a secret is printed only once, by the command that created it.
 package iamcmd
 
 import (
@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
-// commands makes the commands of this package.
+// commands builds the commands of this package.
 type commands struct{ *cli.App }
 
 // Commands returns the commands of this package.
@@ -24,8 +24,8 @@ func Commands(a *cli.App) []*cobra.Command {
 	return all
 }
 
-// optional returns the argument at i, or "".
-func optional(args []string, i int) string {
+// optionalArg returns the argument at index i, or "" if there is no such argument.
+func optionalArg(args []string, i int) string {
 	if i < len(args) {
 		return args[i]
 	}

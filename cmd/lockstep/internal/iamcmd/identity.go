@@ -14,81 +14,87 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// kind is users, groups or roles: what they are called and the methods that all of them have. A group has no tags
-// and no boundary.
-type kind struct {
-	noun, sample string // sample is a name in examples
+// identityKind describes users, groups or roles: their name in help texts and their common operations. Groups have no
+// operations for tags or permissions boundaries.
+type identityKind struct {
+	noun, sample string // sample is the name used in examples
 
-	erase      cli.Operation[kms.IdentityRequest, kms.Empty]
-	tag        cli.Operation[kms.TagIdentityRequest, kms.Empty]
-	untag      cli.Operation[kms.UntagIdentityRequest, kms.Empty]
-	attach     cli.Operation[kms.AttachPolicyRequest, kms.Empty]
-	detach     cli.Operation[kms.AttachPolicyRequest, kms.Empty]
-	attached   cli.Operation[kms.IdentityRequest, kms.ListAttachedPoliciesAnswer]
-	putInline  cli.Operation[kms.PutInlinePolicyRequest, kms.Empty]
-	getInline  cli.Operation[kms.GetInlinePolicyRequest, kms.InlinePolicyAnswer]
-	inline     cli.Operation[kms.IdentityRequest, kms.ListInlinePoliciesAnswer]
-	dropInline cli.Operation[kms.DeleteInlinePolicyRequest, kms.Empty]
-	bound      cli.Operation[kms.PutBoundaryRequest, kms.Empty]
-	unbound    cli.Operation[kms.IdentityRequest, kms.Empty]
+	delete         cli.Operation[kms.IdentityRequest, kms.Empty]
+	tag            cli.Operation[kms.TagIdentityRequest, kms.Empty]
+	untag          cli.Operation[kms.UntagIdentityRequest, kms.Empty]
+	attach         cli.Operation[kms.AttachPolicyRequest, kms.Empty]
+	detach         cli.Operation[kms.AttachPolicyRequest, kms.Empty]
+	listAttached   cli.Operation[kms.IdentityRequest, kms.ListAttachedPoliciesAnswer]
+	putInline      cli.Operation[kms.PutInlinePolicyRequest, kms.Empty]
+	getInline      cli.Operation[kms.GetInlinePolicyRequest, kms.InlinePolicyAnswer]
+	listInline     cli.Operation[kms.IdentityRequest, kms.ListInlinePoliciesAnswer]
+	deleteInline   cli.Operation[kms.DeleteInlinePolicyRequest, kms.Empty]
+	putBoundary    cli.Operation[kms.PutBoundaryRequest, kms.Empty]
+	deleteBoundary cli.Operation[kms.IdentityRequest, kms.Empty]
 }
 
-func users() *kind {
-	return &kind{noun: "user", sample: "ann",
-		erase:      cli.Answerless(kms.OpDeleteUser, (*client.Client).DeleteUser),
-		tag:        cli.Answerless(kms.OpTagUser, (*client.Client).TagUser),
-		untag:      cli.Answerless(kms.OpUntagUser, (*client.Client).UntagUser),
-		attach:     cli.Answerless(kms.OpAttachUserPolicy, (*client.Client).AttachUserPolicy),
-		detach:     cli.Answerless(kms.OpDetachUserPolicy, (*client.Client).DetachUserPolicy),
-		attached:   cli.Answering(kms.OpListAttachedUserPolicies, (*client.Client).ListAttachedUserPolicies),
-		putInline:  cli.Answerless(kms.OpPutUserPolicy, (*client.Client).PutUserPolicy),
-		getInline:  cli.Answering(kms.OpGetUserPolicy, (*client.Client).GetUserPolicy),
-		inline:     cli.Answering(kms.OpListUserPolicies, (*client.Client).ListUserPolicies),
-		dropInline: cli.Answerless(kms.OpDeleteUserPolicy, (*client.Client).DeleteUserPolicy),
-		bound:      cli.Answerless(kms.OpPutUserPermissionsBoundary, (*client.Client).PutUserPermissionsBoundary),
-		unbound:    cli.Answerless(kms.OpDeleteUserPermissionsBoundary, (*client.Client).DeleteUserPermissionsBoundary),
+func users() *identityKind {
+	return &identityKind{noun: "user", sample: "ann",
+		delete:       cli.NewEmptyOperation(kms.OpDeleteUser, (*client.Client).DeleteUser),
+		tag:          cli.NewEmptyOperation(kms.OpTagUser, (*client.Client).TagUser),
+		untag:        cli.NewEmptyOperation(kms.OpUntagUser, (*client.Client).UntagUser),
+		attach:       cli.NewEmptyOperation(kms.OpAttachUserPolicy, (*client.Client).AttachUserPolicy),
+		detach:       cli.NewEmptyOperation(kms.OpDetachUserPolicy, (*client.Client).DetachUserPolicy),
+		listAttached: cli.NewOperation(kms.OpListAttachedUserPolicies, (*client.Client).ListAttachedUserPolicies),
+		putInline:    cli.NewEmptyOperation(kms.OpPutUserPolicy, (*client.Client).PutUserPolicy),
+		getInline:    cli.NewOperation(kms.OpGetUserPolicy, (*client.Client).GetUserPolicy),
+		listInline:   cli.NewOperation(kms.OpListUserPolicies, (*client.Client).ListUserPolicies),
+		deleteInline: cli.NewEmptyOperation(kms.OpDeleteUserPolicy, (*client.Client).DeleteUserPolicy),
+		putBoundary: cli.NewEmptyOperation(kms.OpPutUserPermissionsBoundary,
+			(*client.Client).PutUserPermissionsBoundary),
+		deleteBoundary: cli.NewEmptyOperation(kms.OpDeleteUserPermissionsBoundary,
+			(*client.Client).DeleteUserPermissionsBoundary),
 	}
 }
 
-func groups() *kind {
-	return &kind{noun: "group", sample: "payments",
-		erase:      cli.Answerless(kms.OpDeleteGroup, (*client.Client).DeleteGroup),
-		attach:     cli.Answerless(kms.OpAttachGroupPolicy, (*client.Client).AttachGroupPolicy),
-		detach:     cli.Answerless(kms.OpDetachGroupPolicy, (*client.Client).DetachGroupPolicy),
-		attached:   cli.Answering(kms.OpListAttachedGroupPolicies, (*client.Client).ListAttachedGroupPolicies),
-		putInline:  cli.Answerless(kms.OpPutGroupPolicy, (*client.Client).PutGroupPolicy),
-		getInline:  cli.Answering(kms.OpGetGroupPolicy, (*client.Client).GetGroupPolicy),
-		inline:     cli.Answering(kms.OpListGroupPolicies, (*client.Client).ListGroupPolicies),
-		dropInline: cli.Answerless(kms.OpDeleteGroupPolicy, (*client.Client).DeleteGroupPolicy),
+func groups() *identityKind {
+	return &identityKind{noun: "group", sample: "payments",
+		delete:       cli.NewEmptyOperation(kms.OpDeleteGroup, (*client.Client).DeleteGroup),
+		attach:       cli.NewEmptyOperation(kms.OpAttachGroupPolicy, (*client.Client).AttachGroupPolicy),
+		detach:       cli.NewEmptyOperation(kms.OpDetachGroupPolicy, (*client.Client).DetachGroupPolicy),
+		listAttached: cli.NewOperation(kms.OpListAttachedGroupPolicies, (*client.Client).ListAttachedGroupPolicies),
+		putInline:    cli.NewEmptyOperation(kms.OpPutGroupPolicy, (*client.Client).PutGroupPolicy),
+		getInline:    cli.NewOperation(kms.OpGetGroupPolicy, (*client.Client).GetGroupPolicy),
+		listInline:   cli.NewOperation(kms.OpListGroupPolicies, (*client.Client).ListGroupPolicies),
+		deleteInline: cli.NewEmptyOperation(kms.OpDeleteGroupPolicy, (*client.Client).DeleteGroupPolicy),
 	}
 }
 
-func roles() *kind {
-	return &kind{noun: "role", sample: "shop",
-		erase:      cli.Answerless(kms.OpDeleteRole, (*client.Client).DeleteRole),
-		tag:        cli.Answerless(kms.OpTagRole, (*client.Client).TagRole),
-		untag:      cli.Answerless(kms.OpUntagRole, (*client.Client).UntagRole),
-		attach:     cli.Answerless(kms.OpAttachRolePolicy, (*client.Client).AttachRolePolicy),
-		detach:     cli.Answerless(kms.OpDetachRolePolicy, (*client.Client).DetachRolePolicy),
-		attached:   cli.Answering(kms.OpListAttachedRolePolicies, (*client.Client).ListAttachedRolePolicies),
-		putInline:  cli.Answerless(kms.OpPutRolePolicy, (*client.Client).PutRolePolicy),
-		getInline:  cli.Answering(kms.OpGetRolePolicy, (*client.Client).GetRolePolicy),
-		inline:     cli.Answering(kms.OpListRolePolicies, (*client.Client).ListRolePolicies),
-		dropInline: cli.Answerless(kms.OpDeleteRolePolicy, (*client.Client).DeleteRolePolicy),
-		bound:      cli.Answerless(kms.OpPutRolePermissionsBoundary, (*client.Client).PutRolePermissionsBoundary),
-		unbound:    cli.Answerless(kms.OpDeleteRolePermissionsBoundary, (*client.Client).DeleteRolePermissionsBoundary),
+func roles() *identityKind {
+	return &identityKind{noun: "role", sample: "shop",
+		delete:       cli.NewEmptyOperation(kms.OpDeleteRole, (*client.Client).DeleteRole),
+		tag:          cli.NewEmptyOperation(kms.OpTagRole, (*client.Client).TagRole),
+		untag:        cli.NewEmptyOperation(kms.OpUntagRole, (*client.Client).UntagRole),
+		attach:       cli.NewEmptyOperation(kms.OpAttachRolePolicy, (*client.Client).AttachRolePolicy),
+		detach:       cli.NewEmptyOperation(kms.OpDetachRolePolicy, (*client.Client).DetachRolePolicy),
+		listAttached: cli.NewOperation(kms.OpListAttachedRolePolicies, (*client.Client).ListAttachedRolePolicies),
+		putInline:    cli.NewEmptyOperation(kms.OpPutRolePolicy, (*client.Client).PutRolePolicy),
+		getInline:    cli.NewOperation(kms.OpGetRolePolicy, (*client.Client).GetRolePolicy),
+		listInline:   cli.NewOperation(kms.OpListRolePolicies, (*client.Client).ListRolePolicies),
+		deleteInline: cli.NewEmptyOperation(kms.OpDeleteRolePolicy, (*client.Client).DeleteRolePolicy),
+		putBoundary: cli.NewEmptyOperation(kms.OpPutRolePermissionsBoundary,
+			(*client.Client).PutRolePermissionsBoundary),
+		deleteBoundary: cli.NewEmptyOperation(kms.OpDeleteRolePermissionsBoundary,
+			(*client.Client).DeleteRolePermissionsBoundary),
 	}
 }
 
 // describe prints a user, group or role.
 func describe(w io.Writer, e *kms.IdentityEntry) {
 	cli.Pairs(w, "NAME", e.Name, "ID", e.ID, "ARN", e.ARN, "CREATED", e.CreatedAt)
-	cli.Given(w, "DESCRIPTION", e.Description, "BOUNDARY", e.PermissionsBoundary, "LONGEST SESSION", time.Duration(e.MaxSessionDuration)*time.Second,
-		"SESSIONS VALID FROM", e.SessionsValidFrom, "TAGS", cli.Context(e.Tags), "TRUST POLICY", oneLine(e.AssumeRolePolicyDocument))
+	cli.NonZeroPairs(w, "DESCRIPTION", e.Description, "BOUNDARY", e.PermissionsBoundary, "LONGEST SESSION",
+		time.Duration(e.MaxSessionDuration)*time.Second,
+		"SESSIONS VALID FROM", e.SessionsValidFrom, "TAGS", cli.FormatContext(e.Tags), "TRUST POLICY",
+		compactJSON(e.AssumeRolePolicyDocument))
 }
 
-// oneLine returns a JSON document without the white space between its tokens.
-func oneLine(document string) string {
+// compactJSON removes insignificant whitespace from a JSON document.
+func compactJSON(document string) string {
 	var b bytes.Buffer
 	if json.Compact(&b, []byte(document)) != nil {
 		return document
@@ -103,29 +109,32 @@ func identityTable(w io.Writer, entries []kms.IdentityEntry) {
 	}
 }
 
-// getOne is the command that describes one user or role.
-func getOne[Answer any](a commands, k *kind, m cli.Operation[kms.IdentityRequest, Answer], entry func(*Answer) *kms.IdentityEntry) *cobra.Command {
+// getCommand builds the command that describes one user or role.
+func getCommand[Answer any](a commands, k *identityKind, m cli.Operation[kms.IdentityRequest, Answer],
+	entry func(*Answer) *kms.IdentityEntry) *cobra.Command {
 	r := &kms.IdentityRequest{}
 	cmd := &cobra.Command{Use: "get NAME", Short: "Describe a " + k.noun,
 		Example: fmt.Sprintf("  lockstep %s get %s\n  lockstep %s get %s -o json", k.noun, k.sample, k.noun, k.sample)}
 	return cli.Command(a.App, cmd, m, r, cli.Into(&r.Name), func(w io.Writer, answer *Answer) { describe(w, entry(answer)) })
 }
 
-// listAll is the command that lists all users, groups or roles.
-func listAll[Answer any](a commands, k *kind, m cli.Operation[kms.ListRequest, Answer], parts func(*Answer) (*[]kms.IdentityEntry, *string)) *cobra.Command {
+// listCommand builds the command that lists all users, groups or roles.
+func listCommand[Answer any](a commands, k *identityKind, m cli.Operation[kms.ListRequest, Answer],
+	parts func(*Answer) (*[]kms.IdentityEntry, *string)) *cobra.Command {
 	r := &kms.ListRequest{}
 	cmd := &cobra.Command{Use: "list", Short: "List the " + k.noun + "s of the account", Example: "  lockstep " + k.noun + " list"}
 	return cli.Listing(a.App, cmd, m, r, cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(), parts, identityTable)
 }
 
-func (a commands) erase(k *kind, condition string) *cobra.Command {
+func (a commands) deleteCommand(k *identityKind, condition string) *cobra.Command {
 	r := &kms.IdentityRequest{}
 	cmd := &cobra.Command{Use: "delete NAME", Short: "Delete a " + k.noun, Long: "Deletes a " + k.noun + ". " + condition,
 		Example: fmt.Sprintf("  lockstep %s delete %s --wait all", k.noun, k.sample)}
-	return cli.Command(a.App, cmd, k.erase, r, cli.Into(&r.Name), cli.Say(func() string { return r.Name + " is deleted." }))
+	return cli.Command(a.App, cmd, k.delete, r, cli.Into(&r.Name),
+		cli.Say(func() string { return r.Name + " is deleted." }))
 }
 
-func (a commands) tag(k *kind) *cobra.Command {
+func (a commands) tag(k *identityKind) *cobra.Command {
 	r := &kms.TagIdentityRequest{}
 	cmd := &cobra.Command{Use: "tag NAME TAG=VALUE...", Short: "Set tags of a " + k.noun, Args: cli.AtLeast("NAME", "TAG=VALUE"),
 		Long:    "Sets tags of a " + k.noun + "; an existing tag with the same name is replaced. Policies can depend on them.",
@@ -137,7 +146,7 @@ func (a commands) tag(k *kind) *cobra.Command {
 	}, cli.Say(func() string { return r.Name + " is tagged." }))
 }
 
-func (a commands) untag(k *kind) *cobra.Command {
+func (a commands) untag(k *identityKind) *cobra.Command {
 	r := &kms.UntagIdentityRequest{}
 	cmd := &cobra.Command{Use: "untag NAME TAG...", Short: "Remove tags from a " + k.noun, Args: cli.AtLeast("NAME", "TAG"),
 		Long:    "Removes tags from a " + k.noun + "; missing tags are ignored.",
@@ -148,22 +157,24 @@ func (a commands) untag(k *kind) *cobra.Command {
 	}, cli.Say(func() string { return r.Name + " does not have these tags." }))
 }
 
-func (a commands) boundary(k *kind) *cobra.Command {
+func (a commands) boundary(k *identityKind) *cobra.Command {
 	return cli.Group("boundary", "Manage a "+k.noun+"'s permissions boundary",
 		"A permissions boundary is a managed policy. What it does not allow, the "+k.noun+" may not do, whatever its other policies say.",
 		a.boundaryPut(k), a.boundaryDelete(k))
 }
 
-func (a commands) boundaryPut(k *kind) *cobra.Command {
+func (a commands) boundaryPut(k *identityKind) *cobra.Command {
 	r := &kms.PutBoundaryRequest{}
 	cmd := &cobra.Command{Use: "put NAME POLICY-ARN", Short: "Set a " + k.noun + "'s permissions boundary",
 		Example: fmt.Sprintf("  lockstep %s boundary put %s arn:aws:iam::111122223333:policy/limits", k.noun, k.sample)}
-	return cli.Command(a.App, cmd, k.bound, r, cli.Into(&r.Name, &r.PermissionsBoundary), cli.Say(func() string { return r.Name + " is bounded by " + r.PermissionsBoundary + "." }))
+	return cli.Command(a.App, cmd, k.putBoundary, r, cli.Into(&r.Name, &r.PermissionsBoundary),
+		cli.Say(func() string { return r.Name + " is bounded by " + r.PermissionsBoundary + "." }))
 }
 
-func (a commands) boundaryDelete(k *kind) *cobra.Command {
+func (a commands) boundaryDelete(k *identityKind) *cobra.Command {
 	r := &kms.IdentityRequest{}
 	cmd := &cobra.Command{Use: "delete NAME", Short: "Remove the permissions boundary from a " + k.noun,
 		Example: fmt.Sprintf("  lockstep %s boundary delete %s", k.noun, k.sample)}
-	return cli.Command(a.App, cmd, k.unbound, r, cli.Into(&r.Name), cli.Say(func() string { return r.Name + " has no boundary." }))
+	return cli.Command(a.App, cmd, k.deleteBoundary, r, cli.Into(&r.Name),
+		cli.Say(func() string { return r.Name + " has no boundary." }))
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
-// problem is what lint says about one place of a file.
+// problem is one lint finding, at a position in a file.
 type problem struct {
 	File     string `json:"file"`
 	Line     int    `json:"line"`
 	Column   int    `json:"column"`
-	Severity string `json:"severity"` // error or warning
+	Severity string `json:"severity"` // "error" or "warning"
 	Message  string `json:"message"`
 }
 
@@ -28,7 +28,7 @@ func (a commands) lint() *cobra.Command {
 Errors, which a node would also reject, give exit status 1. Warnings mark likely mistakes.`,
 		Example: "  lockstep policy lint policy.json\n  lockstep policy lint --kind key key-policy.json\n  lockstep policy lint --kind trust < trust.json",
 		RunE: func(_ *cobra.Command, args []string) error {
-			return a.check(optional(args, 0), kind)
+			return a.runLint(optionalArg(args, 0), kind)
 		},
 	}
 	cmd.Flags().StringVar(&kind, "kind", "identity", "what the policy is for: key (of a key), identity (of a user, group, role or session, or a boundary) or trust (of a role)")
@@ -36,10 +36,10 @@ Errors, which a node would also reject, give exit status 1. Warnings mark likely
 	return cmd
 }
 
-func (a commands) check(file, kind string) error {
+func (a commands) runLint(file, kind string) error {
 	kinds := map[string]policy.Kind{"key": policy.KeyPolicy, "identity": policy.IdentityPolicy, "trust": policy.TrustPolicy}
 	if kinds[kind] == 0 {
-		return cli.Misuse("--kind is key, identity or trust, not %q", kind)
+		return cli.UsageErrorf("--kind is key, identity or trust, not %q", kind)
 	}
 	if err := a.CheckOutput(); err != nil {
 		return err
@@ -51,7 +51,7 @@ func (a commands) check(file, kind string) error {
 	if file == "" || file == "-" {
 		file = "<stdin>"
 	}
-	problems, wrong := examine(file, kinds[kind], string(text))
+	problems, wrong := lintPolicy(file, kinds[kind], string(text))
 	err = a.Print(map[string][]problem{"problems": problems}, func(w io.Writer) {
 		for _, p := range problems {
 			severity := ""
@@ -67,8 +67,8 @@ func (a commands) check(file, kind string) error {
 	return err
 }
 
-// examine returns what is wrong with a policy, and whether a node would refuse it.
-func examine(file string, kind policy.Kind, text string) (problems []problem, wrong bool) {
+// lintPolicy returns the problems in a policy, and whether a node would reject the policy.
+func lintPolicy(file string, kind policy.Kind, text string) (problems []problem, wrong bool) {
 	document, err := policy.Parse(kind, text)
 	if syntax, ok := errors.AsType[*policy.SyntaxError](err); ok {
 		return []problem{{file, syntax.Line, syntax.Column, "error", syntax.Message}}, true

@@ -27,7 +27,7 @@ func describePolicy(w io.Writer, answer *kms.PolicyAnswer) {
 	p := &answer.Policy
 	cli.Pairs(w, "NAME", p.Name, "ID", p.ID, "ARN", p.ARN, "DEFAULT VERSION", p.DefaultVersionID, "ATTACHED", p.AttachmentCount,
 		"CREATED", p.CreatedAt, "UPDATED", p.UpdatedAt)
-	cli.Given(w, "DESCRIPTION", p.Description, "TAGS", cli.Context(p.Tags))
+	cli.NonZeroPairs(w, "DESCRIPTION", p.Description, "TAGS", cli.FormatContext(p.Tags))
 }
 
 func (a commands) policyCreate() *cobra.Command {
@@ -39,11 +39,12 @@ func (a commands) policyCreate() *cobra.Command {
 	cmd.Flags().StringVar(&r.Description, "description", "", "what the policy is for")
 	pathVar(cmd, &r.Path)
 	tagVar(cmd, &r.Tags)
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpCreatePolicy, (*client.Client).CreatePolicy), r, func(args []string) (err error) {
-		r.Name = args[0]
-		r.PolicyDocument, err = a.Document(optional(args, 1))
-		return err
-	}, describePolicy)
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreatePolicy, (*client.Client).CreatePolicy), r,
+		func(args []string) (err error) {
+			r.Name = args[0]
+			r.PolicyDocument, err = a.Document(optionalArg(args, 1))
+			return err
+		}, describePolicy)
 }
 
 func (a commands) policyGet() *cobra.Command {
@@ -51,13 +52,15 @@ func (a commands) policyGet() *cobra.Command {
 	cmd := &cobra.Command{Use: "get POLICY-ARN", Short: "Describe a managed policy",
 		Long:    "Describes a managed policy. 'lockstep policy version get' shows its document.",
 		Example: "  lockstep policy get " + policySample}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpGetPolicy, (*client.Client).GetPolicy), r, cli.Into(&r.PolicyARN), describePolicy)
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpGetPolicy, (*client.Client).GetPolicy), r,
+		cli.Into(&r.PolicyARN), describePolicy)
 }
 
 func (a commands) policyList() *cobra.Command {
 	r := &kms.ListRequest{}
 	cmd := &cobra.Command{Use: "list", Short: "List the managed policies of the account", Example: "  lockstep policy list"}
-	return cli.Listing(a.App, cmd, cli.Answering(kms.OpListPolicies, (*client.Client).ListPolicies), r, cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(),
+	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpListPolicies, (*client.Client).ListPolicies), r,
+		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(),
 		func(all *kms.ListPoliciesAnswer) (*[]kms.PolicyEntry, *string) { return &all.Policies, &all.NextMarker },
 		func(w io.Writer, policies []kms.PolicyEntry) {
 			cli.Row(w, "NAME", "ARN", "VERSION", "ATTACHED", "UPDATED")
@@ -72,7 +75,8 @@ func (a commands) policyDelete() *cobra.Command {
 	cmd := &cobra.Command{Use: "delete POLICY-ARN", Short: "Delete a managed policy",
 		Long:    "Deletes a managed policy with all of its versions. It must not be attached or used as a boundary.",
 		Example: "  lockstep policy delete " + policySample}
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpDeletePolicy, (*client.Client).DeletePolicy), r, cli.Into(&r.PolicyARN),
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeletePolicy, (*client.Client).DeletePolicy), r,
+		cli.Into(&r.PolicyARN),
 		cli.Say(func() string { return r.PolicyARN + " is deleted." }))
 }
 
@@ -80,21 +84,23 @@ func (a commands) policyTag() *cobra.Command {
 	r := &kms.TagPolicyRequest{}
 	cmd := &cobra.Command{Use: "tag POLICY-ARN TAG=VALUE...", Short: "Set tags of a managed policy", Args: cli.AtLeast("POLICY-ARN", "TAG=VALUE"),
 		Example: "  lockstep policy tag " + policySample + " team=payments"}
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpTagPolicy, (*client.Client).TagPolicy), r, func(args []string) (err error) {
-		r.PolicyARN = args[0]
-		r.Tags, err = cli.ParseTags(args[1:])
-		return err
-	}, cli.Say(func() string { return r.PolicyARN + " is tagged." }))
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpTagPolicy, (*client.Client).TagPolicy), r,
+		func(args []string) (err error) {
+			r.PolicyARN = args[0]
+			r.Tags, err = cli.ParseTags(args[1:])
+			return err
+		}, cli.Say(func() string { return r.PolicyARN + " is tagged." }))
 }
 
 func (a commands) policyUntag() *cobra.Command {
 	r := &kms.UntagPolicyRequest{}
 	cmd := &cobra.Command{Use: "untag POLICY-ARN TAG...", Short: "Remove tags from a managed policy", Args: cli.AtLeast("POLICY-ARN", "TAG"),
 		Example: "  lockstep policy untag " + policySample + " team"}
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpUntagPolicy, (*client.Client).UntagPolicy), r, func(args []string) error {
-		r.PolicyARN, r.TagKeys = args[0], args[1:]
-		return nil
-	}, cli.Say(func() string { return r.PolicyARN + " does not have these tags." }))
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpUntagPolicy, (*client.Client).UntagPolicy), r,
+		func(args []string) error {
+			r.PolicyARN, r.TagKeys = args[0], args[1:]
+			return nil
+		}, cli.Say(func() string { return r.PolicyARN + " does not have these tags." }))
 }
 
 func (a commands) policyEntities() *cobra.Command {
@@ -102,7 +108,8 @@ func (a commands) policyEntities() *cobra.Command {
 	cmd := &cobra.Command{Use: "entities POLICY-ARN", Short: "List who has a managed policy",
 		Long:    "Lists the users, groups and roles that have a managed policy, as a policy or as a boundary.",
 		Example: "  lockstep policy entities " + policySample}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpListEntitiesForPolicy, (*client.Client).ListEntitiesForPolicy), r, cli.Into(&r.PolicyARN),
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpListEntitiesForPolicy,
+		(*client.Client).ListEntitiesForPolicy), r, cli.Into(&r.PolicyARN),
 		func(w io.Writer, answer *kms.ListEntitiesForPolicyAnswer) {
 			cli.Row(w, "TYPE", "NAME", "ID", "ATTACHED", "BOUNDS")
 			for _, some := range []struct {
@@ -129,11 +136,12 @@ func (a commands) versionCreate() *cobra.Command {
 		Long:    "Makes a version of a managed policy from the JSON document in FILE or on standard input.",
 		Example: "  lockstep policy version create " + policySample + " policy.json --set-default --wait all"}
 	cmd.Flags().BoolVar(&r.SetAsDefault, "set-default", false, "make it the default version")
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpCreatePolicyVersion, (*client.Client).CreatePolicyVersion), r, func(args []string) (err error) {
-		r.PolicyARN = args[0]
-		r.PolicyDocument, err = a.Document(optional(args, 1))
-		return err
-	}, func(w io.Writer, answer *kms.PolicyVersionAnswer) { versionTable(w, answer.PolicyVersion) })
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreatePolicyVersion, (*client.Client).CreatePolicyVersion), r,
+		func(args []string) (err error) {
+			r.PolicyARN = args[0]
+			r.PolicyDocument, err = a.Document(optionalArg(args, 1))
+			return err
+		}, func(w io.Writer, answer *kms.PolicyVersionAnswer) { versionTable(w, answer.PolicyVersion) })
 }
 
 func (a commands) versionGet() *cobra.Command {
@@ -141,16 +149,18 @@ func (a commands) versionGet() *cobra.Command {
 	cmd := &cobra.Command{Use: "get POLICY-ARN [VERSION]", Short: "Show the document of a managed policy", Args: cli.Between(1, 2, "POLICY-ARN", "VERSION"),
 		Long:    "Shows the document of a version of a managed policy, or of the default one.",
 		Example: "  lockstep policy version get " + policySample + " > policy.json\n  lockstep policy version get " + policySample + " v2"}
-	return cli.Show(a.App, cmd, cli.Answering(kms.OpGetPolicyVersion, (*client.Client).GetPolicyVersion), r, func(args []string) error {
-		r.PolicyARN, r.VersionID = args[0], optional(args, 1)
-		return nil
-	}, func(answer *kms.PolicyVersionAnswer) string { return answer.PolicyVersion.Document })
+	return cli.Show(a.App, cmd, cli.NewOperation(kms.OpGetPolicyVersion, (*client.Client).GetPolicyVersion), r,
+		func(args []string) error {
+			r.PolicyARN, r.VersionID = args[0], optionalArg(args, 1)
+			return nil
+		}, func(answer *kms.PolicyVersionAnswer) string { return answer.PolicyVersion.Document })
 }
 
 func (a commands) versionList() *cobra.Command {
 	r := &kms.PolicyRequest{}
 	cmd := &cobra.Command{Use: "list POLICY-ARN", Short: "List the versions of a managed policy", Example: "  lockstep policy version list " + policySample}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpListPolicyVersions, (*client.Client).ListPolicyVersions), r, cli.Into(&r.PolicyARN),
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpListPolicyVersions, (*client.Client).ListPolicyVersions), r,
+		cli.Into(&r.PolicyARN),
 		func(w io.Writer, answer *kms.ListPolicyVersionsAnswer) { versionTable(w, answer.Versions...) })
 }
 
@@ -158,7 +168,8 @@ func (a commands) versionSetDefault() *cobra.Command {
 	r := &kms.PolicyVersionRequest{}
 	cmd := &cobra.Command{Use: "set-default POLICY-ARN VERSION", Short: "Set the default version",
 		Example: "  lockstep policy version set-default " + policySample + " v1 --wait all"}
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpSetDefaultPolicyVersion, (*client.Client).SetDefaultPolicyVersion), r, cli.Into(&r.PolicyARN, &r.VersionID),
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpSetDefaultPolicyVersion,
+		(*client.Client).SetDefaultPolicyVersion), r, cli.Into(&r.PolicyARN, &r.VersionID),
 		cli.Say(func() string { return r.VersionID + " of " + r.PolicyARN + " counts." }))
 }
 
@@ -166,6 +177,7 @@ func (a commands) versionDelete() *cobra.Command {
 	r := &kms.PolicyVersionRequest{}
 	cmd := &cobra.Command{Use: "delete POLICY-ARN VERSION", Short: "Delete a version other than the default",
 		Example: "  lockstep policy version delete " + policySample + " v1"}
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpDeletePolicyVersion, (*client.Client).DeletePolicyVersion), r, cli.Into(&r.PolicyARN, &r.VersionID),
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeletePolicyVersion,
+		(*client.Client).DeletePolicyVersion), r, cli.Into(&r.PolicyARN, &r.VersionID),
 		cli.Say(func() string { return r.VersionID + " of " + r.PolicyARN + " is deleted." }))
 }

@@ -18,15 +18,20 @@ func (a commands) oidcProvider() *cobra.Command {
 policies name the issuer: 'lockstep assume-role --web-identity-token-file'. PROVIDER is the ARN or the URL without
 "https://".`,
 		a.oidcCreate(), a.oidcGet(), a.oidcList(), a.oidcUpdate(), a.oidcDelete(),
-		a.clientID("add-client-id", "Accept another audience in an issuer's tokens", " is accepted by ", cli.Answerless(kms.OpAddClientIDToOIDCProvider, (*client.Client).AddClientIDToOpenIDConnectProvider)),
-		a.clientID("remove-client-id", "Stop accepting an audience in an issuer's tokens", " is not accepted by ", cli.Answerless(kms.OpRemoveClientIDFromOIDCProvider, (*client.Client).RemoveClientIDFromOpenIDConnectProvider)),
+		a.clientID("add-client-id", "Accept another audience in an issuer's tokens", " is accepted by ",
+			cli.NewEmptyOperation(kms.OpAddClientIDToOIDCProvider,
+				(*client.Client).AddClientIDToOpenIDConnectProvider)),
+		a.clientID("remove-client-id", "Stop accepting an audience in an issuer's tokens", " is not accepted by ",
+			cli.NewEmptyOperation(kms.OpRemoveClientIDFromOIDCProvider,
+				(*client.Client).RemoveClientIDFromOpenIDConnectProvider)),
 		a.oidcThumbprints(), a.oidcTag(), a.oidcUntag())
 }
 
 func describeOIDC(w io.Writer, answer *kms.OIDCProviderAnswer) {
 	p := &answer.Provider
-	cli.Pairs(w, "ARN", p.ARN, "URL", p.URL, "CLIENT IDS", cli.Words(p.ClientIDList), "OWN CA", p.CACertificate != "", "OWN KEYS", p.JWKS != "", "CREATED", p.CreatedAt)
-	cli.Given(w, "THUMBPRINTS", cli.Words(p.ThumbprintList), "TAGS", cli.Context(p.Tags))
+	cli.Pairs(w, "ARN", p.ARN, "URL", p.URL, "CLIENT IDS", cli.JoinWords(p.ClientIDList), "OWN CA",
+		p.CACertificate != "", "OWN KEYS", p.JWKS != "", "CREATED", p.CreatedAt)
+	cli.NonZeroPairs(w, "THUMBPRINTS", cli.JoinWords(p.ThumbprintList), "TAGS", cli.FormatContext(p.Tags))
 }
 
 func (a commands) oidcCreate() *cobra.Command {
@@ -43,38 +48,41 @@ func (a commands) oidcCreate() *cobra.Command {
 	f.StringArrayVar(&r.ThumbprintList, "thumbprint", nil, "SHA-1 of a certificate, kept for tools that compare it, repeatable")
 	tagVar(cmd, &r.Tags)
 	_ = cmd.MarkFlagRequired("client-id")
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpCreateOIDCProvider, (*client.Client).CreateOpenIDConnectProvider), r, func(args []string) (err error) {
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateOIDCProvider,
+		(*client.Client).CreateOpenIDConnectProvider), r, func(args []string) (err error) {
 		r.URL = args[0]
-		if r.CACertificate, err = a.content(ca); err != nil {
+		if r.CACertificate, err = a.readOptionalFile(ca); err != nil {
 			return err
 		}
-		r.JWKS, err = a.content(keys)
+		r.JWKS, err = a.readOptionalFile(keys)
 		return err
 	}, describeOIDC)
 }
 
-// content returns what a file holds, "" when there is none.
-func (a commands) content(file string) (string, error) {
+// readOptionalFile returns the contents of file, or "" if no file is named.
+func (a commands) readOptionalFile(file string) (string, error) {
 	if file == "" {
 		return "", nil
 	}
-	b, err := a.PEM(file) // or JSON, which has no blocks
+	b, err := a.PEM(file) // JSON has no PEM blocks and passes through.
 	return string(b), err
 }
 
 func (a commands) oidcGet() *cobra.Command {
 	r := &kms.ProviderRequest{}
 	cmd := &cobra.Command{Use: "get PROVIDER", Short: "Describe a trusted issuer", Example: "  lockstep oidc-provider get token.actions.example -o json"}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpGetOIDCProvider, (*client.Client).GetOpenIDConnectProvider), r, cli.Into(&r.Provider), describeOIDC)
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpGetOIDCProvider, (*client.Client).GetOpenIDConnectProvider),
+		r, cli.Into(&r.Provider), describeOIDC)
 }
 
 func (a commands) oidcList() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "List the trusted issuers", Example: "  lockstep oidc-provider list"}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpListOIDCProviders, cli.Bare((*client.Client).ListOpenIDConnectProviders)), &kms.Empty{}, cli.Into(),
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpListOIDCProviders,
+		cli.NoRequest((*client.Client).ListOpenIDConnectProviders)), &kms.Empty{}, cli.Into(),
 		func(w io.Writer, answer *kms.ListOIDCProvidersAnswer) {
 			cli.Row(w, "URL", "CLIENT IDS", "ARN")
 			for _, p := range answer.Providers {
-				cli.Row(w, p.URL, cli.Words(p.ClientIDList), p.ARN)
+				cli.Row(w, p.URL, cli.JoinWords(p.ClientIDList), p.ARN)
 			}
 		})
 }
@@ -91,29 +99,31 @@ the last token signed with an old key has expired. Also requires permission to d
 	cmd.Flags().StringVar(&ca, "ca-file", "", "PEM file of the CA that signed the issuer's TLS certificate; empty: the nodes' own roots")
 	cmd.Flags().StringVar(&keys, "jwks-file", "", "JWK Set of an issuer that the nodes cannot reach; empty: the keys that the issuer serves")
 	cmd.MarkFlagsOneRequired("ca-file", "jwks-file")
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpUpdateOIDCProvider, (*client.Client).UpdateOpenIDConnectProvider), r, func(args []string) (err error) {
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdateOIDCProvider,
+		(*client.Client).UpdateOpenIDConnectProvider), r, func(args []string) (err error) {
 		r.Provider = args[0]
-		if r.CACertificate, err = a.changed(cmd, "ca-file", ca); err != nil {
+		if r.CACertificate, err = a.readFlagFile(cmd, "ca-file", ca); err != nil {
 			return err
 		}
-		r.JWKS, err = a.changed(cmd, "jwks-file", keys)
+		r.JWKS, err = a.readFlagFile(cmd, "jwks-file", keys)
 		return err
 	}, describeOIDC)
 }
 
-// changed returns what the file of a flag holds, nil when the flag is not given.
-func (a commands) changed(cmd *cobra.Command, flag, file string) (*string, error) {
+// readFlagFile returns the contents of the file that a flag names, or nil if the flag was not given.
+func (a commands) readFlagFile(cmd *cobra.Command, flag, file string) (*string, error) {
 	if !cmd.Flags().Changed(flag) {
 		return nil, nil
 	}
-	text, err := a.content(file)
+	text, err := a.readOptionalFile(file)
 	return &text, err
 }
 
 func (a commands) oidcDelete() *cobra.Command {
 	r := &kms.ProviderRequest{}
 	cmd := &cobra.Command{Use: "delete PROVIDER", Short: "Stop trusting an issuer", Example: "  lockstep oidc-provider delete token.actions.example --wait all"}
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpDeleteOIDCProvider, (*client.Client).DeleteOpenIDConnectProvider), r, cli.Into(&r.Provider),
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteOIDCProvider,
+		(*client.Client).DeleteOpenIDConnectProvider), r, cli.Into(&r.Provider),
 		cli.Say(func() string { return r.Provider + " is deleted." }))
 }
 
@@ -128,7 +138,8 @@ func (a commands) oidcThumbprints() *cobra.Command {
 	cmd := &cobra.Command{Use: "set-thumbprints PROVIDER THUMBPRINT...", Short: "Replace an issuer's stored thumbprints", Args: cli.AtLeast("PROVIDER", "THUMBPRINT"),
 		Long:    "Replaces the thumbprints that are kept for tools that compare them. They do not decide whether an issuer's certificate is trusted.",
 		Example: "  lockstep oidc-provider set-thumbprints token.actions.example 990f4193972f2becf12ddeda5237f9c952f20d9e"}
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpUpdateOIDCThumbprint, (*client.Client).UpdateOpenIDConnectProviderThumbprint), r, func(args []string) error {
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpUpdateOIDCThumbprint,
+		(*client.Client).UpdateOpenIDConnectProviderThumbprint), r, func(args []string) error {
 		r.Provider, r.ThumbprintList = args[0], args[1:]
 		return nil
 	}, cli.Say(func() string { return r.Provider + " has these thumbprints." }))
@@ -138,7 +149,8 @@ func (a commands) oidcTag() *cobra.Command {
 	r := &kms.TagProviderRequest{}
 	cmd := &cobra.Command{Use: "tag PROVIDER TAG=VALUE...", Short: "Set tags of an issuer", Args: cli.AtLeast("PROVIDER", "TAG=VALUE"),
 		Example: "  lockstep oidc-provider tag token.actions.example team=payments"}
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpTagOIDCProvider, (*client.Client).TagOpenIDConnectProvider), r, func(args []string) (err error) {
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpTagOIDCProvider,
+		(*client.Client).TagOpenIDConnectProvider), r, func(args []string) (err error) {
 		r.Provider = args[0]
 		r.Tags, err = cli.ParseTags(args[1:])
 		return err
@@ -149,7 +161,8 @@ func (a commands) oidcUntag() *cobra.Command {
 	r := &kms.UntagProviderRequest{}
 	cmd := &cobra.Command{Use: "untag PROVIDER TAG...", Short: "Remove tags from an issuer", Args: cli.AtLeast("PROVIDER", "TAG"),
 		Example: "  lockstep oidc-provider untag token.actions.example team"}
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpUntagOIDCProvider, (*client.Client).UntagOpenIDConnectProvider), r, func(args []string) error {
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpUntagOIDCProvider,
+		(*client.Client).UntagOpenIDConnectProvider), r, func(args []string) error {
 		r.Provider, r.TagKeys = args[0], args[1:]
 		return nil
 	}, cli.Say(func() string { return r.Provider + " does not have these tags." }))
@@ -188,14 +201,15 @@ The first matching mapping wins. A value with a comma is quoted: 'role=shop,"cn=
 	f.StringArrayVar(&mappings, "map", nil, "role=ROLE,cn=...,ou=...,dns=...,uri=...,email=..., repeatable")
 	_ = cmd.MarkFlagRequired("ca-file")
 	_ = cmd.MarkFlagRequired("map")
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpCreateTrustAnchor, (*client.Client).CreateTrustAnchor), r, func(args []string) (err error) {
-		r.Name = args[0]
-		if r.Mappings, err = parseMappings(mappings); err != nil {
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateTrustAnchor, (*client.Client).CreateTrustAnchor), r,
+		func(args []string) (err error) {
+			r.Name = args[0]
+			if r.Mappings, err = parseMappings(mappings); err != nil {
+				return err
+			}
+			r.Certificate, err = a.readOptionalFile(ca)
 			return err
-		}
-		r.Certificate, err = a.content(ca)
-		return err
-	}, describeAnchor)
+		}, describeAnchor)
 }
 
 func (a commands) anchorUpdate() *cobra.Command {
@@ -213,14 +227,15 @@ Credentials already issued by AssumeRole stay valid; 'role revoke-sessions' on t
 	cmd.Flags().StringVar(&ca, "ca-file", "", "PEM file of the authority's certificates")
 	cmd.Flags().StringArrayVar(&mappings, "map", nil, "role=ROLE,cn=...,ou=...,dns=...,uri=...,email=..., repeatable; replaces all existing mappings")
 	cmd.MarkFlagsOneRequired("ca-file", "map")
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpUpdateTrustAnchor, (*client.Client).UpdateTrustAnchor), r, func(args []string) (err error) {
-		r.Provider = args[0]
-		if r.Mappings, err = parseMappings(mappings); err != nil {
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdateTrustAnchor, (*client.Client).UpdateTrustAnchor), r,
+		func(args []string) (err error) {
+			r.Provider = args[0]
+			if r.Mappings, err = parseMappings(mappings); err != nil {
+				return err
+			}
+			r.Certificate, err = a.readOptionalFile(ca)
 			return err
-		}
-		r.Certificate, err = a.content(ca)
-		return err
-	}, describeAnchor)
+		}, describeAnchor)
 }
 
 func parseMappings(given []string) (all []kms.CertificateMapping, err error) {
@@ -234,7 +249,7 @@ func parseMappings(given []string) (all []kms.CertificateMapping, err error) {
 	return all, nil
 }
 
-// mappingParts returns the parts of a mapping by what --map calls them.
+// mappingParts returns pointers to the fields of a mapping, with the names that --map uses for them.
 func mappingParts(m *kms.CertificateMapping) []struct {
 	name  string
 	value *string
@@ -247,7 +262,8 @@ func mappingParts(m *kms.CertificateMapping) []struct {
 
 func parseMapping(given string) (kms.CertificateMapping, error) {
 	var m kms.CertificateMapping
-	wrong := cli.Misuse("--map is role=ROLE with at least one of cn=, ou=, dns=, uri= and email=, each once and separated by commas, not %q", given)
+	wrong := cli.UsageErrorf("--map is role=ROLE with at least one of cn=, ou=, dns=, uri= and email=, each once and "+
+		"separated by commas, not %q", given)
 	parts, err := csv.NewReader(strings.NewReader(given)).Read()
 	if err != nil || len(parts) < 2 {
 		return m, wrong
@@ -283,12 +299,14 @@ func mappingText(m *kms.CertificateMapping) string {
 func (a commands) anchorGet() *cobra.Command {
 	r := &kms.ProviderRequest{}
 	cmd := &cobra.Command{Use: "get PROVIDER", Short: "Describe a trust anchor", Example: "  lockstep trust-anchor get office -o json"}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpGetTrustAnchor, (*client.Client).GetTrustAnchor), r, cli.Into(&r.Provider), describeAnchor)
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpGetTrustAnchor, (*client.Client).GetTrustAnchor), r,
+		cli.Into(&r.Provider), describeAnchor)
 }
 
 func (a commands) anchorList() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "List the trust anchors", Example: "  lockstep trust-anchor list"}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpListTrustAnchors, cli.Bare((*client.Client).ListTrustAnchors)), &kms.Empty{}, cli.Into(),
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpListTrustAnchors,
+		cli.NoRequest((*client.Client).ListTrustAnchors)), &kms.Empty{}, cli.Into(),
 		func(w io.Writer, answer *kms.ListTrustAnchorsAnswer) {
 			cli.Row(w, "NAME", "MAPPINGS", "ARN", "CREATED")
 			for _, t := range answer.TrustAnchors {
@@ -303,6 +321,7 @@ func (a commands) anchorDelete() *cobra.Command {
 		Long: `Stops accepting the anchor's certificates. Credentials already issued by AssumeRole stay valid until you run
 'role revoke-sessions' on the mapped roles, or they expire.`,
 		Example: "  lockstep trust-anchor delete office --wait all"}
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpDeleteTrustAnchor, (*client.Client).DeleteTrustAnchor), r, cli.Into(&r.Provider),
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteTrustAnchor, (*client.Client).DeleteTrustAnchor),
+		r, cli.Into(&r.Provider),
 		cli.Say(func() string { return r.Provider + " is deleted." }))
 }

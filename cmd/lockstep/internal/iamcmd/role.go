@@ -16,11 +16,13 @@ func (a commands) role() *cobra.Command {
 	return cli.Group("role", "Manage roles, their trust and their policies",
 		"A role has no access keys. Whoever its trust policy names can assume it ('lockstep assume-role') and gets\ntemporary credentials.",
 		a.roleCreate(),
-		getOne(a, k, cli.Answering(kms.OpGetRole, (*client.Client).GetRole), func(answer *kms.RoleAnswer) *kms.IdentityEntry { return &answer.Role }),
-		listAll(a, k, cli.Answering(kms.OpListRoles, (*client.Client).ListRoles), func(all *kms.ListRolesAnswer) (*[]kms.IdentityEntry, *string) {
-			return &all.Roles, &all.NextMarker
-		}),
-		a.erase(k, "Remove its policies first."),
+		getCommand(a, k, cli.NewOperation(kms.OpGetRole, (*client.Client).GetRole),
+			func(answer *kms.RoleAnswer) *kms.IdentityEntry { return &answer.Role }),
+		listCommand(a, k, cli.NewOperation(kms.OpListRoles, (*client.Client).ListRoles),
+			func(all *kms.ListRolesAnswer) (*[]kms.IdentityEntry, *string) {
+				return &all.Roles, &all.NextMarker
+			}),
+		a.deleteCommand(k, "Remove its policies first."),
 		a.roleUpdate(), a.roleTrust(), a.revokeSessions(),
 		a.tag(k), a.untag(k), a.policies(k), a.boundary(k))
 }
@@ -43,23 +45,24 @@ func (a commands) roleCreate() *cobra.Command {
 	tagVar(cmd, &r.Tags)
 	boundaryVar(cmd, &r.PermissionsBoundary)
 	_ = cmd.MarkFlagRequired("trust")
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpCreateRole, (*client.Client).CreateRole), r, func(args []string) (err error) {
-		r.Name = args[0]
-		if r.MaxSessionDuration, err = seconds(cmd, "max-session", longest); err != nil {
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateRole, (*client.Client).CreateRole), r,
+		func(args []string) (err error) {
+			r.Name = args[0]
+			if r.MaxSessionDuration, err = flagSeconds(cmd, "max-session", longest); err != nil {
+				return err
+			}
+			r.AssumeRolePolicyDocument, err = a.Document(trust)
 			return err
-		}
-		r.AssumeRolePolicyDocument, err = a.Document(trust)
-		return err
-	}, describeRole)
+		}, describeRole)
 }
 
-// seconds returns the seconds of a duration flag, nil when it is not given.
-func seconds(cmd *cobra.Command, flag string, d time.Duration) (*int, error) {
+// flagSeconds returns the value of a duration flag in seconds, or nil if the flag was not given.
+func flagSeconds(cmd *cobra.Command, flag string, d time.Duration) (*int, error) {
 	if !cmd.Flags().Changed(flag) {
 		return nil, nil
 	}
 	if d%time.Second != 0 {
-		return nil, cli.Misuse("--%s is a number of whole seconds, not %s", flag, d)
+		return nil, cli.UsageErrorf("--%s is a number of whole seconds, not %s", flag, d)
 	}
 	n := int(d / time.Second)
 	return &n, nil
@@ -74,14 +77,15 @@ func (a commands) roleUpdate() *cobra.Command {
 	cmd.Flags().StringVar(&description, "description", "", "what the role is for")
 	cmd.Flags().DurationVar(&longest, "max-session", 0, "how long a session lasts at most, 1h to 12h")
 	cmd.MarkFlagsOneRequired("description", "max-session")
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpUpdateRole, (*client.Client).UpdateRole), r, func(args []string) (err error) {
-		r.Name = args[0]
-		if cmd.Flags().Changed("description") {
-			r.Description = &description
-		}
-		r.MaxSessionDuration, err = seconds(cmd, "max-session", longest)
-		return err
-	}, describeRole)
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdateRole, (*client.Client).UpdateRole), r,
+		func(args []string) (err error) {
+			r.Name = args[0]
+			if cmd.Flags().Changed("description") {
+				r.Description = &description
+			}
+			r.MaxSessionDuration, err = flagSeconds(cmd, "max-session", longest)
+			return err
+		}, describeRole)
 }
 
 func (a commands) roleTrust() *cobra.Command {
@@ -90,9 +94,10 @@ func (a commands) roleTrust() *cobra.Command {
 		Long: `Replaces a role's trust policy, which says who may assume it, by the JSON document in FILE or on standard input.
 Existing sessions stay valid; 'lockstep role revoke-sessions' ends them.`,
 		Example: "  lockstep role trust shop trust.json --wait all\n  lockstep role trust shop < trust.json"}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpUpdateAssumeRolePolicy, (*client.Client).UpdateAssumeRolePolicy), r, func(args []string) (err error) {
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdateAssumeRolePolicy,
+		(*client.Client).UpdateAssumeRolePolicy), r, func(args []string) (err error) {
 		r.Name = args[0]
-		r.PolicyDocument, err = a.Document(optional(args, 1))
+		r.PolicyDocument, err = a.Document(optionalArg(args, 1))
 		return err
 	}, describeRole)
 }
@@ -104,17 +109,18 @@ func (a commands) revokeSessions() *cobra.Command {
 		Long:    "Revokes all existing sessions of a role, or those issued before a given time. The role can still be assumed.",
 		Example: "  lockstep role revoke-sessions shop --wait all\n  lockstep role revoke-sessions shop --before 2027-01-31T12:00:00Z"}
 	cmd.Flags().StringVar(&before, "before", "", "only sessions issued before this time, such as 2027-01-31T12:00:00Z")
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpRevokeSessions, (*client.Client).RevokeSessions), r, func(args []string) error {
-		r.Name = args[0]
-		if before == "" {
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpRevokeSessions, (*client.Client).RevokeSessions), r,
+		func(args []string) error {
+			r.Name = args[0]
+			if before == "" {
+				return nil
+			}
+			at, err := time.Parse(time.RFC3339, before)
+			if err != nil {
+				return cli.UsageErrorf("--before is a time such as 2027-01-31T12:00:00Z, not %q", before)
+			}
+			at = at.UTC()
+			r.Before = &at
 			return nil
-		}
-		at, err := time.Parse(time.RFC3339, before)
-		if err != nil {
-			return cli.Misuse("--before is a time such as 2027-01-31T12:00:00Z, not %q", before)
-		}
-		at = at.UTC()
-		r.Before = &at
-		return nil
-	}, describeRole)
+		}, describeRole)
 }

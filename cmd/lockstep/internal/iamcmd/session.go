@@ -12,17 +12,17 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// assume is what a command line says about a session.
-type assume struct {
+// assumeOptions holds the flags and arguments of assume-role.
+type assumeOptions struct {
 	r          kms.AssumeRoleRequest
 	duration   time.Duration
 	policyFile string
 	tokenFile  string
-	form       *form
+	format     *credentialFormat
 }
 
 func (a commands) assumeRole() *cobra.Command {
-	o := &assume{}
+	o := &assumeOptions{}
 	cmd := &cobra.Command{Use: "assume-role ROLE-ARN", Short: "Get temporary credentials for a role", Args: cli.Exactly("ROLE-ARN"),
 		Long: `Gets temporary credentials for a role. The role's trust policy must allow you to assume it. Without an identity of
 your own, use the token of an OpenID Connect issuer (--web-identity-token-file). With a client certificate you get the role that
@@ -38,7 +38,7 @@ credential_process = lockstep assume-role ROLE-ARN --session-name NAME --credent
   lockstep assume-role arn:aws:iam::111122223333:role/shop --account 111122223333 --client-cert shop.pem --client-key shop-key.pem --credential-process`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.r.RoleARN = args[0]
-			return a.assume(cmd, o)
+			return a.runAssumeRole(cmd, o)
 		},
 	}
 	f := cmd.Flags()
@@ -50,7 +50,7 @@ credential_process = lockstep assume-role ROLE-ARN --session-name NAME --credent
 	f.StringArrayVar(&o.r.TransitiveTagKeys, "transitive-tag", nil, "key of a --tag that chained sessions inherit, repeatable")
 	f.StringVar(&o.r.ExternalID, "external-id", "", "the external id that the trust policy asks for")
 	f.StringVar(&o.tokenFile, "web-identity-token-file", "", "file with the token of an OpenID Connect issuer, - for standard input")
-	o.form = formFlags(cmd)
+	o.format = credentialFormatFlags(cmd)
 	cmd.MarkFlagsMutuallyExclusive("web-identity-token-file", "tag")
 	cmd.MarkFlagsMutuallyExclusive("web-identity-token-file", "transitive-tag")
 	cmd.MarkFlagsMutuallyExclusive("web-identity-token-file", "external-id")
@@ -60,13 +60,13 @@ credential_process = lockstep assume-role ROLE-ARN --session-name NAME --credent
 func (a commands) getSessionToken() *cobra.Command {
 	r := &kms.GetSessionTokenRequest{}
 	var duration time.Duration
-	var f *form
+	var f *credentialFormat
 	cmd := &cobra.Command{Use: "get-session-token", Short: "Get temporary credentials with your own permissions", Args: cli.Exactly(),
 		Long: `Gets temporary credentials with your own permissions, so that you need not hand out your access key. They
 cannot manage identities. They expire early if the access key or its user is disabled or deleted.`,
 		Example: `  lockstep get-session-token --duration 1h --export > session.env`,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if r.DurationSeconds, err = seconds(cmd, "duration", duration); err != nil {
+			if r.DurationSeconds, err = flagSeconds(cmd, "duration", duration); err != nil {
 				return err
 			}
 			return printCredentials(cmd, a, f, (*client.Client).GetSessionToken, r, func(s *kms.SessionTokenAnswer) credentials {
@@ -77,15 +77,15 @@ cannot manage identities. They expire early if the access key or its user is dis
 		},
 	}
 	cmd.Flags().DurationVar(&duration, "duration", 0, "how long it lasts, from 15m to 36h (default 12h); at most 1h for a root")
-	f = formFlags(cmd)
+	f = credentialFormatFlags(cmd)
 	return cli.Calls(cmd, kms.OpGetSessionToken.Name)
 }
 
-func (a commands) assume(cmd *cobra.Command, o *assume) (err error) {
+func (a commands) runAssumeRole(cmd *cobra.Command, o *assumeOptions) (err error) {
 	if o.r.RoleSessionName == "" && (o.tokenFile != "" || !a.ByCertificate()) {
-		return cli.Misuse("--session-name is missing")
+		return cli.UsageErrorf("--session-name is missing")
 	}
-	if o.r.DurationSeconds, err = seconds(cmd, "duration", o.duration); err != nil {
+	if o.r.DurationSeconds, err = flagSeconds(cmd, "duration", o.duration); err != nil {
 		return err
 	}
 	if o.policyFile != "" {
@@ -94,23 +94,25 @@ func (a commands) assume(cmd *cobra.Command, o *assume) (err error) {
 		}
 	}
 	if o.tokenFile == "" {
-		return printSession(cmd, a, (*client.Client).AssumeRole, &o.r, o.form)
+		return printSession(cmd, a, (*client.Client).AssumeRole, &o.r, o.format)
 	}
-	token, err := a.content(o.tokenFile)
+	token, err := a.readOptionalFile(o.tokenFile)
 	if err != nil {
 		return err
 	}
 	r := &kms.AssumeRoleWithWebIdentityRequest{RoleARN: o.r.RoleARN, RoleSessionName: o.r.RoleSessionName,
 		WebIdentityToken: kms.SensitiveString(strings.TrimSpace(token)), DurationSeconds: o.r.DurationSeconds, Policy: o.r.Policy, PolicyARNs: o.r.PolicyARNs}
-	return printSession(cmd, a, (*client.Client).AssumeRoleWithWebIdentity, r, o.form)
+	return printSession(cmd, a, (*client.Client).AssumeRoleWithWebIdentity, r, o.format)
 }
 
-func printSession[Request any](cmd *cobra.Command, a commands, call cli.Method[Request, kms.SessionAnswer], r *Request, f *form) error {
+func printSession[Request any](cmd *cobra.Command, a commands, call cli.Method[Request, kms.SessionAnswer], r *Request,
+	f *credentialFormat) error {
 	return printCredentials(cmd, a, f, call, r, func(s *kms.SessionAnswer) credentials {
 		return credentials{s.AccessKeyID, s.SecretAccessKey, s.SessionToken, s.Expiration}
 	}, func(w io.Writer, s *kms.SessionAnswer) {
 		cli.Pairs(w, "ACCESS KEY ID", s.AccessKeyID, "SECRET ACCESS KEY", string(s.SecretAccessKey), "SESSION TOKEN", string(s.SessionToken),
 			"EXPIRES", s.Expiration, "ROLE", s.AssumedRoleARN, "ROLE ID", s.AssumedRoleID)
-		cli.Given(w, "PERCENT OF TOKEN SIZE", s.PackedPolicySize, "SUBJECT", s.Subject, "PROVIDER", s.Provider, "AUDIENCE", s.Audience)
+		cli.NonZeroPairs(w, "PERCENT OF TOKEN SIZE", s.PackedPolicySize, "SUBJECT", s.Subject, "PROVIDER", s.Provider,
+			"AUDIENCE", s.Audience)
 	})
 }

@@ -15,11 +15,13 @@ func (a commands) user() *cobra.Command {
 	return cli.Group("user", "Manage users and their policies",
 		"A user is a person or application with its own access keys ('lockstep access-key'). It may do only what\npolicies allow.",
 		a.userCreate(),
-		getOne(a, k, cli.Answering(kms.OpGetUser, (*client.Client).GetUser), func(answer *kms.UserAnswer) *kms.IdentityEntry { return &answer.User }),
-		listAll(a, k, cli.Answering(kms.OpListUsers, (*client.Client).ListUsers), func(all *kms.ListUsersAnswer) (*[]kms.IdentityEntry, *string) {
-			return &all.Users, &all.NextMarker
-		}),
-		a.erase(k, "Remove its access keys, policies and group memberships first."),
+		getCommand(a, k, cli.NewOperation(kms.OpGetUser, (*client.Client).GetUser),
+			func(answer *kms.UserAnswer) *kms.IdentityEntry { return &answer.User }),
+		listCommand(a, k, cli.NewOperation(kms.OpListUsers, (*client.Client).ListUsers),
+			func(all *kms.ListUsersAnswer) (*[]kms.IdentityEntry, *string) {
+				return &all.Users, &all.NextMarker
+			}),
+		a.deleteCommand(k, "Remove its access keys, policies and group memberships first."),
 		a.tag(k), a.untag(k), a.policies(k), a.boundary(k), a.userGroups())
 }
 
@@ -43,14 +45,16 @@ func (a commands) userCreate() *cobra.Command {
 	pathVar(cmd, &r.Path)
 	tagVar(cmd, &r.Tags)
 	boundaryVar(cmd, &r.PermissionsBoundary)
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpCreateUser, (*client.Client).CreateUser), r, cli.Into(&r.Name),
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateUser, (*client.Client).CreateUser), r,
+		cli.Into(&r.Name),
 		func(w io.Writer, answer *kms.UserAnswer) { describe(w, &answer.User) })
 }
 
 func (a commands) userGroups() *cobra.Command {
 	r := &kms.IdentityRequest{}
 	cmd := &cobra.Command{Use: "groups NAME", Short: "List the groups that a user is in", Example: "  lockstep user groups ann"}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpListGroupsForUser, (*client.Client).ListGroupsForUser), r, cli.Into(&r.Name),
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpListGroupsForUser, (*client.Client).ListGroupsForUser), r,
+		cli.Into(&r.Name),
 		func(w io.Writer, answer *kms.ListGroupsAnswer) { identityTable(w, answer.Groups) })
 }
 
@@ -58,12 +62,15 @@ func (a commands) group() *cobra.Command {
 	k := groups()
 	return cli.Group("group", "Manage groups of users and their policies", "A group's policies apply to all of its users.",
 		a.groupCreate(), a.groupGet(),
-		listAll(a, k, cli.Answering(kms.OpListGroups, (*client.Client).ListGroups), func(all *kms.ListGroupsAnswer) (*[]kms.IdentityEntry, *string) {
-			return &all.Groups, &all.NextMarker
-		}),
-		a.erase(k, "Remove its users and policies first."),
-		a.member("add-user", "Add a user to a group", " is in ", cli.Answerless(kms.OpAddUserToGroup, (*client.Client).AddUserToGroup)),
-		a.member("remove-user", "Remove a user from a group", " is not in ", cli.Answerless(kms.OpRemoveUserFromGroup, (*client.Client).RemoveUserFromGroup)),
+		listCommand(a, k, cli.NewOperation(kms.OpListGroups, (*client.Client).ListGroups),
+			func(all *kms.ListGroupsAnswer) (*[]kms.IdentityEntry, *string) {
+				return &all.Groups, &all.NextMarker
+			}),
+		a.deleteCommand(k, "Remove its users and policies first."),
+		a.membershipCommand("add-user", "Add a user to a group", " is in ", cli.NewEmptyOperation(kms.OpAddUserToGroup,
+			(*client.Client).AddUserToGroup)),
+		a.membershipCommand("remove-user", "Remove a user from a group", " is not in ",
+			cli.NewEmptyOperation(kms.OpRemoveUserFromGroup, (*client.Client).RemoveUserFromGroup)),
 		a.policies(k))
 }
 
@@ -71,7 +78,8 @@ func (a commands) groupCreate() *cobra.Command {
 	r := &kms.CreateGroupRequest{}
 	cmd := &cobra.Command{Use: "create NAME", Short: "Create a group", Example: "  lockstep group create payments"}
 	pathVar(cmd, &r.Path)
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpCreateGroup, (*client.Client).CreateGroup), r, cli.Into(&r.Name),
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpCreateGroup, (*client.Client).CreateGroup), r,
+		cli.Into(&r.Name),
 		func(w io.Writer, answer *kms.GroupAnswer) { describe(w, &answer.Group) })
 }
 
@@ -79,7 +87,8 @@ func (a commands) groupGet() *cobra.Command {
 	r := &kms.IdentityListRequest{}
 	group := &kms.IdentityEntry{}
 	cmd := &cobra.Command{Use: "get NAME", Short: "Describe a group and list its users", Example: "  lockstep group get payments"}
-	return cli.Listing(a.App, cmd, cli.Answering(kms.OpGetGroup, (*client.Client).GetGroup), r, cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(&r.Name),
+	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpGetGroup, (*client.Client).GetGroup), r,
+		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(&r.Name),
 		func(all *kms.GetGroupAnswer) (*[]kms.IdentityEntry, *string) {
 			group = &all.Group
 			return &all.Users, &all.NextMarker
@@ -92,7 +101,8 @@ func (a commands) groupGet() *cobra.Command {
 		})
 }
 
-func (a commands) member(use, short, is string, m cli.Operation[kms.GroupMemberRequest, kms.Empty]) *cobra.Command {
+func (a commands) membershipCommand(use, short, is string,
+	m cli.Operation[kms.GroupMemberRequest, kms.Empty]) *cobra.Command {
 	r := &kms.GroupMemberRequest{}
 	cmd := &cobra.Command{Use: use + " GROUP USER", Short: short, Example: "  lockstep group " + use + " payments ann"}
 	return cli.Command(a.App, cmd, m, r, cli.Into(&r.Name, &r.UserName), cli.Say(func() string { return r.UserName + is + r.Name + "." }))

@@ -73,11 +73,12 @@ func grantTable(w io.Writer, grants []kms.GrantEntry) {
 	for _, g := range grants {
 		constraint := ""
 		if c := g.Constraints; c != nil && c.EncryptionContextEquals != nil {
-			constraint = "equals " + cli.Context(c.EncryptionContextEquals)
+			constraint = "equals " + cli.FormatContext(c.EncryptionContextEquals)
 		} else if c != nil {
-			constraint = "subset " + cli.Context(c.EncryptionContextSubset)
+			constraint = "subset " + cli.FormatContext(c.EncryptionContextSubset)
 		}
-		cli.Row(w, g.GrantID, g.KeyID, g.GranteePrincipal, g.RetiringPrincipal, cli.Words(g.Operations), constraint, g.Name, g.CreationDate)
+		cli.Row(w, g.GrantID, g.KeyID, g.GranteePrincipal, g.RetiringPrincipal, cli.JoinWords(g.Operations), constraint,
+			g.Name, g.CreationDate)
 	}
 }
 
@@ -87,7 +88,8 @@ func (a commands) grantList() *cobra.Command {
 		Example: "  lockstep grant list alias/app\n  lockstep grant list alias/app --grantee arn:aws:iam::111122223333:user/ann -o json"}
 	cmd.Flags().StringVar(&r.GrantID, "id", "", "only the grant of this id")
 	cmd.Flags().StringVar(&r.GranteePrincipal, "grantee", "", "only grants to the principal of this ARN")
-	return cli.Listing(a.App, cmd, cli.Answering(kms.OpListGrants, (*client.Client).ListGrants), r, cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(&r.KeyID), grantParts, grantTable)
+	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpListGrants, (*client.Client).ListGrants), r,
+		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(&r.KeyID), grantParts, grantTable)
 }
 
 func (a commands) grantListRetirable() *cobra.Command {
@@ -95,7 +97,8 @@ func (a commands) grantListRetirable() *cobra.Command {
 	cmd := &cobra.Command{Use: "list-retirable PRINCIPAL", Short: "List the grants that a principal may retire",
 		Long:    "Lists the grants that name PRINCIPAL, an ARN, as their retiring principal.",
 		Example: "  lockstep grant list-retirable arn:aws:iam::111122223333:user/ann"}
-	return cli.Listing(a.App, cmd, cli.Answering(kms.OpListRetirableGrants, (*client.Client).ListRetirableGrants), r, cli.Page{Limit: &r.Limit, Marker: &r.Marker},
+	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpListRetirableGrants, (*client.Client).ListRetirableGrants), r,
+		cli.Page{Limit: &r.Limit, Marker: &r.Marker},
 		cli.Into(&r.RetiringPrincipal), grantParts, grantTable)
 }
 
@@ -108,9 +111,9 @@ func (a commands) grantRetire() *cobra.Command {
   lockstep grant retire --key arn:aws:kms:us-east-1:000000000000:key/0b2c6c1e-4f57-4f0e-9d3a-3e1d6b0a7c55 --id 5f0e...`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if (r.GrantToken != "") == (r.KeyID != "" || r.GrantID != "") || (r.KeyID != "") != (r.GrantID != "") {
-				return cli.Misuse("a grant is named by --token, or by --key and --id")
+				return cli.UsageErrorf("a grant is named by --token, or by --key and --id")
 			}
-			return cli.Run(cmd.Context(), a.App, cli.Silent((*client.Client).RetireGrant), r,
+			return cli.Run(cmd.Context(), a.App, cli.NoResponse((*client.Client).RetireGrant), r,
 				func(w io.Writer, _ *kms.Empty) { fmt.Fprintln(w, "The grant is retired.") })
 		},
 	}
@@ -128,6 +131,7 @@ func (a commands) grantRevoke() *cobra.Command {
 		Long:    "Ends a grant of a key. Requires kms:RevokeGrant. Grantees and retiring principals use 'lockstep grant retire'.\n\n" + cli.KeyHelp,
 		Example: "  lockstep grant revoke alias/app 5f0e... --wait all"}
 	cli.DryRunVar(cmd, &r.DryRun)
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpRevokeGrant, (*client.Client).RevokeGrant), r, cli.Into(&r.KeyID, &r.GrantID),
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpRevokeGrant, (*client.Client).RevokeGrant), r,
+		cli.Into(&r.KeyID, &r.GrantID),
 		cli.Say(func() string { return "The grant is revoked." }))
 }

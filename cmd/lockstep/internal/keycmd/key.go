@@ -1,8 +1,8 @@
-// Package keycmd holds the commands that make and manage keys: their lifecycle, names, policies, tags,
-// rotation, imported material, regions, grants and key stores.
+// Package keycmd holds the commands that create and manage keys: their lifecycle, aliases, policies, tags, rotation,
+// imported material, regions, grants and key stores.
 //
-// It promises that material which is imported leaves this machine wrapped only, and is written nowhere. The invariant that matters most: a
-// command that destroys or revokes names one key and asks for one operation.
+// Imported material leaves this machine only in wrapped form, and is never written to disk. The most important
+// invariant is that a command that destroys or revokes something names a single key and requests a single operation.
 package keycmd
 
 import (
@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// commands makes the commands of this package.
+// commands has the methods that build this package's commands.
 type commands struct{ *cli.App }
 
 // Commands returns 'lockstep key', 'lockstep alias', 'lockstep grant' and 'lockstep custom-key-store'.
@@ -29,14 +29,17 @@ func Commands(a *cli.App) []*cobra.Command {
 func (a commands) key() *cobra.Command {
 	return cli.Group("key", "Create and manage keys", cli.KeyHelp,
 		a.create(), a.list(), a.search(),
-		a.oneKey("describe", "Describe a key", cli.Answering(kms.OpDescribeKey, describeOne)),
+		a.oneKey("describe", "Describe a key", cli.NewOperation(kms.OpDescribeKey, describeOne)),
 		a.lastUsage(), a.updateDescription(),
-		a.oneKey("enable", "Enable a key", cli.Answering(kms.OpEnableKey, (*client.Client).EnableKey)),
-		a.oneKey("disable", "Disable a key: it does no cryptography until it is enabled", cli.Answering(kms.OpDisableKey, (*client.Client).DisableKey)),
+		a.oneKey("enable", "Enable a key", cli.NewOperation(kms.OpEnableKey, (*client.Client).EnableKey)),
+		a.oneKey("disable", "Disable a key: it does no cryptography until it is enabled",
+			cli.NewOperation(kms.OpDisableKey, (*client.Client).DisableKey)),
 		a.scheduleDeletion(),
-		a.oneKey("cancel-deletion", "Cancel a scheduled deletion, leaving the key disabled", cli.Answering(kms.OpCancelKeyDeletion, (*client.Client).CancelKeyDeletion)),
+		a.oneKey("cancel-deletion", "Cancel a scheduled deletion, leaving the key disabled",
+			cli.NewOperation(kms.OpCancelKeyDeletion, (*client.Client).CancelKeyDeletion)),
 		a.policy(), a.tags(),
-		a.oneKey("rotate", "Give a key new material now; older ciphertexts stay readable", cli.Answering(kms.OpRotateKeyOnDemand, (*client.Client).RotateKeyOnDemand)),
+		a.oneKey("rotate", "Give a key new material now; older ciphertexts stay readable",
+			cli.NewOperation(kms.OpRotateKeyOnDemand, (*client.Client).RotateKeyOnDemand)),
 		a.rotation(), a.publicKey(),
 		a.importMaterial(), a.importParameters(), a.importWrapped(), a.deleteMaterial(),
 		a.replicate(), a.updatePrimaryRegion(),
@@ -61,7 +64,7 @@ func (a commands) create() *cobra.Command {
 			}
 			return cli.Run(cmd.Context(), a.App, (*client.Client).CreateKey, &r, func(w io.Writer, answer *kms.KeyAnswer) {
 				describeKey(w, answer)
-				cli.Given(w, "ALIAS", r.AliasName)
+				cli.NonZeroPairs(w, "ALIAS", r.AliasName)
 			})
 		},
 	}
@@ -82,7 +85,7 @@ func lockoutFlag(cmd *cobra.Command, bypass *bool) {
 	cmd.Flags().BoolVar(bypass, "bypass-policy-lockout-safety-check", false, "accept a policy that keeps you from changing it again")
 }
 
-// oneKey is a command that takes one key and answers it.
+// oneKey returns a command that runs an operation on one key and prints the key's description.
 func (a commands) oneKey(name, short string, o cli.Operation[kms.KeyRequest, kms.KeyAnswer]) *cobra.Command {
 	r := &kms.KeyRequest{}
 	cmd := &cobra.Command{Use: name + " KEY", Short: short, Long: short + ".\n\n" + cli.KeyHelp,
@@ -90,7 +93,7 @@ func (a commands) oneKey(name, short string, o cli.Operation[kms.KeyRequest, kms
 	return cli.Command(a.App, cmd, o, r, cli.Into(&r.KeyID), describeKey)
 }
 
-// describeOne is DescribeKey without grant tokens, which nobody needs here.
+// describeOne calls DescribeKey without grant tokens, which the command does not need.
 func describeOne(c *client.Client, ctx context.Context, r *kms.KeyRequest, opts ...client.Option) (*kms.KeyAnswer, error) {
 	return c.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: r.KeyID}, opts...)
 }
@@ -99,8 +102,8 @@ func describeKey(w io.Writer, answer *kms.KeyAnswer) {
 	k := &answer.Key
 	cli.Pairs(w, "KEY ID", k.KeyID, "ARN", k.ARN, "STATE", k.KeyState, "SPEC", k.KeySpec, "USAGE", k.KeyUsage,
 		"ORIGIN", k.Origin, "DESCRIPTION", k.Description, "CREATED", k.CreatedAt)
-	cli.Given(w, "ALGORITHMS", algorithms(k), "MATERIAL", k.CurrentKeyMaterialID, "MATERIAL EXPIRES", k.ValidTo,
-		"DELETED ON", k.DeletionDate, "DELETION WINDOW", days(int(k.PendingDeletionWindowInDays)))
+	cli.NonZeroPairs(w, "ALGORITHMS", algorithms(k), "MATERIAL", k.CurrentKeyMaterialID, "MATERIAL EXPIRES", k.ValidTo,
+		"DELETED ON", k.DeletionDate, "DELETION WINDOW", formatDays(int(k.PendingDeletionWindowInDays)))
 	if k.MinDecryptionVersion > 0 {
 		cli.Row(w, "DECRYPTS", fmt.Sprintf("version %d and later", k.MinDecryptionVersion))
 	}
@@ -114,28 +117,28 @@ func describeKey(w io.Writer, answer *kms.KeyAnswer) {
 		}
 	}
 	if k.LastUse != nil {
-		cli.Row(w, "LAST USE", use(k.LastUse))
+		cli.Row(w, "LAST USE", describeUse(k.LastUse))
 	}
 	for i := range k.RecentCallers {
-		cli.Row(w, "CALLER", use(&k.RecentCallers[i]))
+		cli.Row(w, "CALLER", describeUse(&k.RecentCallers[i]))
 	}
 }
 
-// algorithms lists those of the key's usage.
+// algorithms returns the algorithms that the key supports for its usage.
 func algorithms(k *kms.KeyMetadata) string {
-	return cli.Words(k.EncryptionAlgorithms) + cli.Words(k.SigningAlgorithms) + cli.Words(k.MacAlgorithms) +
-		cli.Words(k.KeyAgreementAlgorithms) + cli.Words(k.EncapsulationAlgorithms)
+	return cli.JoinWords(k.EncryptionAlgorithms) + cli.JoinWords(k.SigningAlgorithms) + cli.JoinWords(k.MacAlgorithms) +
+		cli.JoinWords(k.KeyAgreementAlgorithms) + cli.JoinWords(k.EncapsulationAlgorithms)
 }
 
-func days(n int) string {
+func formatDays(n int) string {
 	if n == 0 {
 		return ""
 	}
 	return fmt.Sprintf("%d days", n)
 }
 
-// use says when a key was used, how and by whom.
-func use(u *kms.UseEntry) string {
+// describeUse describes when a key was used, for which operation and by whom.
+func describeUse(u *kms.UseEntry) string {
 	text := u.At.UTC().Format("2006-01-02T15:04:05Z07:00") + " " + u.Operation
 	if u.PrincipalARN != "" {
 		text += " by " + u.PrincipalARN
@@ -157,16 +160,16 @@ disabled or deleted it.
 				if u.LastUse == nil {
 					cli.Row(w, "LAST USE", "none")
 				} else {
-					cli.Row(w, "LAST USE", use(u.LastUse))
+					cli.Row(w, "LAST USE", describeUse(u.LastUse))
 				}
 				for _, d := range u.UsesByDay {
 					cli.Row(w, "USES", fmt.Sprintf("%s %d", d.Day, d.Uses))
 				}
 				for i := range u.Operations {
-					cli.Row(w, "OPERATION", use(&u.Operations[i]))
+					cli.Row(w, "OPERATION", describeUse(&u.Operations[i]))
 				}
 				for i := range u.RecentCallers {
-					cli.Row(w, "CALLER", use(&u.RecentCallers[i]))
+					cli.Row(w, "CALLER", describeUse(&u.RecentCallers[i]))
 				}
 				if u.SilentNodes > 0 {
 					cli.Row(w, "NODES SILENT", u.SilentNodes)
@@ -182,7 +185,8 @@ func (a commands) updateDescription() *cobra.Command {
 	cmd := &cobra.Command{Use: "update-description KEY TEXT", Short: "Replace a key's description",
 		Long:    "Replaces a key's description.\n\n" + cli.KeyHelp,
 		Example: "  lockstep key update-description alias/app invoices"}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpUpdateKeyDescription, (*client.Client).UpdateKeyDescription), r, cli.Into(&r.KeyID, &r.Description), describeKey)
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdateKeyDescription, (*client.Client).UpdateKeyDescription),
+		r, cli.Into(&r.KeyID, &r.Description), describeKey)
 }
 
 func (a commands) scheduleDeletion() *cobra.Command {
@@ -241,5 +245,6 @@ func (a commands) updatePrimaryRegion() *cobra.Command {
 	cmd := &cobra.Command{Use: "update-primary-region KEY REGION", Short: "Make the replica in a region the primary key",
 		Long:    "Makes the replica in REGION the primary key of a multi-Region key; the primary key becomes a replica.\n\n" + cli.KeyHelp,
 		Example: "  lockstep key update-primary-region alias/app eu-west-1"}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpUpdatePrimaryRegion, (*client.Client).UpdatePrimaryRegion), r, cli.Into(&r.KeyID, &r.PrimaryRegion), describeKey)
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpUpdatePrimaryRegion, (*client.Client).UpdatePrimaryRegion), r,
+		cli.Into(&r.KeyID, &r.PrimaryRegion), describeKey)
 }

@@ -18,14 +18,14 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-const describedAtOnce = 8 // keys
+const describeConcurrency = 8 // number of DescribeKey calls in flight
 
 func (a commands) list() *cobra.Command {
 	r := &kms.ListRequest{}
 	cmd := &cobra.Command{Use: "list", Short: "List keys", Args: cobra.NoArgs, Example: "  lockstep key list\n  lockstep key list --limit 10 -o json",
 		Long: `Lists keys with their aliases, state, spec and description. Where some of that cannot be read, standard error says why. With -o json
 it asks for ids and ARNs alone, which is quicker where there are many keys.`}
-	d := &details{keys: map[string]kms.KeyMetadata{}, missing: map[kms.Code]missing{}}
+	d := &keyDetails{keys: map[string]kms.KeyMetadata{}, missing: map[kms.Code]describeFailures{}}
 	list := func(c *client.Client, ctx context.Context, r *kms.ListRequest, opts ...client.Option) (*kms.ListKeysAnswer, error) {
 		answer, err := c.ListKeys(ctx, r, opts...)
 		if err == nil && !a.JSON() {
@@ -33,7 +33,8 @@ it asks for ids and ARNs alone, which is quicker where there are many keys.`}
 		}
 		return answer, err
 	}
-	cli.Listing(a.App, cmd, cli.Answering(kms.OpListKeys, list), r, cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(),
+	cli.Listing(a.App, cmd, cli.NewOperation(kms.OpListKeys, list), r, cli.Page{Limit: &r.Limit, Marker: &r.Marker},
+		cli.Into(),
 		func(all *kms.ListKeysAnswer) (*[]kms.KeyEntry, *string) { return &all.Keys, &all.NextMarker },
 		func(w io.Writer, keys []kms.KeyEntry) {
 			cli.Row(w, "KEY ID", "ARN", "ALIAS", "STATE", "SPEC", "DESCRIPTION")
@@ -47,35 +48,36 @@ it asks for ids and ARNs alone, which is quicker where there are many keys.`}
 		if err := table(cmd, args); err != nil {
 			return err
 		}
-		d.explain(a.Err) // where no program reads it as a key
+		d.explain(a.Err) // Notes go to standard error, so that a script does not parse them as keys.
 		return nil
 	}
 	return cmd
 }
 
-// details is what a table shows of keys beside their ids. What cannot be read is missing there, and ends no listing.
-type details struct {
-	aliases   map[string][]string // by key id; nil before they were read
-	aliasless error               // why aliases are missing
+// keyDetails holds the information that the table shows in addition to key ids. Information that cannot be read is left
+// out and does not fail the listing.
+type keyDetails struct {
+	aliases  map[string][]string // by key id; nil until the aliases have been read
+	aliasErr error               // the error from reading aliases, if any
 
 	mu      sync.Mutex
-	keys    map[string]kms.KeyMetadata // guarded by mu until read returns
-	missing map[kms.Code]missing       // guarded by mu until read returns
+	keys    map[string]kms.KeyMetadata    // guarded by mu until read returns
+	missing map[kms.Code]describeFailures // guarded by mu until read returns
 }
 
-// missing is how many keys could not be described for one reason.
-type missing struct {
+// describeFailures counts the keys that could not be described because of one error code.
+type describeFailures struct {
 	keys int
-	why  error // of one of them
+	why  error // the error for one of those keys
 }
 
-// read learns about keys what it can. Its error is that of ctx.
-func (d *details) read(ctx context.Context, c *client.Client, keys []kms.KeyEntry) error {
+// read fetches as many details of the keys as it can. It returns only ctx's error.
+func (d *keyDetails) read(ctx context.Context, c *client.Client, keys []kms.KeyEntry) error {
 	if d.aliases == nil {
-		d.aliasless = d.readAliases(ctx, c)
+		d.aliasErr = d.readAliases(ctx, c)
 	}
 	var all errgroup.Group
-	all.SetLimit(describedAtOnce)
+	all.SetLimit(describeConcurrency)
 	for _, k := range keys {
 		all.Go(func() error {
 			answer, err := c.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: k.KeyID})
@@ -84,9 +86,9 @@ func (d *details) read(ctx context.Context, c *client.Client, keys []kms.KeyEntr
 			switch code := kms.CodeOf(err); code {
 			case "":
 				d.keys[k.KeyID] = answer.Key
-			case kms.CodeNotFound: // it has gone since it was listed
+			case kms.CodeNotFound: // The key was deleted after it was listed.
 			default:
-				d.missing[code] = missing{d.missing[code].keys + 1, err}
+				d.missing[code] = describeFailures{d.missing[code].keys + 1, err}
 			}
 			return nil
 		})
@@ -94,7 +96,7 @@ func (d *details) read(ctx context.Context, c *client.Client, keys []kms.KeyEntr
 	return errors.Join(all.Wait(), ctx.Err())
 }
 
-func (d *details) readAliases(ctx context.Context, c *client.Client) error {
+func (d *keyDetails) readAliases(ctx context.Context, c *client.Client) error {
 	d.aliases = map[string][]string{}
 	for r := (&kms.ListAliasesRequest{Limit: 100}); ; {
 		answer, err := c.ListAliases(ctx, r)
@@ -110,10 +112,10 @@ func (d *details) readAliases(ctx context.Context, c *client.Client) error {
 	}
 }
 
-// explain says what is missing, a line for each reason.
-func (d *details) explain(w io.Writer) {
-	if d.aliasless != nil {
-		fmt.Fprintf(w, "Aliases are missing: %s\n", cli.OneLine(d.aliasless))
+// explain prints which details are missing, with one line for each reason.
+func (d *keyDetails) explain(w io.Writer) {
+	if d.aliasErr != nil {
+		fmt.Fprintf(w, "Aliases are missing: %s\n", cli.OneLine(d.aliasErr))
 	}
 	for _, code := range slices.Sorted(maps.Keys(d.missing)) {
 		m := d.missing[code]

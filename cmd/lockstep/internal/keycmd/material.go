@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// The wrapping that takes every kind of material.
+// The default wrapping, which works for every kind of material.
 const (
 	defaultWrapping    = kms.WrapRSAAESSHA256
 	defaultWrappingKey = kms.RSA4096
@@ -26,7 +26,7 @@ func wrappingFlags(cmd *cobra.Command, r *kms.GetParametersForImportRequest) {
 	cli.WordVar(cmd, &r.WrappingKeySpec, "wrapping-key-spec", kms.WrappingKeySpecs, "type of the wrapping key")
 }
 
-// importFlags are those of what imports; finish puts them into the request.
+// importFlags holds the flags of the import commands. finish copies them into the request.
 type importFlags struct {
 	expires, kind string
 	request       kms.ImportKeyMaterialRequest
@@ -44,7 +44,7 @@ func (o *importFlags) add(cmd *cobra.Command) {
 func (o *importFlags) finish(key string, now time.Time) error {
 	o.request.KeyID, o.request.ExpirationModel = key, kms.MaterialDoesNotExpire
 	if o.expires != "" {
-		at, err := moment(o.expires, now)
+		at, err := parseExpiry(o.expires, now)
 		if err != nil {
 			return err
 		}
@@ -55,13 +55,13 @@ func (o *importFlags) finish(key string, now time.Time) error {
 	case "NEW", "EXISTING":
 		o.request.ImportType = kms.ImportType(kind + "_KEY_MATERIAL")
 	default:
-		return cli.Misuse("--type is NEW or EXISTING, not %q", o.kind)
+		return cli.UsageErrorf("--type is NEW or EXISTING, not %q", o.kind)
 	}
 	return nil
 }
 
-// moment reads a time, or a duration from now on; days are known as well.
-func moment(text string, now time.Time) (time.Time, error) {
+// parseExpiry parses an RFC 3339 time or a duration from now. The duration may be in days, such as "30d".
+func parseExpiry(text string, now time.Time) (time.Time, error) {
 	if at, err := time.Parse(time.RFC3339, text); err == nil {
 		return at.UTC(), nil
 	}
@@ -73,12 +73,13 @@ func moment(text string, now time.Time) (time.Time, error) {
 	if d, err := time.ParseDuration(text); err == nil && d > 0 {
 		return now.Add(d).UTC().Truncate(time.Second), nil
 	}
-	return time.Time{}, cli.Misuse("--expires is a duration such as 30d or 12h, or a time such as 2027-01-31T12:00:00Z, not %q", text)
+	return time.Time{}, cli.UsageErrorf(
+		"--expires is a duration such as 30d or 12h, or a time such as 2027-01-31T12:00:00Z, not %q", text)
 }
 
 func describeMaterial(w io.Writer, answer *kms.KeyMaterialAnswer) {
 	cli.Pairs(w, "KEY ARN", answer.KeyID)
-	cli.Given(w, "MATERIAL", answer.KeyMaterialID)
+	cli.NonZeroPairs(w, "MATERIAL", answer.KeyMaterialID)
 }
 
 func (a commands) importMaterial() *cobra.Command {
@@ -211,7 +212,8 @@ func (a commands) deleteMaterial() *cobra.Command {
 		Long:    "Deletes imported material at once. The key does no cryptography until the same material is imported again.\n\n" + cli.KeyHelp,
 		Example: "  lockstep key delete-material alias/ours --wait all"}
 	cmd.Flags().StringVar(&r.KeyMaterialID, "material-id", "", "id of the material (default: the current one)")
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpDeleteImportedKeyMaterial, (*client.Client).DeleteImportedKeyMaterial), r, cli.Into(&r.KeyID), describeMaterial)
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDeleteImportedKeyMaterial,
+		(*client.Client).DeleteImportedKeyMaterial), r, cli.Into(&r.KeyID), describeMaterial)
 }
 
 func (a commands) publicKey() *cobra.Command {
@@ -237,7 +239,7 @@ func (a commands) publicKey() *cobra.Command {
 			}
 			encoded := encodePublicKey(format, answer.PublicKey)
 			if file == "" && !a.JSON() {
-				_, err = a.Out.Write(encoded) // as it is: DER in a table would not be DER
+				_, err = a.Out.Write(encoded) // Write the raw bytes, because table formatting would corrupt DER.
 				return err
 			}
 			if file != "" {
@@ -263,7 +265,7 @@ func formatFlag(cmd *cobra.Command, format *string) {
 
 func checkFormat(format string) error {
 	if format != "pem" && format != "der" {
-		return cli.Misuse("--format is pem or der, not %q", format)
+		return cli.UsageErrorf("--format is pem or der, not %q", format)
 	}
 	return nil
 }

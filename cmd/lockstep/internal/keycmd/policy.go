@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// policy is a group that does what its get does when it is given a key instead of a command.
+// policy returns the "key policy" command group. Given a key instead of a subcommand, it acts like "key policy get".
 func (a commands) policy() *cobra.Command {
 	get := a.policyGet()
 	cmd := &cobra.Command{
@@ -33,7 +33,7 @@ func (a commands) policyGet() *cobra.Command {
 		Example: "  lockstep key policy get alias/app > policy.json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.RunRaw(cmd.Context(), a.App, (*client.Client).GetKeyPolicy, &kms.KeyRequest{KeyID: args[0]},
-				func(answer *kms.GetKeyPolicyAnswer) []byte { return cli.Lines(answer.Policy) })
+				func(answer *kms.GetKeyPolicyAnswer) []byte { return cli.DocumentBytes(answer.Policy) })
 		},
 	}
 	return cli.Calls(cmd, "GetKeyPolicy")
@@ -67,7 +67,8 @@ func (a commands) policyList() *cobra.Command {
 	cmd := &cobra.Command{Use: "list KEY", Short: "List the names of a key's policies",
 		Long:    "Lists the names of a key's policies. There is one: default.\n\n" + cli.KeyHelp,
 		Example: "  lockstep key policy list alias/app"}
-	return cli.Listing(a.App, cmd, cli.Answering(kms.OpListKeyPolicies, (*client.Client).ListKeyPolicies), r, cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(&r.KeyID),
+	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpListKeyPolicies, (*client.Client).ListKeyPolicies), r,
+		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(&r.KeyID),
 		func(all *kms.ListKeyPoliciesAnswer) (*[]string, *string) { return &all.PolicyNames, &all.NextMarker },
 		func(w io.Writer, names []string) {
 			cli.Row(w, "POLICY")
@@ -104,7 +105,7 @@ you may not list are left out.`,
 						for _, t := range m.Tags {
 							tags[t.Key] = t.Value
 						}
-						cli.Row(w, m.ResourceARN, cli.Context(tags))
+						cli.Row(w, m.ResourceARN, cli.FormatContext(tags))
 					}
 				})
 		},
@@ -113,7 +114,7 @@ you may not list are left out.`,
 	return cli.Calls(cmd, "GetResources")
 }
 
-// tagFilters makes one filter of each name, of the values that stand with it.
+// tagFilters builds one filter for each tag name in args, with all the values given for that name.
 func tagFilters(args []string) (all []kms.TagFilter) {
 	for _, arg := range args {
 		name, value, valued := strings.Cut(arg, "=")
@@ -132,7 +133,8 @@ func tagFilters(args []string) (all []kms.TagFilter) {
 func (a commands) tagsList() *cobra.Command {
 	r := &kms.KeyListRequest{}
 	cmd := &cobra.Command{Use: "list KEY", Short: "List a key's tags", Example: "  lockstep key tags list alias/app"}
-	return cli.Listing(a.App, cmd, cli.Answering(kms.OpListResourceTags, (*client.Client).ListResourceTags), r, cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(&r.KeyID),
+	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpListResourceTags, (*client.Client).ListResourceTags), r,
+		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(&r.KeyID),
 		func(all *kms.ListResourceTagsAnswer) (*[]kms.Tag, *string) { return &all.Tags, &all.NextMarker },
 		func(w io.Writer, tags []kms.Tag) {
 			cli.Row(w, "NAME", "VALUE")
@@ -147,11 +149,12 @@ func (a commands) tagsAdd() *cobra.Command {
 	cmd := &cobra.Command{Use: "add KEY NAME=VALUE...", Short: "Set tags of a key", Args: cli.AtLeast("KEY", "NAME=VALUE"),
 		Long:    "Sets tags of a key; an existing tag with the same name is replaced.\n\n" + cli.KeyHelp,
 		Example: "  lockstep key tags add alias/app team=payments stage=test"}
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpTagResource, (*client.Client).TagResource), r, func(args []string) (err error) {
-		r.KeyID = args[0]
-		r.Tags, err = cli.ParseTags(args[1:])
-		return err
-	}, cli.Say(func() string { return r.KeyID + " is tagged." }))
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpTagResource, (*client.Client).TagResource), r,
+		func(args []string) (err error) {
+			r.KeyID = args[0]
+			r.Tags, err = cli.ParseTags(args[1:])
+			return err
+		}, cli.Say(func() string { return r.KeyID + " is tagged." }))
 }
 
 func (a commands) tagsRemove() *cobra.Command {
@@ -159,8 +162,9 @@ func (a commands) tagsRemove() *cobra.Command {
 	cmd := &cobra.Command{Use: "remove KEY NAME...", Short: "Remove tags from a key", Args: cli.AtLeast("KEY", "NAME"),
 		Long:    "Removes tags from a key; missing tags are ignored.\n\n" + cli.KeyHelp,
 		Example: "  lockstep key tags remove alias/app stage"}
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpUntagResource, (*client.Client).UntagResource), r, func(args []string) error {
-		r.KeyID, r.TagKeys = args[0], args[1:]
-		return nil
-	}, cli.Say(func() string { return r.KeyID + " does not have these tags." }))
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpUntagResource, (*client.Client).UntagResource), r,
+		func(args []string) error {
+			r.KeyID, r.TagKeys = args[0], args[1:]
+			return nil
+		}, cli.Say(func() string { return r.KeyID + " does not have these tags." }))
 }

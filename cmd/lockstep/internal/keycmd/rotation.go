@@ -18,7 +18,7 @@ func (a commands) rotation() *cobra.Command {
 
 func describeRotation(w io.Writer, s *kms.KeyRotationStatusAnswer) {
 	cli.Pairs(w, "KEY ARN", s.KeyID, "AUTOMATIC", s.KeyRotationEnabled)
-	cli.Given(w, "PERIOD", days(s.RotationPeriodInDays), "NEXT", s.NextRotationDate)
+	cli.NonZeroPairs(w, "PERIOD", formatDays(s.RotationPeriodInDays), "NEXT", s.NextRotationDate)
 	cli.Row(w, "ON DEMAND", s.OnDemandRotations)
 }
 
@@ -28,25 +28,28 @@ func (a commands) rotationEnable() *cobra.Command {
 	cmd := &cobra.Command{Use: "enable KEY", Short: "Turn automatic rotation on",
 		Example: "  lockstep key rotation enable alias/app\n  lockstep key rotation enable alias/app --period 90"}
 	cmd.Flags().IntVar(&period, "period", 0, "days between two rotations, 90 to 2560 (default: as before, or 365)")
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpEnableKeyRotation, (*client.Client).EnableKeyRotation), r, func(args []string) error {
-		r.KeyID = args[0]
-		if cmd.Flags().Changed("period") {
-			r.RotationPeriodInDays = &period
-		}
-		return nil
-	}, describeRotation)
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpEnableKeyRotation, (*client.Client).EnableKeyRotation), r,
+		func(args []string) error {
+			r.KeyID = args[0]
+			if cmd.Flags().Changed("period") {
+				r.RotationPeriodInDays = &period
+			}
+			return nil
+		}, describeRotation)
 }
 
 func (a commands) rotationDisable() *cobra.Command {
 	r := &kms.KeyRequest{}
 	cmd := &cobra.Command{Use: "disable KEY", Short: "Turn automatic rotation off", Example: "  lockstep key rotation disable alias/app"}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpDisableKeyRotation, (*client.Client).DisableKeyRotation), r, cli.Into(&r.KeyID), describeRotation)
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDisableKeyRotation, (*client.Client).DisableKeyRotation), r,
+		cli.Into(&r.KeyID), describeRotation)
 }
 
 func (a commands) rotationStatus() *cobra.Command {
 	r := &kms.KeyRequest{}
 	cmd := &cobra.Command{Use: "status KEY", Short: "Show a key's rotation settings", Example: "  lockstep key rotation status alias/app"}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpGetKeyRotationStatus, (*client.Client).GetKeyRotationStatus), r, cli.Into(&r.KeyID), describeRotation)
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpGetKeyRotationStatus, (*client.Client).GetKeyRotationStatus),
+		r, cli.Into(&r.KeyID), describeRotation)
 }
 
 func (a commands) rotationList() *cobra.Command {
@@ -55,7 +58,8 @@ func (a commands) rotationList() *cobra.Command {
 	cmd := &cobra.Command{Use: "list KEY", Short: "List a key's rotations",
 		Example: "  lockstep key rotation list alias/app\n  lockstep key rotation list alias/app --all-material -o json"}
 	cmd.Flags().BoolVar(&all, "all-material", false, "also list the initial material and material pending rotation")
-	return cli.Listing(a.App, cmd, cli.Answering(kms.OpListKeyRotations, (*client.Client).ListKeyRotations), r, cli.Page{Limit: &r.Limit, Marker: &r.Marker},
+	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpListKeyRotations, (*client.Client).ListKeyRotations), r,
+		cli.Page{Limit: &r.Limit, Marker: &r.Marker},
 		func(args []string) error {
 			r.KeyID = args[0]
 			if all {

@@ -25,8 +25,8 @@ func (a commands) store() *cobra.Command {
 		a.oneStore("disconnect", "Disconnect a key store", "disconnected", (*client.Client).DisconnectCustomKeyStore, "DisconnectCustomKeyStore"))
 }
 
-// storeBackend holds the flags that say where a key store keeps its keys. Secrets are read from files, so that no list of
-// processes shows them.
+// storeBackend holds the flags that say where a key store keeps its keys. Secrets are read from files, so that they do
+// not appear in process listings.
 type storeBackend struct {
 	r                        kms.CreateCustomKeyStoreRequest
 	accessKeyID              string
@@ -48,15 +48,15 @@ func (b *storeBackend) flags(cmd *cobra.Command) {
 	cmd.MarkFlagsMutuallyExclusive("password-file", "xks-secret-file")
 }
 
-// read fills in what the flags name files of.
+// read loads the secrets from the files that the flags name.
 func (b *storeBackend) read(a commands) (err error) {
 	if b.passwordFile != "" {
-		if b.r.KeyStorePassword, err = a.secretIn(b.passwordFile); err != nil {
+		if b.r.KeyStorePassword, err = a.readSecret(b.passwordFile); err != nil {
 			return err
 		}
 	}
 	if b.secretFile != "" {
-		secret, err := a.secretIn(b.secretFile)
+		secret, err := a.readSecret(b.secretFile)
 		if err != nil {
 			return err
 		}
@@ -65,8 +65,8 @@ func (b *storeBackend) read(a commands) (err error) {
 	return nil
 }
 
-// secretIn returns the secret in a file, without the newline that editors put at its end.
-func (a commands) secretIn(file string) (kms.SensitiveString, error) {
+// readSecret returns the secret in a file, without the trailing newline that editors add.
+func (a commands) readSecret(file string) (kms.SensitiveString, error) {
 	b, err := a.Text(file)
 	return kms.SensitiveString(strings.TrimRight(string(b), "\r\n")), err
 }
@@ -118,7 +118,7 @@ func (a commands) storeUpdate() *cobra.Command {
 				XksProxyVpcEndpointServiceName: b.r.XksProxyVpcEndpointServiceName, XksProxyVpcEndpointServiceOwner: b.r.XksProxyVpcEndpointServiceOwner,
 				XksProxyAuthenticationCredential: b.r.XksProxyAuthenticationCredential,
 			}
-			return cli.Run(cmd.Context(), a.App, cli.Silent((*client.Client).UpdateCustomKeyStore), r,
+			return cli.Run(cmd.Context(), a.App, cli.NoResponse((*client.Client).UpdateCustomKeyStore), r,
 				func(w io.Writer, _ *kms.Empty) { fmt.Fprintf(w, "%s is changed.\n", args[0]) })
 		},
 	}
@@ -127,16 +127,18 @@ func (a commands) storeUpdate() *cobra.Command {
 	return cli.Calls(a.WriteFlags(cmd), "UpdateCustomKeyStore")
 }
 
-// storeMethod is the client's method of an operation on one key store.
+// storeMethod is a client method that operates on one key store.
 type storeMethod = func(*client.Client, context.Context, *kms.CustomKeyStoreRequest, ...client.Option) error
 
-// oneStore makes a command that does one thing to a key store; done is what the store is then.
+// oneStore returns a command that runs one operation on a key store. done describes the store's resulting state in the
+// output.
 func (a commands) oneStore(verb, short, done string, method storeMethod, operation string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: verb + " KEY-STORE-ID", Short: short, Args: cli.Exactly("KEY-STORE-ID"), Long: storeHelp,
 		Example: "  lockstep custom-key-store " + verb + " cks-1234567890abcdef0",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return cli.Run(cmd.Context(), a.App, cli.Silent(method), &kms.CustomKeyStoreRequest{CustomKeyStoreID: args[0]},
+			return cli.Run(cmd.Context(), a.App, cli.NoResponse(method),
+				&kms.CustomKeyStoreRequest{CustomKeyStoreID: args[0]},
 				func(w io.Writer, _ *kms.Empty) { fmt.Fprintf(w, "%s is %s.\n", args[0], done) })
 		},
 	}

@@ -20,8 +20,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Wrap encrypts key material for its import: with RSA-OAEP, or with a new AES key (RFC 5649) that is
-// encrypted with RSA-OAEP and stands before it. spki is the wrapping key.
+// Wrap encrypts key material for import, using the wrapping key spki. It either encrypts the material directly with
+// RSA-OAEP, or wraps it with a new AES key (RFC 5649) and prepends that key, encrypted with RSA-OAEP:
 //
 //	RSAES_OAEP_*:        OAEP(material)
 //	RSA_AES_KEY_WRAP_*:  OAEP(AES key, 32 bytes) || AES-KWP(material)
@@ -69,8 +69,9 @@ func Wrap(algorithm kms.WrappingAlgorithm, spki []byte, material kms.Sensitive) 
 	return append(first, wrapped...), nil
 }
 
-// ParseMaterial returns what a file of key material holds: a private key as PKCS #8, whatever stands beside it in a PEM file.
-// What is known to be no key material is refused by name, and anything else is returned as it is.
+// ParseMaterial extracts the key material from a file's content. A private key is returned as PKCS #8, and certificates
+// or EC parameters in the same PEM file are ignored. Content that is recognizably not key material, such as a
+// certificate, is rejected with an error that says what it is. Any other content is returned unchanged.
 func ParseMaterial(file []byte) (kms.Sensitive, error) {
 	blocks, err := text.PEM(file)
 	if err != nil || !bytes.Contains(blocks, []byte("-----BEGIN ")) {
@@ -107,7 +108,8 @@ var (
 	oidECPublicKey = asn1.ObjectIdentifier{1, 2, 840, 10045, 2, 1}
 )
 
-// toPKCS8 converts a private key from PKCS #1 or SEC 1. The cluster judges the curve: crypto/x509 does not know secp256k1.
+// toPKCS8 converts a private key from PKCS #1 or SEC 1 to PKCS #8. It leaves checking the curve to the cluster, because
+// crypto/x509 does not know secp256k1.
 func toPKCS8(der []byte) ([]byte, bool) {
 	var key any
 	key, err := x509.ParsePKCS1PrivateKey(der)
@@ -134,7 +136,7 @@ func toPKCS8(der []byte) ([]byte, bool) {
 	return pkcs8, err == nil
 }
 
-// refuseOtherDER names the files that people take for a private key.
+// refuseOtherDER returns a descriptive error for DER files that are often mistaken for a private key.
 func refuseOtherDER(der []byte) error {
 	if _, err := x509.ParseCertificate(der); err == nil {
 		return errCertificate

@@ -1,7 +1,9 @@
-// Package kubecmd is 'lockstep kubernetes', the KMS v2 plugin through which a Kubernetes API server encrypts what it stores.
+// Package kubecmd implements 'lockstep kubernetes', the KMS v2 plugin through which a Kubernetes API server encrypts
+// the objects that it stores.
 //
-// It promises an answer before the API server stops waiting, from whichever node can give one, and a gRPC error if none can. It keeps no key
-// and nothing on disk. The invariant that matters most: only Status changes the key_id, and never to one that this process reported before.
+// The plugin responds before the API server's timeout, using whichever node can serve the call, and returns a gRPC
+// error if no node can. It holds no key and stores nothing on disk. The most important invariant is that only Status
+// changes the key_id, and never to a value that this process has reported before.
 package kubecmd
 
 import (
@@ -44,15 +46,16 @@ be replaced without a restart. The log goes to standard error.
 		Example: "  lockstep kubernetes --socket /run/lockstep-kubernetes/kms.sock --key alias/k8s",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if socket == "" || key == "" {
-				return cli.Misuse("--socket and --key are required")
+				return cli.UsageErrorf("--socket and --key are required")
 			}
 			if _, err := kms.ParseKeyRef(key); err != nil {
-				return cli.Misuse("--key %q: %s", key, cli.KeyHelp)
+				return cli.UsageErrorf("--key %q: %s", key, cli.KeyHelp)
 			}
 			if err := platform.Harden(); err != nil {
 				return err
 			}
-			out := nonblock.New(a.Err, nil) // a log that nobody reads must not stop the API server
+			// The writer never blocks, because an unread log must not stall the API server.
+			out := nonblock.New(a.Err, nil)
 			defer out.Close()
 			log := logger(out, a.JSON())
 			cluster, err := newNodes(func() (client.Config, error) { return configure(a, credentials) }, log)
@@ -66,7 +69,7 @@ be replaced without a restart. The log goes to standard error.
 				return err
 			}
 			log.Info("listening", "socket", listener.Addr().String(), "key", key)
-			return serve(ctx, listener, &plugin{key: key, nodes: cluster, log: log, remedy: a.Remedy})
+			return serve(ctx, listener, &plugin{key: key, nodes: cluster, log: log, remedy: a.WithRemedy})
 		},
 	}
 	cmd.Flags().StringVar(&socket, "socket", "", "`path` of the Unix socket; only this user and root can connect")
@@ -82,7 +85,7 @@ func logger(out io.Writer, asJSON bool) *slog.Logger {
 	return slog.New(slog.NewTextHandler(out, nil))
 }
 
-// configure reads how to reach the cluster now.
+// configure loads the current client configuration, rereading the credentials.
 func configure(a *cli.App, credentials string) (client.Config, error) {
 	a, err := a.WithCredentials(credentials)
 	if err != nil {
@@ -93,25 +96,27 @@ func configure(a *cli.App, credentials string) (client.Config, error) {
 	}
 	cfg, err := a.ClientConfig()
 	if err == nil {
-		_, err = client.New(cfg) // checks the addresses
+		_, err = client.New(cfg) // This only validates the addresses.
 	}
 	cfg.UserAgent = "lockstep-kubernetes/" + a.Version
 	return cfg, err
 }
 
-// serve answers until ctx ends. It starts even if the cluster is down, because after a power cut either may come up first.
+// serve handles gRPC calls until ctx ends. It starts even if the cluster is down, because after a power cut the plugin
+// may come up before the cluster.
 func serve(ctx context.Context, listener net.Listener, p *plugin) error {
-	server := grpc.NewServer(grpc.MaxRecvMsgSize(maxRequest), grpc.MaxConcurrentStreams(64), grpc.ConnectionTimeout(defaultPatience))
+	server := grpc.NewServer(grpc.MaxRecvMsgSize(maxRequest), grpc.MaxConcurrentStreams(64),
+		grpc.ConnectionTimeout(defaultTimeout))
 	kmsv2.RegisterKeyManagementServiceServer(server, p)
 	failed := make(chan error, 1)
 	go func() { failed <- server.Serve(listener) }()
-	_, _ = p.Status(ctx, nil) // logs whether the key works, before any API server depends on it
+	_, _ = p.Status(ctx, nil) // This call logs whether the key works, before any API server depends on it.
 	select {
 	case err := <-failed:
 		return err
 	case <-ctx.Done():
 	}
-	defer time.AfterFunc(defaultPatience, server.Stop).Stop()
+	defer time.AfterFunc(defaultTimeout, server.Stop).Stop()
 	server.GracefulStop()
 	<-failed
 	return nil

@@ -14,20 +14,22 @@ import (
 )
 
 const (
-	defaultPatience = 3 * time.Second        // the API server's default; for calls without a deadline
-	headStart       = 300 * time.Millisecond // that a node gets before the next one is asked too
+	defaultTimeout = 3 * time.Second        // the API server's default timeout, used for calls without a deadline
+	headStart      = 300 * time.Millisecond // how long to wait for a node before also trying the next
 
-	firstPause, lastPause = 100 * time.Millisecond, 400 * time.Millisecond // between rounds in which every node failed
+	// range of the backoff between rounds in which every node failed
+	minPause, maxPause = 100 * time.Millisecond, 400 * time.Millisecond
 )
 
-// nodes finds a node that answers in time. The client's own failover waits for one node after the other, so within three seconds it would
-// have to give up either on slow nodes or on the last ones. Here a slow node stays in the race.
+// nodes finds a node that responds in time. The client's own failover tries nodes one after another, so within three
+// seconds it would have to give up on either the slow nodes or the last nodes. Here, a request to a slow node keeps
+// running while the next node is tried.
 type nodes struct {
 	load func() (client.Config, error)
 	log  *slog.Logger
 
-	good      atomic.Pointer[client.Config] // the last that could be loaded
-	preferred atomic.Int64                  // position of the node that answered last
+	lastGood  atomic.Pointer[client.Config] // the last configuration that loaded successfully
+	preferred atomic.Int64                  // index of the node that responded last
 }
 
 func newNodes(load func() (client.Config, error), log *slog.Logger) (*nodes, error) {
@@ -36,37 +38,40 @@ func newNodes(load func() (client.Config, error), log *slog.Logger) (*nodes, err
 		return nil, err
 	}
 	n := &nodes{load: load, log: log}
-	n.good.Store(&cfg)
+	n.lastGood.Store(&cfg)
 	return n, nil
 }
 
-// config falls back on the last good settings, since a file may be caught while it is being replaced.
+// config reloads the client configuration. If that fails, it returns the last good configuration, because a file may
+// have been read while it was being replaced.
 func (n *nodes) config() client.Config {
 	cfg, err := n.load()
 	if err != nil {
 		n.log.Warn("keeping the previous credentials", "error", err)
-		return *n.good.Load()
+		return *n.lastGood.Load()
 	}
-	n.good.Store(&cfg)
+	n.lastGood.Store(&cfg)
 	return cfg
 }
 
-// ask returns the first answer or refusal that f gets from a node, in the region of key. The audit trail shows label in the user agent.
+// ask runs f against the nodes, in the region of key, and returns the first response or final refusal. label is added
+// to the user agent, so that it appears in the audit trail.
 func ask[T any](ctx context.Context, n *nodes, key, label string, f func(context.Context, *client.Client) (T, error)) (T, error) {
-	patience := defaultPatience
+	timeout := defaultTimeout
 	if deadline, ok := ctx.Deadline(); ok {
-		patience = time.Until(deadline)
+		timeout = time.Until(deadline)
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience/10*9) // so that the caller gets our reasons instead of its own timeout
+	// Stop early, so that the caller gets the plugin's error instead of its own timeout.
+	ctx, cancel := context.WithTimeout(ctx, timeout/10*9)
 	defer cancel()
 	cfg := n.config()
 	cfg.UserAgent += " (" + label + ")"
 	if ref, err := kms.ParseKeyRef(key); err == nil && ref.Scope.Region != "" {
 		cfg.Region = ref.Scope.Region
 	}
-	for pause := firstPause; ; pause *= 2 {
-		answer, err := race(ctx, n, cfg, patience, f)
-		if err == nil || refused(err) || pause > lastPause {
+	for pause := minPause; ; pause *= 2 {
+		answer, err := race(ctx, n, cfg, timeout, f)
+		if err == nil || isFinalRefusal(err) || pause > maxPause {
 			return answer, err
 		}
 		select {
@@ -77,11 +82,12 @@ func ask[T any](ctx context.Context, n *nodes, key, label string, f func(context
 	}
 }
 
-// race is one round over the nodes.
-func race[T any](ctx context.Context, n *nodes, cfg client.Config, patience time.Duration, f func(context.Context, *client.Client) (T, error)) (T, error) {
+// race makes one round of attempts, starting them on successive nodes at short intervals.
+func race[T any](ctx context.Context, n *nodes, cfg client.Config, timeout time.Duration,
+	f func(context.Context, *client.Client) (T, error)) (T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	defer running.Wait() // no loser of the race may touch the view or the plaintext afterwards
+	defer running.Wait() // No losing attempt may touch the key state or the plaintext after race returns.
 	defer cancel()
 
 	type result struct {
@@ -90,7 +96,7 @@ func race[T any](ctx context.Context, n *nodes, cfg client.Config, patience time
 		err    error
 	}
 	first := int(n.preferred.Load())
-	attempts := max(len(cfg.Addrs), 2) // a single address may be a load balancer
+	attempts := max(len(cfg.Addrs), 2) // Try at least twice, because a single address may be a load balancer.
 	results := make(chan result, attempts)
 	var failed client.Unanswered
 	for started := 0; len(failed.Nodes) < attempts; {
@@ -102,12 +108,12 @@ func race[T any](ctx context.Context, n *nodes, cfg client.Config, patience time
 				results <- result{node, answer, err}
 			})
 			started++
-			next = time.After(min(headStart, patience/time.Duration(attempts+1)))
+			next = time.After(min(headStart, timeout/time.Duration(attempts+1)))
 		}
 		select {
 		case <-next:
 		case r := <-results:
-			if r.err == nil || refused(r.err) {
+			if r.err == nil || isFinalRefusal(r.err) {
 				n.preferred.Store(int64(r.node))
 				return r.answer, r.err
 			}
@@ -118,7 +124,8 @@ func race[T any](ctx context.Context, n *nodes, cfg client.Config, patience time
 	return none, &failed
 }
 
-// askOne uses a new connection. Calls are rare, and a kept connection could have died silently or carry a replaced certificate.
+// askOne runs f against one node on a new connection. Calls are rare, and a reused connection could have died silently
+// or still use a replaced certificate.
 func askOne[T any](ctx context.Context, cfg client.Config, node int, f func(context.Context, *client.Client) (T, error)) (answer T, err error) {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: cfg.TLS, TLSHandshakeTimeout: cfg.Timeout}
 	defer transport.CloseIdleConnections()
@@ -131,8 +138,9 @@ func askOne[T any](ctx context.Context, cfg client.Config, node int, f func(cont
 	return f(ctx, c)
 }
 
-// refused reports whether every node would answer err. A node confirms a refusal with the leader; a proxy's page has no request id.
-func refused(err error) bool {
+// isFinalRefusal reports whether every node would return err. A node confirms its refusals with the leader. An error
+// page from a proxy does not count, and is recognized by its missing request id.
+func isFinalRefusal(err error) bool {
 	e, ok := errors.AsType[*client.Error](err)
 	if !ok || e.RequestID == "" {
 		return false

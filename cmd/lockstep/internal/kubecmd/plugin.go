@@ -16,13 +16,15 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// maxCiphertext is what the API server accepts.
+// maxCiphertext is the largest ciphertext, in bytes, that the API server accepts.
 const maxCiphertext = 1024
 
-// purpose is the encryption context. It keeps the socket from decrypting what others encrypted under the key. Stored objects depend on it.
-var purpose = map[string]string{"lockstep:purpose": "kubernetes"}
+// encryptionContext keeps the socket from decrypting data that other clients encrypted under the same key. It must not
+// change, because stored objects depend on it.
+var encryptionContext = map[string]string{"lockstep:purpose": "kubernetes"}
 
-// refusals has the gRPC codes of the errors for which no other node is asked. All others are Unavailable.
+// refusals maps the error classes that are not retried on another node to gRPC codes. All other errors become
+// Unavailable.
 var refusals = map[kms.Class]codes.Code{
 	kms.ClassInvalid:         codes.InvalidArgument,
 	kms.ClassTooLarge:        codes.InvalidArgument,
@@ -41,16 +43,17 @@ type plugin struct {
 	log    *slog.Logger
 	remedy func(error) error
 
-	view   view
-	logged atomic.Value // the key_id that the log last called ready; "" after a failure
+	state  keyState
+	logged atomic.Value // the key_id last logged as ready; "" after a failure
 }
 
-// Status tries the key. A failure is a gRPC error: a bad healthz text beside a valid key_id would let the API server write on for ever.
+// Status checks that the key works. It reports a failure as a gRPC error, because an unhealthy healthz text with a
+// valid key_id would let the API server keep writing indefinitely.
 func (p *plugin) Status(ctx context.Context, _ *kmsv2.StatusRequest) (*kmsv2.StatusResponse, error) {
 	_, err := ask(ctx, p.nodes, p.key, "Status", func(ctx context.Context, c *client.Client) (struct{}, error) {
 		_, seen, err := roundTrip(ctx, c, p.key, []byte("status"))
 		if err == nil {
-			err = p.view.advance(seen)
+			err = p.state.advance(seen)
 		}
 		return struct{}{}, err
 	})
@@ -58,22 +61,23 @@ func (p *plugin) Status(ctx context.Context, _ *kmsv2.StatusRequest) (*kmsv2.Sta
 		p.logged.Store("")
 		return nil, p.failure("Status", err)
 	}
-	keyID, _ := p.view.current()
+	keyID, _ := p.state.current()
 	if p.logged.Swap(keyID) != keyID {
 		p.log.Info("ready", "key_id", keyID)
 	}
 	return &kmsv2.StatusResponse{Version: "v2", Healthz: "ok", KeyId: keyID}, nil
 }
 
-// Encrypt answers the key_id of the last Status, because the API server discards any other. If the key was rotated in between, the material
-// is newer than the key_id says, and the next Status has the seed replaced. It is never older.
+// Encrypt returns the key_id of the last Status, because the API server discards a response with any other key_id. If
+// the key was rotated in between, the material is newer than the key_id says, and the next Status makes the API server
+// replace its seed. The material is never older than the key_id says.
 func (p *plugin) Encrypt(ctx context.Context, r *kmsv2.EncryptRequest) (*kmsv2.EncryptResponse, error) {
-	if keyID, _ := p.view.current(); keyID == "" {
+	if keyID, _ := p.state.current(); keyID == "" {
 		if _, err := p.Status(ctx, nil); err != nil {
 			return nil, err
 		}
 	}
-	keyID, known := p.view.current()
+	keyID, known := p.state.current()
 	call := label("Encrypt", r.Uid)
 	ciphertext, err := ask(ctx, p.nodes, known.arn, call, func(ctx context.Context, c *client.Client) ([]byte, error) {
 		ciphertext, seen, err := roundTrip(ctx, c, known.arn, r.Plaintext)
@@ -92,7 +96,8 @@ func (p *plugin) Encrypt(ctx context.Context, r *kmsv2.EncryptRequest) (*kmsv2.E
 	return &kmsv2.EncryptResponse{Ciphertext: ciphertext, KeyId: keyID}, nil
 }
 
-// Decrypt uses the key that the key_id names, so objects stay readable after --key or its alias has moved on.
+// Decrypt uses the key that the key_id names, so that objects stay readable after --key or its alias changes to another
+// key.
 func (p *plugin) Decrypt(ctx context.Context, r *kmsv2.DecryptRequest) (*kmsv2.DecryptResponse, error) {
 	arn, _, found := strings.Cut(r.KeyId, idSeparator)
 	if ref, err := kms.ParseKeyRef(arn); !found || err != nil || ref.ID == "" {
@@ -100,7 +105,8 @@ func (p *plugin) Decrypt(ctx context.Context, r *kmsv2.DecryptRequest) (*kmsv2.D
 	}
 	call := label("Decrypt", r.Uid)
 	answer, err := ask(ctx, p.nodes, arn, call, func(ctx context.Context, c *client.Client) (*kms.DecryptAnswer, error) {
-		return c.Decrypt(ctx, &kms.DecryptRequest{KeyID: arn, CiphertextBlob: r.Ciphertext, EncryptionContext: purpose})
+		return c.Decrypt(ctx, &kms.DecryptRequest{KeyID: arn, CiphertextBlob: r.Ciphertext,
+			EncryptionContext: encryptionContext})
 	})
 	if err != nil {
 		return nil, p.failure(call, err)
@@ -108,26 +114,30 @@ func (p *plugin) Decrypt(ctx context.Context, r *kmsv2.DecryptRequest) (*kmsv2.D
 	return &kmsv2.DecryptResponse{Plaintext: answer.Plaintext}, nil
 }
 
-// roundTrip encrypts, and decrypts the result. That names the material, and it finds a missing kms:Decrypt now: the API server caches its
-// seed, and would notice only after its next restart.
-func roundTrip(ctx context.Context, c *client.Client, key string, plaintext []byte) ([]byte, sighting, error) {
+// roundTrip encrypts the plaintext and then decrypts the result. Decrypting reveals the material's id, and detects a
+// missing kms:Decrypt permission early. The API server caches its seed, so it would notice the missing permission only
+// after its next restart.
+func roundTrip(ctx context.Context, c *client.Client, key string, plaintext []byte) ([]byte, observation, error) {
 	var meta client.Meta
-	encrypted, err := c.Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: plaintext, EncryptionContext: purpose}, client.WithMeta(&meta))
+	encrypted, err := c.Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: plaintext,
+		EncryptionContext: encryptionContext}, client.WithMeta(&meta))
 	if err != nil {
-		return nil, sighting{}, err
+		return nil, observation{}, err
 	}
-	decrypted, err := c.Decrypt(ctx, &kms.DecryptRequest{KeyID: encrypted.KeyID, CiphertextBlob: encrypted.CiphertextBlob, EncryptionContext: purpose})
+	decrypted, err := c.Decrypt(ctx, &kms.DecryptRequest{KeyID: encrypted.KeyID,
+		CiphertextBlob: encrypted.CiphertextBlob, EncryptionContext: encryptionContext})
 	if err != nil {
-		return nil, sighting{}, err
+		return nil, observation{}, err
 	}
 	clear(decrypted.Plaintext)
 	at, err := parsePosition(meta.Index)
-	return encrypted.CiphertextBlob, sighting{encrypted.KeyID, decrypted.KeyMaterialID, at}, err
+	return encrypted.CiphertextBlob, observation{encrypted.KeyID, decrypted.KeyMaterialID, at}, err
 }
 
 var plainUID = regexp.MustCompile(`^[\w-]{1,64}$`)
 
-// label names a call in the log and the audit trail, with the uid under which the API server logs it.
+// label returns a call's name for the log and the audit trail. It includes the uid under which the API server logs the
+// call.
 func label(method, uid string) string {
 	if plainUID.MatchString(uid) {
 		return method + " " + uid
@@ -138,7 +148,7 @@ func label(method, uid string) string {
 // failure logs err and returns it as a gRPC error.
 func (p *plugin) failure(call string, err error) error {
 	code, message := codes.Unavailable, cli.OneLine(p.remedy(err))
-	if refused(err) {
+	if isFinalRefusal(err) {
 		code = refusals[kms.CodeOf(err).Class()]
 	}
 	p.log.Error("failed", "call", call, "error", message)

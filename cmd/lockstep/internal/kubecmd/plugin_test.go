@@ -23,7 +23,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// rig is a plugin with two nodes. Changes are made at the first.
+// rig is a plugin with two nodes. Writes go to the first node.
 type rig struct {
 	*plugin
 	t       *testing.T
@@ -79,7 +79,7 @@ func (r *rig) status() string {
 	return s.KeyId
 }
 
-// encrypt returns the key_id of an answer that decrypts.
+// encrypt calls Encrypt, checks that the result decrypts, and returns its key_id.
 func (r *rig) encrypt() string {
 	r.t.Helper()
 	e, err := r.Encrypt(r.ctx, &kmsv2.EncryptRequest{Plaintext: []byte("seed"), Uid: "not\na uid"})
@@ -178,7 +178,8 @@ func TestFailuresAreErrors(t *testing.T) {
 	r.fails(codes.FailedPrecondition)
 }
 
-// The first row spells out what etcd has stored, and must pass for ever.
+// TestDecryptsOnlyItsOwn checks that the plugin decrypts only its own ciphertexts. The first row spells out the format
+// that etcd has stored, and must always pass.
 func TestDecryptsOnlyItsOwn(t *testing.T) {
 	r := newRig(t)
 	ours := map[string]string{"lockstep:purpose": "kubernetes"}

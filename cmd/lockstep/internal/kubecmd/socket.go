@@ -13,17 +13,19 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
-// maxSocketPath is Linux's limit.
+// maxSocketPath is Linux's limit on the length of a Unix socket path.
 const maxSocketPath = 107
 
-// listen makes the socket. Whoever can connect can decrypt, so its mode is the plugin's access control.
+// listen creates the Unix socket. Anyone who can connect can decrypt, so the socket's file mode is the plugin's access
+// control.
 func listen(path string) (net.Listener, error) {
-	path = strings.TrimPrefix(path, "unix://") // as the API server's configuration spells it
+	path = strings.TrimPrefix(path, "unix://") // The API server's configuration writes the path with this prefix.
 	switch {
 	case path == "" || strings.HasPrefix(strings.TrimPrefix(path, "/"), "@"):
-		return nil, cli.Misuse("--socket must be a file: any process on the host could decrypt through an abstract socket")
+		return nil, cli.UsageErrorf(
+			"--socket must be a file: any process on the host could decrypt through an abstract socket")
 	case len(path) > maxSocketPath:
-		return nil, cli.Misuse("--socket has %d bytes, and a socket's path can have %d", len(path), maxSocketPath)
+		return nil, cli.UsageErrorf("--socket has %d bytes, and a socket's path can have %d", len(path), maxSocketPath)
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, err
@@ -41,7 +43,8 @@ func listen(path string) (net.Listener, error) {
 	return listener, nil
 }
 
-// removeStale removes the socket of a plugin that was killed, and nothing else.
+// removeStale removes a socket left behind by a killed plugin. It removes neither a socket that is in use nor any other
+// kind of file.
 func removeStale(path string) error {
 	info, err := os.Lstat(path)
 	switch {
@@ -52,7 +55,7 @@ func removeStale(path string) error {
 	case info.Mode().Type() != fs.ModeSocket:
 		return fmt.Errorf("%s exists and is not a socket: choose another --socket", path)
 	}
-	conn, err := net.DialTimeout("unix", path, defaultPatience)
+	conn, err := net.DialTimeout("unix", path, defaultTimeout)
 	if err == nil {
 		conn.Close()
 		return fmt.Errorf("another process is listening on %s: stop it, or choose another --socket", path)

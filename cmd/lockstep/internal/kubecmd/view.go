@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// position is a point in the cluster's history, as Lockstep-Index gives it.
+// position is a point in the cluster's history, as given by the Lockstep-Index header.
 type position struct{ epoch, index uint64 }
 
 func parsePosition(s string) (p position, err error) {
@@ -20,41 +20,41 @@ func (p position) after(q position) bool {
 	return p.epoch > q.epoch || p.epoch == q.epoch && p.index > q.index
 }
 
-// sighting says which key material a node encrypted with, and how far that node was. It has the material's id rather than its version
-// number, which a restored cluster would give out a second time.
-type sighting struct {
+// observation records which key material a node encrypted with, and the node's position at that time. It identifies the
+// material by id rather than by version number, because a restored cluster would reuse version numbers.
+type observation struct {
 	arn, material string
 	at            position
 }
 
-// idSeparator ends the ARN in a key_id. Stored objects have it.
+// idSeparator follows the ARN in a key_id. It must not change, because stored objects contain it.
 const idSeparator = "#"
 
-func (s sighting) name() string { return s.arn + idSeparator + s.material }
+func (s observation) name() string { return s.arn + idSeparator + s.material }
 
-// behind reports whether s shows material that had been replaced by the time of known.
-func (s sighting) behind(known sighting) bool {
+// behind reports whether s shows material that had already been replaced at the time of known.
+func (s observation) behind(known observation) bool {
 	return s.name() != known.name() && !s.at.after(known.at)
 }
 
 var errBehind = errors.New("it has not seen the latest change of the key; if the cluster was replaced, restart the plugin")
 
-// view is the plugin's one opinion on which key is current.
-type view struct {
+// keyState is the plugin's single record of which key material is current.
+type keyState struct {
 	mu       sync.Mutex
-	latest   sighting
-	keyID    string          // "" before the first sighting
-	reported map[string]bool // by name
+	latest   observation
+	keyID    string          // "" before the first observation
+	reported map[string]bool // the observation names that have been reported as a key_id
 }
 
-func (v *view) current() (keyID string, latest sighting) {
+func (v *keyState) current() (keyID string, latest observation) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.keyID, v.latest
 }
 
-// advance takes a sighting in, unless it is behind.
-func (v *view) advance(s sighting) error {
+// advance updates the state from an observation, or returns errBehind if the observation is outdated.
+func (v *keyState) advance(s observation) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if s.behind(v.latest) {
@@ -62,7 +62,8 @@ func (v *view) advance(s sighting) error {
 	}
 	if name := s.name(); name != v.latest.name() {
 		v.keyID = name
-		if v.reported[name] { // an alias was moved back, or a backup restored: Kubernetes forbids reusing a key_id
+		// An alias was moved back or a backup was restored. Kubernetes forbids reusing a key_id, so add a suffix.
+		if v.reported[name] {
 			v.keyID += fmt.Sprintf("%s%d.%d", idSeparator, s.at.epoch, s.at.index)
 		}
 		if v.reported == nil {

@@ -42,33 +42,35 @@ if they are set, AWS_SESSION_TOKEN, AWS_ENDPOINT_URL_KMS and AWS_CA_BUNDLE.`,
 		kms.OpCreateAlias.Name, kms.OpTagResource.Name)
 }
 
-// awsFatal reports whether err would come again for every further key or ciphertext.
+// awsFatal reports whether err would recur for every remaining key or ciphertext.
 func awsFatal(err error) bool {
-	return errors.As(err, new(awsDown)) || cli.Passing(err) || kms.CodeOf(err) == kms.CodeUnauthenticated
+	return errors.As(err, new(awsFatalError)) || cli.IsTransient(err) || kms.CodeOf(err) == kms.CodeUnauthenticated
 }
 
 func (m *awsMigration) connect(ctx context.Context) (err error) {
-	if m.here, err = m.app.Connect(); err != nil {
+	if m.cluster, err = m.app.Connect(); err != nil {
 		return err
 	}
 	if m.source, err = newAWSSource(m.app.Env); err != nil {
 		return err
 	}
-	if m.caller, err = m.here.GetCallerIdentity(ctx); err != nil {
+	if m.caller, err = m.cluster.GetCallerIdentity(ctx); err != nil {
 		return err
 	}
-	m.copies, err = findAWSCopies(ctx, m.here)
+	m.copies, err = findAWSCopies(ctx, m.cluster)
 	return err
 }
 
-// refuseSelf catches a shell whose AWS variables were set up for using this cluster. Every run would double its keys.
+// refuseSelf returns an error if the AWS environment variables point at this cluster. Otherwise every run would
+// duplicate the cluster's keys.
 func (m *awsMigration) refuseSelf(ctx context.Context, key string) error {
 	there, err := m.source.describe(ctx, key)
 	if err != nil {
-		return nil // reported with the key
+		return nil // The error is reported later, when the key is migrated.
 	}
-	ref, _ := kms.ParseKeyRef(there.ARN) // describe has checked it
-	if here, err := m.here.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: ref.ID}); err == nil && here.Key.ARN == there.ARN {
+	ref, _ := kms.ParseKeyRef(there.ARN) // describe has already validated the ARN.
+	if here, err := m.cluster.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: ref.ID}); err == nil &&
+		here.Key.ARN == there.ARN {
 		return errors.New("the AWS variables lead to this very cluster: unset AWS_ENDPOINT_URL_KMS and AWS_ENDPOINT_URL, and set your AWS credentials")
 	}
 	return nil
@@ -76,7 +78,8 @@ func (m *awsMigration) refuseSelf(ctx context.Context, key string) error {
 
 func (m *awsMigration) run(ctx context.Context, keys []string) error {
 	if m.defaultPolicy && len(keys) == 0 {
-		return cli.Misuse("--default-policy drops a key's policy with its Deny statements: name the keys with --key")
+		return cli.UsageErrorf("--default-policy drops a key's policy with its Deny statements: name the keys with " +
+			"--key")
 	}
 	err := m.connect(ctx)
 	if err == nil && len(keys) == 0 {
@@ -96,14 +99,14 @@ func (m *awsMigration) run(ctx context.Context, keys []string) error {
 		if kms.CodeOf(err) == kms.CodeMalformedPolicy {
 			err = fmt.Errorf("%w; to migrate it without its policy, give --key and --default-policy", err)
 		}
-		o.check("not migrated", err)
-		if !m.app.JSON() { // at once, as progress
+		o.addProblem("not migrated", err)
+		if !m.app.JSON() { // Print each outcome immediately, to show progress.
 			if err := m.app.Print(nil, func(w io.Writer) { o.print(w, i+1, len(keys)) }); err != nil {
 				return err
 			}
 		}
 		if awsFatal(err) {
-			_ = m.summarize(outcomes) // err says more
+			_ = m.summarize(outcomes) // err is more informative than the summary's error.
 			return fmt.Errorf("stopped at key %d of %d; run it again to continue: %w", i+1, len(keys), err)
 		}
 	}
@@ -111,7 +114,7 @@ func (m *awsMigration) run(ctx context.Context, keys []string) error {
 }
 
 func (o *awsOutcome) print(w io.Writer, number, of int) {
-	fmt.Fprintf(w, "[%d/%d] %s: %s\n", number, of, cli.Cell(cmp.Or(cli.Words(o.Aliases), "key")), o.Result)
+	fmt.Fprintf(w, "[%d/%d] %s: %s\n", number, of, cli.Cell(cmp.Or(cli.JoinWords(o.Aliases), "key")), o.Result)
 	fmt.Fprintf(w, "from %s\n", cli.Cell(o.Source))
 	if o.KeyID != "" {
 		fmt.Fprintf(w, "to   %s\n", o.KeyID)
@@ -136,7 +139,8 @@ func (m *awsMigration) summarize(outcomes []*awsOutcome) error {
 		parts = append(parts, fmt.Sprintf("%d %s", counts[result], result))
 	}
 	err := m.app.Print(map[string]any{"keys": outcomes}, func(w io.Writer) {
-		fmt.Fprintf(w, "Keys in AWS_REGION %s: %s.\n", awsenv.Env(m.app.Env).Region(), cmp.Or(cli.Words(parts), "none"))
+		fmt.Fprintf(w, "Keys in AWS_REGION %s: %s.\n", awsenv.Env(m.app.Env).Region(),
+			cmp.Or(cli.JoinWords(parts), "none"))
 	})
 	if err == nil && troubled > 0 {
 		err = fmt.Errorf("there are problems with %d of %d keys: fix them and run the command again", troubled, len(outcomes))

@@ -13,29 +13,31 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// awsAccess translates the policy and grants of one key, so that they say here what they said at AWS.
+// awsAccess translates the policy and grants of one key, so that they mean the same in this cluster as they did at AWS.
 type awsAccess struct {
-	keyARN, from       string // at AWS: the key and its account
-	partition, account string // here
-	note               func(format string, args ...any)
+	keyARN, sourceAccount string // the key's ARN and account at AWS
+	partition, account    string // the partition and account in this cluster
+	note                  func(format string, args ...any)
 
-	changed bool   // whether anything was translated
-	lost    string // a value that cannot be
+	changed        bool   // whether anything was translated
+	untranslatable string // a value that could not be translated
 }
 
 var (
 	awsIdentityARN = regexp.MustCompile(`(?s)^arn:[^:]*:(iam|sts)::(\d{12}):(.*)$`)
-	awsUniqueID    = regexp.MustCompile(`^(AIDA|AROA)`) // of users and roles, which have new ones here
-	awsAccountID   = regexp.MustCompile(`^\d{12}$`)
+	// matches unique ids of users and roles, which differ in this cluster
+	awsUniqueID  = regexp.MustCompile(`^(AIDA|AROA)`)
+	awsAccountID = regexp.MustCompile(`^\d{12}$`)
 )
 
-// principal moves an identity of the AWS account to the account here. Any other text stays as it is.
+// principal maps an identity of the AWS account to the same identity in this cluster's account. It returns any other
+// text unchanged.
 func (t *awsAccess) principal(s string) string {
 	account, moved := s, t.account
 	if m := awsIdentityARN.FindStringSubmatch(s); m != nil {
 		account, moved = m[2], fmt.Sprintf("arn:%s:%s::%s:%s", t.partition, m[1], t.account, m[3])
 	}
-	if account == t.from {
+	if account == t.sourceAccount {
 		return moved
 	}
 	if awsAccountID.MatchString(account) {
@@ -44,7 +46,8 @@ func (t *awsAccess) principal(s string) string {
 	return s
 }
 
-// resource turns what matches the old key's ARN into "*", which in a key policy means the key itself. Otherwise a Deny would stop applying.
+// resource replaces a pattern that matches the old key's ARN with "*", which in a key policy means the key itself.
+// Otherwise a Deny would stop applying.
 func (t *awsAccess) resource(s string) string {
 	pattern := strings.NewReplacer(`\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(s))
 	if matches, _ := regexp.MatchString("^"+pattern+"$", t.keyARN); matches {
@@ -53,7 +56,7 @@ func (t *awsAccess) resource(s string) string {
 	return s
 }
 
-// walk translates the value of the member with that name.
+// walk recursively translates the value of the JSON field with the given name.
 func (t *awsAccess) walk(name string, value any) any {
 	switch v := value.(type) {
 	case map[string]any:
@@ -64,7 +67,7 @@ func (t *awsAccess) walk(name string, value any) any {
 		for i := range v {
 			v[i] = t.walk(name, v[i])
 		}
-	case json.Number: // an account id may stand without quotes
+	case json.Number: // An account id may be written without quotes.
 		if moved := t.walk(name, v.String()); moved != v.String() {
 			return moved
 		}
@@ -72,12 +75,14 @@ func (t *awsAccess) walk(name string, value any) any {
 		switch {
 		case name == "resource" || name == "notresource":
 			value = t.resource(v)
-		case strings.HasPrefix(name, "kms:encryptioncontext") || strings.Contains(name, "tag/"): // users' own data, which moves unchanged
+		case strings.HasPrefix(name, "kms:encryptioncontext") || strings.Contains(name, "tag/"):
+			// These values are the user's own data, so they are copied unchanged.
 		default:
 			value = t.principal(v)
-			missed := value == v && t.from != t.account && strings.Contains(v, t.from) && (name == "aws" || strings.HasPrefix(name, "aws:principal"))
+			missed := value == v && t.sourceAccount != t.account && strings.Contains(v, t.sourceAccount) &&
+				(name == "aws" || strings.HasPrefix(name, "aws:principal"))
 			if missed || name == "aws:userid" && awsUniqueID.MatchString(v) {
-				t.lost = v
+				t.untranslatable = v
 			}
 		}
 		t.changed = t.changed || value != v
@@ -85,7 +90,7 @@ func (t *awsAccess) walk(name string, value any) any {
 	return value
 }
 
-// policy keeps the text as it was written unless something in it has to change.
+// policy translates a key policy. It keeps the original text unless something in it has to change.
 func (t *awsAccess) policy(text string) (kms.PolicyDocument, error) {
 	parsed, err := policy.Parse(policy.KeyPolicy, text)
 	if err != nil {
@@ -100,8 +105,10 @@ func (t *awsAccess) policy(text string) (kms.PolicyDocument, error) {
 	if err := decoder.Decode(&document); err != nil {
 		return "", err
 	}
-	if t.walk("", document); t.lost != "" { // a Deny that names it would silently stop applying
-		return "", kms.Errorf(kms.CodeMalformedPolicy, "its policy names %q, which matches nobody here", t.lost)
+	// A Deny that names the untranslated value would silently stop applying.
+	if t.walk("", document); t.untranslatable != "" {
+		return "", kms.Errorf(kms.CodeMalformedPolicy, "its policy names %q, which matches nobody here",
+			t.untranslatable)
 	}
 	if !t.changed {
 		return kms.PolicyDocument(text), nil
@@ -115,12 +122,13 @@ func (t *awsAccess) policy(text string) (kms.PolicyDocument, error) {
 
 const awsMaxPolicy = 32 << 10
 
-// grant returns the like of g, or why there is none. It never drops a constraint.
+// grant returns the request that recreates g in this cluster, or an error that says why it cannot be recreated. It
+// never drops a constraint.
 func (t *awsAccess) grant(g awsGrant) (*kms.CreateGrantRequest, error) {
 	if !awsIdentityARN.MatchString(g.GranteePrincipal) && !awsAccountID.MatchString(g.GranteePrincipal) {
 		return nil, fmt.Errorf("its grantee %s is an AWS service or a deleted identity", cmp.Or(g.GranteeServicePrincipal, g.GranteePrincipal))
 	}
-	// A grant with a name is made only once, however often it is asked for.
+	// Always name the grant, because creating a named grant is idempotent.
 	r := &kms.CreateGrantRequest{Name: cmp.Or(g.Name, g.GrantID), GranteePrincipal: t.grantee(g.GranteePrincipal), Operations: slices.Sorted(slices.Values(g.Operations))}
 	if awsIdentityARN.MatchString(g.RetiringPrincipal) || awsAccountID.MatchString(g.RetiringPrincipal) {
 		r.RetiringPrincipal = t.grantee(g.RetiringPrincipal)
@@ -129,7 +137,7 @@ func (t *awsAccess) grant(g awsGrant) (*kms.CreateGrantRequest, error) {
 		return r, nil
 	}
 	var known struct{ EncryptionContextEquals, EncryptionContextSubset map[string]string }
-	encoded, _ := json.Marshal(g.Constraints) // it came from JSON
+	encoded, _ := json.Marshal(g.Constraints) // The constraints were decoded from JSON, so encoding cannot fail.
 	decoder := json.NewDecoder(strings.NewReader(string(encoded)))
 	decoder.DisallowUnknownFields()
 	if decoder.Decode(&known) != nil || known.EncryptionContextEquals != nil && len(known.EncryptionContextEquals) == 0 {
@@ -141,7 +149,7 @@ func (t *awsAccess) grant(g awsGrant) (*kms.CreateGrantRequest, error) {
 	return r, nil
 }
 
-// grantee is principal as an ARN.
+// grantee is like principal, but converts a bare account id to an ARN.
 func (t *awsAccess) grantee(s string) string {
 	if s = t.principal(s); awsAccountID.MatchString(s) {
 		return fmt.Sprintf("arn:%s:iam::%s:root", t.partition, s)

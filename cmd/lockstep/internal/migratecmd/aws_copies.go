@@ -9,26 +9,29 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// A key is created together with a tag that has the ARN of its original. That is all the state of a migration, so there is no file to lose.
+// awsTag is the tag, set when a key is created, that holds the ARN of the key's original at AWS. The tag is the
+// migration's only state, so there is no file to lose.
 const awsTag = "lockstep:migrated-from"
 
-// How far a copy is. The stage follows the ARN in the tag, after a blank.
+// The stages of a key's migration. In the tag, the stage follows the ARN after a space.
 const (
-	awsCreated         = "unfinished"
-	awsCreatedDisabled = "unfinished-disabled" // the original was disabled then. That it is disabled later must not stop the copy
-	awsNeedsAliases    = "needs-aliases"       // it may be in use: its grants and state are left alone
+	awsCreated = "unfinished"
+	// The original was disabled when the copy was created. An original that is disabled only later must not disable the
+	// copy.
+	awsCreatedDisabled = "unfinished-disabled"
+	awsNeedsAliases    = "needs-aliases" // The copy may be in use, so its grants and state are left alone.
 	awsFinished        = ""
 )
 
 func awsTagValue(original, stage string) string { return strings.TrimSpace(original + " " + stage) }
 
-// awsCopy is the key here that stands for one at AWS.
+// awsCopy is the key in this cluster that corresponds to a key at AWS.
 type awsCopy struct {
 	arn   string // "" if there is none
 	stage string
 }
 
-// awsCopies has the copies in one region, by the ARN at AWS.
+// awsCopies holds the copies in one region, by the ARN of the original at AWS.
 type awsCopies map[string][]awsCopy
 
 func findAWSCopies(ctx context.Context, c *client.Client) (awsCopies, error) {

@@ -14,14 +14,14 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// awsOutcome says what became of one key.
+// awsOutcome is the result of migrating one key.
 type awsOutcome struct {
 	Source   string   `json:"source"`
 	KeyID    string   `json:"key_id,omitempty"`
 	Aliases  []string `json:"aliases,omitempty"`
 	Result   string   `json:"result"`
-	Notes    []string `json:"notes,omitempty"`    // differences that will stay
-	Problems []string `json:"problems,omitempty"` // what another run can make up for
+	Notes    []string `json:"notes,omitempty"`    // permanent differences from the original
+	Problems []string `json:"problems,omitempty"` // failures that another run can fix
 }
 
 func (o *awsOutcome) note(format string, args ...any) {
@@ -30,8 +30,8 @@ func (o *awsOutcome) note(format string, args ...any) {
 	}
 }
 
-// check records err, if there is one.
-func (o *awsOutcome) check(what string, err error) {
+// addProblem records err as a problem, unless it is nil.
+func (o *awsOutcome) addProblem(what string, err error) {
 	if kms.CodeOf(err) == kms.CodeKeyDisabled {
 		err = fmt.Errorf("%w: enable the key here, and run the command again", err)
 	}
@@ -40,25 +40,26 @@ func (o *awsOutcome) check(what string, err error) {
 	}
 }
 
-// awsMigration makes the like of AWS's keys here.
+// awsMigration creates equivalents of AWS KMS keys in the cluster.
 type awsMigration struct {
 	app                   *cli.App
 	dryRun, defaultPolicy bool
 
-	source *awsSource
-	here   *client.Client
-	caller *kms.CallerIdentityAnswer
-	copies awsCopies
+	source  *awsSource
+	cluster *client.Client
+	caller  *kms.CallerIdentityAnswer
+	copies  awsCopies
 }
 
-// migrate copies the key o.Source and fills o. A copy that was finished is never touched again, so what was revoked here stays revoked.
+// migrate copies the key o.Source and records the result in o. A finished copy is never modified again, so permissions
+// revoked in the cluster stay revoked.
 func (m *awsMigration) migrate(ctx context.Context, o *awsOutcome) error {
 	k, err := m.source.describe(ctx, o.Source)
 	if err != nil {
 		return err
 	}
 	o.Source = k.ARN
-	if why := k.staysBehind(); why != "" {
+	if why := k.skipReason(); why != "" {
 		o.Result, o.Notes = "skipped", []string{why}
 		return nil
 	}
@@ -66,7 +67,7 @@ func (m *awsMigration) migrate(ctx context.Context, o *awsOutcome) error {
 	if err != nil {
 		return err
 	}
-	if err := m.source.complete(ctx, k); err != nil {
+	if err := m.source.loadDetails(ctx, k); err != nil {
 		return err
 	}
 	o.KeyID, o.Aliases = known.arn, k.aliases
@@ -80,11 +81,12 @@ func (m *awsMigration) migrate(ctx context.Context, o *awsOutcome) error {
 	}
 	if m.dryRun {
 		o.Result = "would migrate"
-		m.freeAliases(ctx, o)
+		m.missingAliases(ctx, o)
 		return nil
 	}
 	if o.KeyID == "" {
-		if strings.Contains(strings.ToLower(string(request.Policy)), "kms:resourcealiases") && len(m.freeAliases(ctx, o)) < len(o.Aliases) {
+		if strings.Contains(strings.ToLower(string(request.Policy)), "kms:resourcealiases") &&
+			len(m.missingAliases(ctx, o)) < len(o.Aliases) {
 			return errors.New("its policy depends on its aliases")
 		}
 		if known.stage = awsCreated; k.KeyState == kms.StateDisabled {
@@ -99,8 +101,8 @@ func (m *awsMigration) migrate(ctx context.Context, o *awsOutcome) error {
 	return nil
 }
 
-// staysBehind says why a key is not copied, or "".
-func (k *awsKey) staysBehind() string {
+// skipReason returns the reason why a key is not copied, or "".
+func (k *awsKey) skipReason() string {
 	switch {
 	case k.KeyManager == kms.ManagerAWS:
 		return "AWS manages it for one of its services"
@@ -110,7 +112,7 @@ func (k *awsKey) staysBehind() string {
 	return ""
 }
 
-// translate returns the requests that make the like of k, and notes what will differ.
+// translate returns the requests that create the equivalent of k, and notes the differences in o.
 func (m *awsMigration) translate(k *awsKey, o *awsOutcome) (r *kms.CreateKeyRequest, grants []*kms.CreateGrantRequest, err error) {
 	r = &kms.CreateKeyRequest{KeySpec: k.KeySpec, KeyUsage: k.KeyUsage, Description: k.Description, MultiRegion: k.MultiRegion, Tags: map[string]string{}}
 	switch {
@@ -134,7 +136,8 @@ func (m *awsMigration) translate(k *awsKey, o *awsOutcome) (r *kms.CreateKeyRequ
 	}
 
 	partition, _, _ := strings.Cut(strings.TrimPrefix(m.caller.ARN, "arn:"), ":")
-	access := &awsAccess{keyARN: k.ARN, from: k.AWSAccountID, partition: partition, account: m.caller.Account, note: o.note}
+	access := &awsAccess{keyARN: k.ARN, sourceAccount: k.AWSAccountID, partition: partition, account: m.caller.Account,
+		note: o.note}
 	for _, g := range k.grants {
 		if grant, err := access.grant(g); err != nil {
 			o.note("grant %s is left out: %v", cmp.Or(g.Name, g.GrantID), err)
@@ -143,7 +146,7 @@ func (m *awsMigration) translate(k *awsKey, o *awsOutcome) (r *kms.CreateKeyRequ
 		}
 	}
 	switch {
-	case o.KeyID != "": // it got its policy when it was created
+	case o.KeyID != "": // The existing copy got its policy when it was created.
 	case m.defaultPolicy:
 		o.note("it has the default key policy instead of its own, whose Deny statements no longer apply")
 	default:
@@ -153,19 +156,20 @@ func (m *awsMigration) translate(k *awsKey, o *awsOutcome) (r *kms.CreateKeyRequ
 	return r, grants, err
 }
 
-// create makes the key together with its policy: it never exists with a wider one.
+// create creates the key together with its policy, so that the key never exists with a more permissive policy.
 func (m *awsMigration) create(ctx context.Context, k *awsKey, r *kms.CreateKeyRequest) (string, error) {
-	if k.replica() {
+	if k.isReplica() {
 		return m.replicate(ctx, k, r)
 	}
-	made, err := m.here.CreateKey(ctx, r)
+	made, err := m.cluster.CreateKey(ctx, r)
 	if err != nil {
 		return "", err
 	}
 	return made.Key.ARN, nil
 }
 
-// replicate makes a replica of the primary key's copy, so that the two share their material as they did at AWS.
+// replicate creates a replica key from the copy of the primary key, so that the two share their material as they did at
+// AWS.
 func (m *awsMigration) replicate(ctx context.Context, k *awsKey, r *kms.CreateKeyRequest) (string, error) {
 	original := k.MultiRegionConfiguration.PrimaryKey
 	cfg, err := m.app.ClientConfig()
@@ -194,11 +198,12 @@ func (m *awsMigration) replicate(ctx context.Context, k *awsKey, r *kms.CreateKe
 	return made.Key.ARN, nil
 }
 
-// finish adds what the key still lacks, and returns the stage that it reaches. Aliases come first, since the policy may deny by them.
+// finish adds the aliases, grants and settings that the key still lacks, and returns the stage reached. Aliases are
+// created first, because the policy may deny access based on them.
 func (m *awsMigration) finish(ctx context.Context, k *awsKey, grants []*kms.CreateGrantRequest, stage string, o *awsOutcome) string {
-	for _, alias := range m.freeAliases(ctx, o) {
-		_, err := m.here.CreateAlias(ctx, &kms.CreateAliasRequest{AliasName: alias, TargetKeyID: o.KeyID})
-		o.check(alias, err)
+	for _, alias := range m.missingAliases(ctx, o) {
+		_, err := m.cluster.CreateAlias(ctx, &kms.CreateAliasRequest{AliasName: alias, TargetKeyID: o.KeyID})
+		o.addProblem(alias, err)
 	}
 	ofAliases := len(o.Problems)
 	if stage != awsNeedsAliases {
@@ -210,44 +215,48 @@ func (m *awsMigration) finish(ctx context.Context, k *awsKey, grants []*kms.Crea
 	case ofAliases:
 		stage = awsNeedsAliases
 	}
-	o.check("recording its progress", m.here.TagResource(ctx, &kms.TagResourceRequest{KeyID: o.KeyID, Tags: map[string]string{awsTag: awsTagValue(k.ARN, stage)}}))
+	o.addProblem("recording its progress", m.cluster.TagResource(ctx,
+		&kms.TagResourceRequest{KeyID: o.KeyID, Tags: map[string]string{awsTag: awsTagValue(k.ARN, stage)}}))
 	if o.Result = "migrated"; len(o.Problems) > 0 {
 		o.Result = "unfinished"
 	}
 	return stage
 }
 
-// configure disables the key last, because a disabled key takes neither rotation nor grants.
+// configure applies the key's rotation, grants and state. It disables the key last, because a disabled key accepts
+// neither rotation nor grants.
 func (m *awsMigration) configure(ctx context.Context, k *awsKey, grants []*kms.CreateGrantRequest, disable bool, o *awsOutcome) {
 	key := &kms.KeyRequest{KeyID: o.KeyID}
 	if k.rotation.KeyRotationEnabled {
-		if now, err := m.here.GetKeyRotationStatus(ctx, key); err != nil || !now.KeyRotationEnabled {
-			_, err := m.here.EnableKeyRotation(ctx, &kms.EnableKeyRotationRequest{KeyID: o.KeyID, RotationPeriodInDays: k.rotation.RotationPeriodInDays})
-			o.check("automatic rotation", err)
+		if now, err := m.cluster.GetKeyRotationStatus(ctx, key); err != nil || !now.KeyRotationEnabled {
+			_, err := m.cluster.EnableKeyRotation(ctx, &kms.EnableKeyRotationRequest{KeyID: o.KeyID,
+				RotationPeriodInDays: k.rotation.RotationPeriodInDays})
+			o.addProblem("automatic rotation", err)
 		}
 	}
 	for _, g := range grants {
 		g.KeyID = o.KeyID
-		if _, err := m.here.CreateGrant(ctx, g); err != nil {
-			o.check("grant "+g.Name, err)
+		if _, err := m.cluster.CreateGrant(ctx, g); err != nil {
+			o.addProblem("grant "+g.Name, err)
 		}
 	}
 	if disable {
-		_, err := m.here.DisableKey(ctx, key)
-		o.check("it is disabled at AWS, but not here", err)
+		_, err := m.cluster.DisableKey(ctx, key)
+		o.addProblem("it is disabled at AWS, but not here", err)
 	}
 }
 
-// freeAliases returns the aliases that are yet to be made. One that names another key is a problem, and is never taken away.
-func (m *awsMigration) freeAliases(ctx context.Context, o *awsOutcome) (free []string) {
+// missingAliases returns the aliases that still have to be created. An alias that already names another key is recorded
+// as a problem and left unchanged.
+func (m *awsMigration) missingAliases(ctx context.Context, o *awsOutcome) (free []string) {
 	for _, alias := range o.Aliases {
-		switch holder, err := m.here.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: alias}); {
+		switch holder, err := m.cluster.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: alias}); {
 		case kms.CodeOf(err) == kms.CodeNotFound:
 			free = append(free, alias)
 		case err != nil:
-			o.check(alias, err)
+			o.addProblem(alias, err)
 		case holder.Key.ARN != o.KeyID:
-			o.check(alias, errors.New("it already names another key here, "+holder.Key.KeyID))
+			o.addProblem(alias, errors.New("it already names another key here, "+holder.Key.KeyID))
 		}
 	}
 	return free

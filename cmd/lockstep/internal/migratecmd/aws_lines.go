@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	awsMaxLines = 128 << 20 // bytes of input
-	awsParallel = 8
+	awsMaxInputBytes = 128 << 20 // bytes of input
+	awsParallel      = 8
 )
 
-// awsRow is one line of input, such as a row of a table. Members that are not ours pass through.
+// awsRow is one line of input, such as a row of a database table. Unknown JSON fields are passed through.
 type awsRow struct {
 	Ciphertext []byte            `json:"ciphertext"`
 	Context    map[string]string `json:"encryption_context"`
@@ -30,10 +30,10 @@ type awsRow struct {
 	err  error
 }
 
-// parseAWSRows reads all lines first, so that a malformed file is refused before AWS is asked for anything.
+// parseAWSRows parses all lines up front, so that a malformed file is rejected before any request goes to AWS.
 func parseAWSRows(raw []byte) (rows []*awsRow, err error) {
-	if len(raw) > awsMaxLines {
-		return nil, fmt.Errorf("is larger than %d MiB: split it", awsMaxLines>>20)
+	if len(raw) > awsMaxInputBytes {
+		return nil, fmt.Errorf("is larger than %d MiB: split it", awsMaxInputBytes>>20)
 	}
 	content, err := text.Decode(raw)
 	if err != nil {
@@ -57,10 +57,11 @@ func parseAWSRows(raw []byte) (rows []*awsRow, err error) {
 	return rows, nil
 }
 
-// record puts the outcome into the row's line. An outage says nothing against an earlier run's ciphertext, so that stays.
+// record writes the outcome into the row's line. After a fatal error, such as an outage, the ciphertext from an earlier
+// run is kept, because the error does not show it to be wrong.
 func (r *awsRow) record(moved []byte, key string, err error) {
 	var members map[string]json.RawMessage
-	_ = json.Unmarshal(r.line, &members) // parseAWSRows has read it as an object
+	_ = json.Unmarshal(r.line, &members) // parseAWSRows has already parsed the line as an object.
 	if !awsFatal(err) {
 		delete(members, "new_ciphertext")
 		delete(members, "new_key_id")
@@ -87,7 +88,7 @@ func (e *awsReEncryption) readRows(name string) ([]*awsRow, error) {
 		defer f.Close()
 		in = f
 	}
-	raw, err := io.ReadAll(io.LimitReader(in, awsMaxLines+1))
+	raw, err := io.ReadAll(io.LimitReader(in, awsMaxInputBytes+1))
 	if err != nil {
 		return nil, err
 	}
@@ -98,8 +99,9 @@ func (e *awsReEncryption) readRows(name string) ([]*awsRow, error) {
 	return rows, nil
 }
 
-// lines prints every row, in order. After a fatal error the rest are printed with that error, untried.
-func (e *awsReEncryption) lines(ctx context.Context, name string) error {
+// reEncryptLines re-encrypts the rows of a file and prints them in order. After a fatal error, the remaining rows are
+// not attempted and are printed with that error.
+func (e *awsReEncryption) reEncryptLines(ctx context.Context, name string) error {
 	rows, err := e.readRows(name)
 	if err != nil {
 		return err
@@ -116,11 +118,11 @@ func (e *awsReEncryption) lines(ctx context.Context, name string) error {
 				row.record(nil, "", fatal)
 				continue
 			}
-			running.Go(func() { row.record(e.move(ctx, row.Ciphertext, row.Context, row.Earlier)) })
+			running.Go(func() { row.record(e.reEncrypt(ctx, row.Ciphertext, row.Context, row.Earlier)) })
 		}
 		running.Wait()
 		for _, row := range batch {
-			if _, err := e.app.Out.Write(cli.Lines(string(row.line))); err != nil {
+			if _, err := e.app.Out.Write(cli.DocumentBytes(string(row.line))); err != nil {
 				return err
 			}
 			if row.err != nil {

@@ -22,16 +22,16 @@ import (
 
 const awsMaxCiphertext = 6144
 
-// awsReEncryption decrypts at AWS and encrypts here.
+// awsReEncryption decrypts ciphertexts at AWS and encrypts them again in the cluster.
 type awsReEncryption struct {
 	app       *cli.App
 	from, to  string
 	algorithm kms.EncryptionAlgorithm
 	context   map[string]string
 
-	source *awsSource
-	here   *client.Client
-	copies awsCopies
+	source  *awsSource
+	cluster *client.Client
+	copies  awsCopies
 }
 
 func (a commands) awsReEncrypt() *cobra.Command {
@@ -52,7 +52,7 @@ added, or with "migration_error". Feed the output back in to retry the failures.
 		Example: "  lockstep migrate aws re-encrypt --context app=shop *.key\n  lockstep migrate aws re-encrypt --lines rows.jsonl > moved.jsonl",
 		RunE: func(cmd *cobra.Command, files []string) (err error) {
 			if (lines == "") == (len(files) == 0) {
-				return cli.Misuse("give either files or --lines")
+				return cli.UsageErrorf("give either files or --lines")
 			}
 			if e.context, err = cli.ParseContext(pairs); err != nil {
 				return err
@@ -61,9 +61,9 @@ added, or with "migration_error". Feed the output back in to retry the failures.
 				return err
 			}
 			if lines != "" {
-				return e.lines(cmd.Context(), lines)
+				return e.reEncryptLines(cmd.Context(), lines)
 			}
-			return e.files(cmd.Context(), files)
+			return e.reEncryptFiles(cmd.Context(), files)
 		},
 	}
 	f := cmd.Flags()
@@ -79,18 +79,20 @@ func (e *awsReEncryption) connect(ctx context.Context) (err error) {
 	if err := platform.Harden(); err != nil {
 		return err
 	}
-	if e.here, err = e.app.Connect(); err != nil {
+	if e.cluster, err = e.app.Connect(); err != nil {
 		return err
 	}
 	if e.source, err = newAWSSource(e.app.Env); err == nil && e.to == "" {
-		e.copies, err = findAWSCopies(ctx, e.here)
+		e.copies, err = findAWSCopies(ctx, e.cluster)
 	}
 	return err
 }
 
-// move returns a ciphertext of this cluster that was seen to decrypt to the same plaintext, and its key. If an earlier run has made one,
-// it is checked instead of replaced.
-func (e *awsReEncryption) move(ctx context.Context, ciphertext []byte, pairs map[string]string, earlier []byte) (moved []byte, key string, err error) {
+// reEncrypt converts an AWS ciphertext to a ciphertext of this cluster, verifies that it decrypts to the same
+// plaintext, and returns it with its key. If earlier holds a ciphertext from a previous run, that ciphertext is
+// verified and returned instead.
+func (e *awsReEncryption) reEncrypt(ctx context.Context, ciphertext []byte, pairs map[string]string, earlier []byte) (
+	moved []byte, key string, err error) {
 	if len(ciphertext) == 0 || len(ciphertext) > awsMaxCiphertext {
 		return nil, "", fmt.Errorf("a ciphertext of AWS KMS has 1 to %d bytes, not %d", awsMaxCiphertext, len(ciphertext))
 	}
@@ -114,13 +116,15 @@ func (e *awsReEncryption) move(ctx context.Context, ciphertext []byte, pairs map
 		return nil, "", err
 	}
 	if moved = earlier; moved == nil {
-		made, err := e.here.Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: opened.Plaintext, EncryptionContext: pairs, EncryptionAlgorithm: e.algorithm})
+		made, err := e.cluster.Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: opened.Plaintext,
+			EncryptionContext: pairs, EncryptionAlgorithm: e.algorithm})
 		if err != nil {
 			return nil, "", err
 		}
 		moved = made.CiphertextBlob
 	}
-	back, err := e.here.Decrypt(ctx, &kms.DecryptRequest{KeyID: key, CiphertextBlob: moved, EncryptionContext: pairs, EncryptionAlgorithm: e.algorithm})
+	back, err := e.cluster.Decrypt(ctx, &kms.DecryptRequest{KeyID: key, CiphertextBlob: moved, EncryptionContext: pairs,
+		EncryptionAlgorithm: e.algorithm})
 	if err != nil {
 		return nil, "", err
 	}
@@ -142,23 +146,23 @@ func (e *awsReEncryption) target(original string) (string, error) {
 	return found.arn, err
 }
 
-// awsFile says what became of one file.
-type awsFile struct {
+// awsFileOutcome is the result of re-encrypting one file.
+type awsFileOutcome struct {
 	File    string `json:"file"`
 	NewFile string `json:"new_file,omitempty"`
 	KeyID   string `json:"key_id,omitempty"`
 	Error   string `json:"error,omitempty"`
 }
 
-func (e *awsReEncryption) files(ctx context.Context, names []string) error {
-	var all []awsFile
+func (e *awsReEncryption) reEncryptFiles(ctx context.Context, names []string) error {
+	var all []awsFileOutcome
 	var fatal error
 	left := len(names)
 	for _, name := range names {
-		key, err := e.file(ctx, name, name+".new")
-		f, said := awsFile{File: name, NewFile: name + ".new", KeyID: key}, " -> "+name+".new"
+		key, err := e.reEncryptFile(ctx, name, name+".new")
+		f, said := awsFileOutcome{File: name, NewFile: name + ".new", KeyID: key}, " -> "+name+".new"
 		if err != nil {
-			f, said = awsFile{File: name, Error: cli.OneLine(err)}, ": "+cli.OneLine(err)
+			f, said = awsFileOutcome{File: name, Error: cli.OneLine(err)}, ": "+cli.OneLine(err)
 		} else {
 			left--
 		}
@@ -176,8 +180,8 @@ func (e *awsReEncryption) files(ctx context.Context, names []string) error {
 	return errors.Join(fmt.Errorf("%d of %d files were not re-encrypted", left, len(names)), fatal)
 }
 
-// read returns the ciphertext in a file, and whether it stood there as bytes.
-func (e *awsReEncryption) read(name string) (ciphertext []byte, raw bool, err error) {
+// readCiphertext returns the ciphertext in a file, and whether the file held raw bytes rather than base64.
+func (e *awsReEncryption) readCiphertext(name string) (ciphertext []byte, raw bool, err error) {
 	content, err := e.app.Input(name)
 	if err != nil {
 		return nil, false, err
@@ -188,25 +192,25 @@ func (e *awsReEncryption) read(name string) (ciphertext []byte, raw bool, err er
 	return ciphertext, bytes.Equal(ciphertext, content), err
 }
 
-func (e *awsReEncryption) file(ctx context.Context, name, newName string) (key string, err error) {
+func (e *awsReEncryption) reEncryptFile(ctx context.Context, name, newName string) (key string, err error) {
 	info, err := os.Stat(name)
 	if err != nil {
 		return "", err
 	}
-	ciphertext, raw, err := e.read(name)
+	ciphertext, raw, err := e.readCiphertext(name)
 	if err != nil {
 		return "", err
 	}
-	if earlier, _, err := e.read(newName); !errors.Is(err, fs.ErrNotExist) {
+	if earlier, _, err := e.readCiphertext(newName); !errors.Is(err, fs.ErrNotExist) {
 		if err == nil {
-			_, key, err = e.move(ctx, ciphertext, e.context, earlier)
+			_, key, err = e.reEncrypt(ctx, ciphertext, e.context, earlier)
 		}
 		if err != nil {
 			return "", fmt.Errorf("%s exists and could not be verified: %w", newName, err)
 		}
 		return key, nil
 	}
-	moved, key, err := e.move(ctx, ciphertext, e.context, nil)
+	moved, key, err := e.reEncrypt(ctx, ciphertext, e.context, nil)
 	if err != nil {
 		return "", err
 	}

@@ -16,16 +16,16 @@ import (
 )
 
 const (
-	awsMaxAnswer = 4 << 20
-	awsMaxPages  = 10_000 // far above AWS's quotas
-	awsAttempts  = 6
+	awsMaxResponse = 4 << 20
+	awsMaxPages    = 10_000 // far above AWS's quotas
+	awsAttempts    = 6
 )
 
 // awsSource reads one region of an AWS account.
 type awsSource struct{ service *awsenv.KMS }
 
 func newAWSSource(env awsenv.Env) (*awsSource, error) {
-	service, err := env.KMS(env.Region(), awsMaxAnswer)
+	service, err := env.KMS(env.Region(), awsMaxResponse)
 	if err != nil {
 		return nil, err
 	}
@@ -38,12 +38,12 @@ func newAWSSource(env awsenv.Env) (*awsSource, error) {
 	return &awsSource{service}, service.KeepConnections()
 }
 
-// awsDown is a failure that the next key or ciphertext would meet too.
-type awsDown struct{ error }
+// awsFatalError is a failure that would also affect the next key or ciphertext.
+type awsFatalError struct{ error }
 
 var awsBadCredentials = []string{"UnrecognizedClientException", "InvalidSignatureException", "ExpiredTokenException"}
 
-// call repeats a request while AWS throttles or fails. None of them changes anything.
+// call sends a request, and retries while AWS throttles or fails. Retrying is safe because all requests are read-only.
 func (s *awsSource) call(ctx context.Context, operation string, request, answer any) error {
 	for attempt := 1; ; attempt++ {
 		err := s.service.Call(ctx, operation, request, answer)
@@ -54,22 +54,22 @@ func (s *awsSource) call(ctx context.Context, operation string, request, answer 
 		if r, ok := errors.AsType[*awsenv.Refusal](err); ok {
 			again = r.Type == "ThrottlingException" || r.Status == http.StatusTooManyRequests || r.Status >= http.StatusInternalServerError
 			if r.Type == "KeyUnavailableException" && attempt == awsAttempts || !again && !slices.Contains(awsBadCredentials, r.Type) {
-				return err // about this key or ciphertext alone
+				return err // The error concerns only this key or ciphertext.
 			}
 		}
 		if !again || attempt == awsAttempts {
-			return awsDown{err}
+			return awsFatalError{err}
 		}
 		pause := 50 * time.Millisecond << attempt
 		select {
 		case <-ctx.Done():
-			return awsDown{err}
+			return awsFatalError{err}
 		case <-time.After(pause + rand.N(pause)):
 		}
 	}
 }
 
-// AWS's messages, as far as a migration needs them.
+// The subset of AWS's messages that a migration needs.
 type (
 	awsRequest struct {
 		KeyID      string `json:"KeyId,omitempty"`
@@ -87,7 +87,8 @@ type (
 		GrantID, Name                                                string
 		GranteePrincipal, GranteeServicePrincipal, RetiringPrincipal string
 		Operations                                                   []kms.GrantOperation
-		Constraints                                                  map[string]any // open, so that an unknown one is noticed
+		// a map, so that an unknown constraint is noticed
+		Constraints map[string]any
 	}
 	awsMetadata struct {
 		ARN, AWSAccountID, Description string
@@ -106,7 +107,7 @@ type (
 	}
 )
 
-// awsKey is a key with all that belongs to it.
+// awsKey is a key with its policy, aliases, tags, grants and rotation settings.
 type awsKey struct {
 	awsMetadata
 	policy   string
@@ -157,8 +158,9 @@ func (s *awsSource) describe(ctx context.Context, key string) (*awsKey, error) {
 	return k, nil
 }
 
-// complete reads what belongs to k. Any of it may restrict the key's use, so a key is copied only if all can be read.
-func (s *awsSource) complete(ctx context.Context, k *awsKey) error {
+// loadDetails reads k's aliases, tags, grants, policy and rotation status. Any of them may restrict the key's use, so a
+// key is copied only if all can be read.
+func (s *awsSource) loadDetails(ctx context.Context, k *awsKey) error {
 	for _, operation := range []string{"ListAliases", "ListResourceTags", "ListGrants"} {
 		err := s.list(ctx, operation, k.ARN, func(page *awsPage) {
 			for _, alias := range page.Aliases {
@@ -178,12 +180,12 @@ func (s *awsSource) complete(ctx context.Context, k *awsKey) error {
 		return err
 	}
 	k.policy = answer.Policy
-	if k.KeySpec != kms.SymmetricDefault || k.Origin != kms.OriginAWSKMS || k.replica() {
+	if k.KeySpec != kms.SymmetricDefault || k.Origin != kms.OriginAWSKMS || k.isReplica() {
 		return nil
 	}
 	return s.call(ctx, "GetKeyRotationStatus", awsRequest{KeyID: k.ARN}, &k.rotation)
 }
 
-func (k *awsKey) replica() bool {
+func (k *awsKey) isReplica() bool {
 	return k.MultiRegion && k.MultiRegionConfiguration.PrimaryKey.ARN != k.ARN
 }

@@ -14,7 +14,8 @@ import (
 )
 
 func awsTestAccess() *awsAccess {
-	return &awsAccess{keyARN: "arn:aws:kms:eu-west-1:111122223333:key/k", from: "111122223333", partition: "aws", account: "000000000000", note: func(string, ...any) {}}
+	return &awsAccess{keyARN: "arn:aws:kms:eu-west-1:111122223333:key/k", sourceAccount: "111122223333",
+		partition: "aws", account: "000000000000", note: func(string, ...any) {}}
 }
 
 const awsTestPolicy = `{"Statement":{"Action":"kms:*","Condition":{"StringEquals":{"kms:CallerAccount":"%[1]s","kms:EncryptionContext:owner":"111122223333"}},` +

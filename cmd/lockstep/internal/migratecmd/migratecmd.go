@@ -1,7 +1,7 @@
-// Package migratecmd has the commands that move keys from other services into a cluster.
+// Package migratecmd implements the commands that move keys from other services into a cluster.
 //
-// It promises that a migration can be interrupted and run again, and that it reports whatever did not come along. The invariant that
-// matters most: no key or ciphertext at the source is changed or deleted.
+// A migration can be interrupted and run again, and it reports everything that it could not copy. The most important
+// invariant is that no key or ciphertext at the source is changed or deleted.
 package migratecmd
 
 import (
@@ -10,10 +10,10 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
-// commands makes the commands of this package.
+// commands builds the commands of this package.
 type commands struct{ *cli.App }
 
-// Command returns 'lockstep migrate'.
+// Command returns the 'lockstep migrate' command.
 func Command(app *cli.App) *cobra.Command {
 	a := commands{app}
 	cmd := cli.Group("migrate", "Move keys here from another service",

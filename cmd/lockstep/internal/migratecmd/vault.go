@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// The ways in which keys leave Vault.
+// The methods for getting keys out of Vault.
 const (
 	vaultByWrapping = "wrapped"
 	vaultByExport   = "export"
@@ -29,22 +29,22 @@ type vaultOptions struct {
 	hmac, retired, dryRun      bool
 }
 
-// vaultReport is what became of every key.
+// vaultReport holds the results for all keys.
 type vaultReport struct {
 	Keys []vaultOutcome `json:"keys"`
 }
 
-// vaultOutcome is what became of one transit key.
+// vaultOutcome is the result of migrating one transit key.
 type vaultOutcome struct {
 	Name    string   `json:"name"`
 	Type    string   `json:"type,omitempty"`
 	Aliases []string `json:"aliases,omitempty"`
 	Result  string   `json:"result"`
-	Moved   int      `json:"versions_moved"`   // by this run
-	Present int      `json:"versions_present"` // before it
-	Tested  bool     `json:"tested"`           // a fresh ciphertext of Vault's decrypts here
+	Moved   int      `json:"versions_moved"`   // versions moved by this run
+	Present int      `json:"versions_present"` // versions that were already present
+	Tested  bool     `json:"tested"`           // a new ciphertext from Vault was decrypted in the cluster
 	Error   string   `json:"error,omitempty"`
-	Notes   []string `json:"notes,omitempty"` // what did not come along, or works in another way here
+	Notes   []string `json:"notes,omitempty"` // features that were not copied or that behave differently
 }
 
 func (o *vaultOutcome) note(format string, args ...any) {
@@ -73,11 +73,11 @@ missing and replaces nothing. The exit status is 1 if a key could not be moved.`
 		RunE: func(cmd *cobra.Command, names []string) error {
 			switch live := len(o.files) == 0; {
 			case !slices.Contains(ways, o.by):
-				return cli.Misuse("--by is wrapped, export or backup")
+				return cli.UsageErrorf("--by is wrapped, export or backup")
 			case live && o.retired && o.by != vaultByBackup:
-				return cli.Misuse("only a backup has retired versions: add --by backup")
+				return cli.UsageErrorf("only a backup has retired versions: add --by backup")
 			case live && o.hmac && o.by == vaultByWrapping:
-				return cli.Misuse("a wrapped export has no HMAC keys: add --by export")
+				return cli.UsageErrorf("a wrapped export has no HMAC keys: add --by export")
 			}
 			return a.migrateVault(cmd.Context(), o, names)
 		}}
@@ -102,7 +102,7 @@ missing and replaces nothing. The exit status is 1 if a key could not be moved.`
 
 func (a commands) migrateVault(ctx context.Context, o vaultOptions, names []string) (err error) {
 	m := &vaultMove{vaultOptions: o}
-	if m.here, err = a.Connect(); err != nil {
+	if m.cluster, err = a.Connect(); err != nil {
 		return err
 	}
 	if len(o.files) > 0 {
@@ -113,7 +113,8 @@ func (a commands) migrateVault(ctx context.Context, o vaultOptions, names []stri
 	if err != nil {
 		return err
 	}
-	if _, err := m.here.GetCallerIdentity(ctx); err != nil { // no key leaves Vault for a cluster that cannot take it
+	// Check access first, so that no key leaves Vault for a cluster that cannot accept it.
+	if _, err := m.cluster.GetCallerIdentity(ctx); err != nil {
 		return err
 	}
 	if len(names) == 0 {
@@ -145,7 +146,7 @@ func (a commands) migrateVault(ctx context.Context, o vaultOptions, names []stri
 	return nil
 }
 
-// names returns those of all keys at the source.
+// names returns the names of all keys at the source.
 func (m *vaultMove) names(ctx context.Context) ([]string, error) {
 	if m.server == nil {
 		return slices.Sorted(maps.Keys(m.saved)), nil
@@ -182,7 +183,7 @@ func (r *vaultReport) print(w io.Writer, o vaultOptions) {
 	}
 }
 
-// vaultBullet writes an item of a list in lines that fit 80 columns.
+// vaultBullet writes a list item, wrapped to 80 columns.
 func vaultBullet(w io.Writer, text string) {
 	line := "  -"
 	for word := range strings.FieldsSeq(text) {

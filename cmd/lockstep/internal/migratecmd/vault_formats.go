@@ -19,13 +19,13 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// No error of a decoder is passed on from this file: it could quote key material.
+// This file never returns a decoder's error, because it could quote key material.
 var (
 	errVaultFile     = errors.New("not a transit key's backup, export or description; save those with 'vault read -format=json'")
 	errVaultMaterial = errors.New("the key material is damaged")
 )
 
-// vaultExport is the answer of transit/export.
+// vaultExport is the response of transit/export.
 type vaultExport struct {
 	Name, Type string
 	Keys       map[int]kms.SensitiveString
@@ -59,10 +59,11 @@ type vaultEntry struct {
 	} `json:"rsa_key"`
 }
 
-// vaultNumber is a number of a private key.
+// vaultNumber is an integer component of a private key.
 type vaultNumber struct{ big.Int }
 
-// UnmarshalJSON refuses what no key of 4096 bits has, before arithmetic takes long with it.
+// UnmarshalJSON rejects numbers that are negative or too large for a 4096-bit key, so that later arithmetic cannot be
+// slow.
 func (n *vaultNumber) UnmarshalJSON(digits []byte) error {
 	if len(digits) > 1234 || digits[0] == '-' {
 		return errVaultMaterial
@@ -72,7 +73,8 @@ func (n *vaultNumber) UnmarshalJSON(digits []byte) error {
 
 var vaultCurves = map[string]elliptic.Curve{"ecdsa-p256": elliptic.P256(), "ecdsa-p384": elliptic.P384(), "ecdsa-p521": elliptic.P521()}
 
-// material returns raw bytes or PKCS #8, and nothing of a version that is only a public key.
+// material returns the version's material as raw bytes or PKCS #8. The result is empty if the version has only a public
+// key.
 func (e *vaultEntry) material(keyType string) (kms.Sensitive, error) {
 	switch curve := vaultCurves[keyType]; {
 	case keyType == vaultEd25519 && len(e.Key) == ed25519.PrivateKeySize:
@@ -95,24 +97,24 @@ func (e *vaultEntry) material(keyType string) (kms.Sensitive, error) {
 	return e.Key, nil
 }
 
-// vaultBackup is what the base64 of transit/backup holds.
+// vaultBackup is the decoded content of a transit/backup response.
 type vaultBackup struct {
 	Policy struct {
-		vaultKey                             // as far as the members are those of a description
+		vaultKey                             // the fields that a backup shares with a key description
 		Type              int                `json:"type"`
 		KDF               int                `json:"kdf"`
 		ConvergentVersion int                `json:"convergent_version"`
 		Rotate            time.Duration      `json:"auto_rotate_period"`
 		Keys              map[int]vaultEntry `json:"keys"`
 	}
-	Archive struct{ Keys []vaultEntry } `json:"archived_keys"` // from min_available_version on
+	Archive struct{ Keys []vaultEntry } `json:"archived_keys"` // starts at min_available_version
 }
 
-// vaultTypes are the types by their numbers, as far as Vault and OpenBao agree.
+// vaultTypes maps type numbers to names, for the numbers on which Vault and OpenBao agree.
 var vaultTypes = []string{kms.VaultAES256, "ecdsa-p256", vaultEd25519, "rsa-2048", "rsa-4096", kms.VaultChaCha, "ecdsa-p384", "ecdsa-p521", kms.VaultAES128, "rsa-3072"}
 
-// keyType names the type. 10 is an HMAC key in OpenBao and a managed key in Vault; 11 is an HMAC key in Vault and XChaCha20 in OpenBao.
-// Only an HMAC key has a size, which tells them apart.
+// keyType returns the name of the key's type. Type 10 is an HMAC key in OpenBao and a managed key in Vault; type 11 is
+// an HMAC key in Vault and XChaCha20 in OpenBao. Only an HMAC key has a size, which tells them apart.
 func (b *vaultBackup) keyType() string {
 	p := &b.Policy
 	switch {
@@ -153,8 +155,8 @@ func parseVaultBackup(plain []byte) (*vaultKey, error) {
 	return &k, nil
 }
 
-// parseVaultFile reads what somebody saved: a backup, which has all of a key; a description, which has no material; or an export, which has
-// no more than name, type and material.
+// parseVaultFile parses a saved Vault response. It can be a backup, which holds the whole key; a description, which has
+// no material; or an export, which has only the name, type and material.
 func parseVaultFile(file []byte) (*vaultKey, error) {
 	if plain, err := cli.DecodeBase64(file); err == nil {
 		defer clear(plain)
@@ -184,7 +186,8 @@ func parseVaultFile(file []byte) (*vaultKey, error) {
 	return &vaultKey{Name: k.Name, Type: k.Type, Material: material}, err
 }
 
-// vaultFiles returns the keys of files by name. An export needs its description, since it does not say whether the key is derived.
+// vaultFiles reads keys from files and returns them by name. An export must come with the key's description, because it
+// does not say whether the key is derived.
 func (a commands) vaultFiles(files []string) (map[string]*vaultKey, error) {
 	keys, exports := map[string]*vaultKey{}, map[string]*vaultKey{}
 	for _, file := range files {

@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// vaultKey is a transit key. The members are those of Vault's description of one.
+// vaultKey is a transit key. Its JSON fields match Vault's key description.
 type vaultKey struct {
 	Name              string `json:"name"`
 	Type              string `json:"type"`
@@ -24,13 +24,13 @@ type vaultKey struct {
 	MinEncryption     int    `json:"min_encryption_version"`
 	MinAvailable      int    `json:"min_available_version"`
 	RotateSeconds     int64  `json:"auto_rotate_period"`
-	Size              int    `json:"key_size"` // of the type hmac, in bytes
+	Size              int    `json:"key_size"` // in bytes, for keys of type hmac
 
-	Material vaultVersions `json:"-"` // nil as long as it is in Vault
-	HMAC     vaultVersions `json:"-"` // the HMAC keys beside it
+	Material vaultVersions `json:"-"` // nil while the material is only in Vault
+	HMAC     vaultVersions `json:"-"` // the HMAC keys that Vault keeps with the key
 }
 
-// vaultVersions is material by version, as ImportKeyMaterial takes it.
+// vaultVersions maps versions to material, in the format that ImportKeyMaterial accepts.
 type vaultVersions map[int]kms.Sensitive
 
 func (k *vaultKey) wipe() {
@@ -45,10 +45,10 @@ const (
 	vaultHMAC    = "hmac"
 	vaultEd25519 = "ed25519"
 
-	vaultLongestHMAC = 128 // bytes of a key that can be imported
+	vaultLongestHMAC = 128 // longest HMAC key that can be imported, in bytes
 )
 
-// vaultSpecs has the types that can be moved.
+// vaultSpecs maps the transit key types that can be moved to their key specs.
 var vaultSpecs = map[string]kms.KeySpec{
 	kms.VaultAES128: kms.SymmetricDefault, kms.VaultAES256: kms.SymmetricDefault, kms.VaultChaCha: kms.SymmetricDefault, kms.VaultXChaCha: kms.SymmetricDefault,
 	"ecdsa-p256": kms.ECCNISTP256, "ecdsa-p384": kms.ECCNISTP384, "ecdsa-p521": kms.ECCNISTP521, vaultEd25519: kms.ECCNISTEdwards25519,
@@ -58,16 +58,17 @@ var vaultSpecs = map[string]kms.KeySpec{
 func (k *vaultKey) symmetric() bool { return vaultSpecs[k.Type] == kms.SymmetricDefault }
 func (k *vaultKey) rsa() bool       { return strings.HasPrefix(k.Type, "rsa-") }
 
-// first returns the oldest version to move. Somebody has decided that those below min_decryption_version must not be used.
-func (k *vaultKey) first(retired bool) int {
+// firstVersion returns the oldest version to move. Versions below min_decryption_version were retired on purpose, so
+// they are included only if retired is true.
+func (k *vaultKey) firstVersion(retired bool) int {
 	if retired {
 		return max(1, k.MinAvailable)
 	}
 	return max(1, k.MinAvailable, k.MinDecryption)
 }
 
-// movable returns why what the key has made could not be used here, or nil.
-func (k *vaultKey) movable(first int) error {
+// checkMovable returns an error if the key's existing ciphertexts or signatures could not be used in the cluster.
+func (k *vaultKey) checkMovable(first int) error {
 	switch {
 	case vaultSpecs[k.Type] == "":
 		return fmt.Errorf("there are no keys of the type %s here", k.Type)
@@ -75,7 +76,8 @@ func (k *vaultKey) movable(first int) error {
 		return errors.New("a derived signing key is a different key for each context, which is not supported")
 	case k.Derived && k.KDF != kms.VaultHKDF && k.KDF != kms.VaultCounterKDF:
 		return fmt.Errorf("the key derivation %q is not supported", k.KDF)
-	case k.Convergent && (k.ConvergentVersion == 0 || k.ConvergentVersion == 1): // 0 is from before they were counted
+	case k.Convergent && (k.ConvergentVersion == 0 || k.ConvergentVersion == 1):
+		// Version 0 predates the numbering of versions.
 		return errors.New("ciphertexts of convergent encryption version 1 lack their nonce: decrypt them with Vault and encrypt them here")
 	case k.Type == vaultHMAC && k.Size > vaultLongestHMAC:
 		return fmt.Errorf("it has %d bytes, and HMAC keys here have at most %d", k.Size, vaultLongestHMAC)
@@ -87,9 +89,9 @@ func (k *vaultKey) movable(first int) error {
 	return nil
 }
 
-// differences notes what does not come along, or works in another way here.
-func (k *vaultKey) differences(o *vaultOutcome, alias string, first int, usage kms.KeyUsage) {
-	if first > k.first(true) {
+// noteDifferences adds notes about features that are not copied or that behave differently in the cluster.
+func (k *vaultKey) noteDifferences(o *vaultOutcome, alias string, first int, usage kms.KeyUsage) {
+	if first > k.firstVersion(true) {
 		o.note("Versions below %d are retired in Vault (min_decryption_version) and stay there. A backup with --retired brings them.", first)
 	}
 	if first < k.MinDecryption {

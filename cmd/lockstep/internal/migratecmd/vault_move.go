@@ -15,26 +15,27 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// vaultMove is one run of 'migrate vault'. It keeps no record of its progress. Every run imports every version, and the cluster
-// refuses one that differs from what it has: so a second run also proves that both sides have the same key.
+// vaultMove is one run of 'migrate vault'. It keeps no record of its progress. Every run imports every version, and the
+// cluster rejects a version that differs from its own copy, so a second run also proves that both sides have the same
+// key.
 type vaultMove struct {
 	vaultOptions
-	here   *client.Client
-	server *vaultServer         // nil with files
-	saved  map[string]*vaultKey // what the files have
-	chosen []string             // the names of this run
+	cluster *client.Client
+	server  *vaultServer         // nil if the keys come from files
+	saved   map[string]*vaultKey // the keys read from files
+	chosen  []string             // names of the keys in this run
 }
 
-// vaultTarget is a key here, and the versions that go into it.
+// vaultTarget is a key in the cluster and the range of versions to import into it.
 type vaultTarget struct {
 	alias       string
 	spec        kms.KeySpec
 	usage       kms.KeyUsage
 	first, last int
-	material    vaultVersions // nil: Vault wraps it
+	material    vaultVersions // nil if Vault will wrap the material
 }
 
-const vaultOtherName = "To copy the key under another name, use --prefix"
+const vaultPrefixHint = "To copy the key under another name, use --prefix"
 
 func (m *vaultMove) run(ctx context.Context, name string) vaultOutcome {
 	o := vaultOutcome{Name: name}
@@ -59,7 +60,7 @@ func (m *vaultMove) move(ctx context.Context, o *vaultOutcome) error {
 		return err
 	}
 	o.Type = k.Type
-	if err := k.movable(k.first(m.retired)); err != nil {
+	if err := k.checkMovable(k.firstVersion(m.retired)); err != nil {
 		return err
 	}
 	if k.rsa() && slices.Contains(m.rsaSign, k.Name) == slices.Contains(m.rsaDecrypt, k.Name) {
@@ -75,19 +76,20 @@ func (m *vaultMove) move(ctx context.Context, o *vaultOutcome) error {
 	if err != nil {
 		return err
 	}
-	for _, t := range targets[1:] { // the clients of a key with such a name would get the wrong one
+	// If Vault has a key with one of these generated names, its clients would get the wrong key.
+	for _, t := range targets[1:] {
 		name := k.Name + strings.TrimPrefix(t.alias, targets[0].alias)
 		if _, err := m.describe(ctx, name); err == nil && (m.prefix == "" || slices.Contains(m.chosen, name)) {
 			return fmt.Errorf("a part of it would take the name of Vault's key %s. Copy it alone, with a --prefix of its own", name)
 		}
 	}
 	for _, t := range targets {
-		if err := m.fill(ctx, k, t, o); err != nil {
+		if err := m.importTarget(ctx, k, t, o); err != nil {
 			return err
 		}
 		o.Aliases = append(o.Aliases, t.alias)
 	}
-	k.differences(o, targets[0].alias, k.first(m.retired), targets[0].usage)
+	k.noteDifferences(o, targets[0].alias, k.firstVersion(m.retired), targets[0].usage)
 	if !k.symmetric() || m.dryRun {
 		return nil
 	}
@@ -95,7 +97,7 @@ func (m *vaultMove) move(ctx context.Context, o *vaultOutcome) error {
 		o.note("It was not tested. Try a ciphertext of Vault's: lockstep decrypt --key %s vault:v...", targets[0].alias)
 		return nil
 	}
-	return m.test(ctx, k, targets[0].alias, o)
+	return m.testDecrypt(ctx, k, targets[0].alias, o)
 }
 
 func (m *vaultMove) describe(ctx context.Context, name string) (*vaultKey, error) {
@@ -108,7 +110,8 @@ func (m *vaultMove) describe(ctx context.Context, name string) (*vaultKey, error
 	return nil, errors.New("none of the files has this key")
 }
 
-// fetch gets the material that leaves Vault in clear. It never makes a key exportable: that cannot be undone.
+// fetch gets the material for the methods that export it in plaintext. It never makes a key exportable, because that
+// cannot be undone.
 func (m *vaultMove) fetch(ctx context.Context, k *vaultKey) (err error) {
 	const forbidden = "it may not leave Vault. This allows it, for good: vault write %s/keys/%s/config exportable=true%s"
 	switch {
@@ -127,9 +130,11 @@ func (m *vaultMove) fetch(ctx context.Context, k *vaultKey) (err error) {
 	return err
 }
 
-// plan returns the keys that a transit key becomes. The first has its name. Only symmetric keys have more than one version here.
+// plan returns the cluster keys that a transit key becomes. The first of them has the transit key's name. Only
+// symmetric keys can have more than one version in the cluster.
 func (m *vaultMove) plan(k *vaultKey) ([]vaultTarget, error) {
-	t := vaultTarget{kms.TransitAlias(m.prefix + k.Name), vaultSpecs[k.Type], kms.SignVerify, k.first(m.retired), k.Latest, k.Material}
+	t := vaultTarget{kms.TransitAlias(m.prefix + k.Name), vaultSpecs[k.Type], kms.SignVerify, k.firstVersion(m.retired),
+		k.Latest, k.Material}
 	switch {
 	case k.symmetric(), k.rsa() && slices.Contains(m.rsaDecrypt, k.Name):
 		t.usage = kms.EncryptDecrypt
@@ -138,17 +143,18 @@ func (m *vaultMove) plan(k *vaultKey) ([]vaultTarget, error) {
 	}
 	all := []vaultTarget{t}
 	if !k.symmetric() {
-		all = t.apart()
+		all = t.splitVersions()
 	}
 	if m.hmac && k.Type != vaultHMAC {
-		all = append(all, vaultTarget{t.alias + "-hmac", kms.HMAC256, kms.GenerateVerifyMac, t.first, t.last, k.HMAC}.apart()...)
+		all = append(all, vaultTarget{t.alias + "-hmac", kms.HMAC256, kms.GenerateVerifyMac, t.first, t.last,
+			k.HMAC}.splitVersions()...)
 	}
 	for _, t := range all {
 		if err := kms.ValidateAliasName(t.alias); err != nil {
-			return nil, fmt.Errorf("%w %s", err, vaultOtherName)
+			return nil, fmt.Errorf("%w %s", err, vaultPrefixHint)
 		}
 		if t.material == nil && m.server != nil {
-			continue // it is still in Vault
+			continue // The material is still in Vault.
 		}
 		for i := range t.last - t.first + 1 {
 			if len(t.material[t.first+i]) == 0 {
@@ -159,8 +165,8 @@ func (m *vaultMove) plan(k *vaultKey) ([]vaultTarget, error) {
 	return all, nil
 }
 
-// apart makes a key of each version. The newest keeps the name.
-func (t vaultTarget) apart() (all []vaultTarget) {
+// splitVersions returns a separate target for each version. The newest version keeps the alias.
+func (t vaultTarget) splitVersions() (all []vaultTarget) {
 	for n := t.last; n >= t.first; n-- {
 		one := t
 		if one.first, one.last = n, n; n < t.last {
@@ -171,22 +177,25 @@ func (t vaultTarget) apart() (all []vaultTarget) {
 	return all
 }
 
-// find returns the id of a target's key, or "" if there is none yet, and which of the target's versions it has.
+// find returns the ID of a target's key, or "" if it does not exist yet, and the target's versions that the key already
+// has.
 func (m *vaultMove) find(ctx context.Context, t vaultTarget) (id string, versions []int, err error) {
-	a, err := m.here.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: t.alias})
+	a, err := m.cluster.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: t.alias})
 	switch {
 	case kms.CodeOf(err) == kms.CodeNotFound:
 		return "", nil, nil
 	case err != nil:
 		return "", nil, err
 	case a.Key.Origin != kms.OriginExternal || a.Key.KeySpec != t.spec || a.Key.KeyUsage != t.usage:
-		return "", nil, fmt.Errorf("%s names another key here (%s, %s, origin %s). %s", t.alias, a.Key.KeySpec, a.Key.KeyUsage, a.Key.Origin, vaultOtherName)
+		return "", nil, fmt.Errorf("%s names another key here (%s, %s, origin %s). %s", t.alias, a.Key.KeySpec,
+			a.Key.KeyUsage, a.Key.Origin, vaultPrefixHint)
 	case t.spec != kms.SymmetricDefault && a.Key.KeyState == kms.StatePendingImport:
 		return a.Key.KeyID, nil, nil
 	case t.spec != kms.SymmetricDefault:
 		return a.Key.KeyID, []int{t.last}, nil
 	}
-	all, err := m.here.ListKeyRotations(ctx, &kms.ListKeyRotationsRequest{KeyID: a.Key.KeyID, IncludeKeyMaterial: "ALL_KEY_MATERIAL", Limit: 1000})
+	all, err := m.cluster.ListKeyRotations(ctx, &kms.ListKeyRotationsRequest{KeyID: a.Key.KeyID,
+		IncludeKeyMaterial: "ALL_KEY_MATERIAL", Limit: 1000})
 	if err != nil {
 		return "", nil, err
 	}
@@ -199,15 +208,16 @@ func (m *vaultMove) find(ctx context.Context, t vaultTarget) (id string, version
 		}
 	}
 	if len(all.Rotations) > 0 && versions == nil {
-		return "", nil, fmt.Errorf("%s has none of these versions, so it may be another key. %s", t.alias, vaultOtherName)
+		return "", nil, fmt.Errorf("%s has none of these versions, so it may be another key. %s", t.alias,
+			vaultPrefixHint)
 	}
 	return a.Key.KeyID, versions, nil
 }
 
 func vaultDescription(version int) string { return fmt.Sprintf("Vault version %d", version) }
 
-// fill makes a target's key if it is missing, and imports its versions.
-func (m *vaultMove) fill(ctx context.Context, k *vaultKey, t vaultTarget, o *vaultOutcome) error {
+// importTarget creates a target's key if it is missing, and imports its versions.
+func (m *vaultMove) importTarget(ctx context.Context, k *vaultKey, t vaultTarget, o *vaultOutcome) error {
 	id, present, err := m.find(ctx, t)
 	if err != nil {
 		return err
@@ -217,7 +227,7 @@ func (m *vaultMove) fill(ctx context.Context, k *vaultKey, t vaultTarget, o *vau
 		if k.Derived && t.spec == kms.SymmetricDefault {
 			q.Tags = map[string]string{kms.TagDerived: "true"}
 		}
-		a, err := m.here.CreateKey(ctx, q)
+		a, err := m.cluster.CreateKey(ctx, q)
 		if err != nil {
 			return err
 		}
@@ -233,9 +243,10 @@ func (m *vaultMove) fill(ctx context.Context, k *vaultKey, t vaultTarget, o *vau
 	return nil
 }
 
-// order begins with the versions that are present, so that another key of the same name is found out before anything is added to it. The
-// newest comes next, so that an interrupted run does not leave an old one encrypting.
-func (t vaultTarget) order(present []int) []int {
+// importOrder returns the versions in the order in which to import them. Versions that are already present come first,
+// so that a different key with the same name is detected before anything is added to it. The newest version comes next,
+// so that an interrupted run does not leave an old version as the encrypting version.
+func (t vaultTarget) importOrder(present []int) []int {
 	all := slices.Clone(present)
 	for n := t.last; n >= t.first; n-- {
 		if !slices.Contains(present, n) {
@@ -246,7 +257,8 @@ func (t vaultTarget) order(present []int) []int {
 }
 
 func (m *vaultMove) importVersions(ctx context.Context, k *vaultKey, t vaultTarget, id string, present []int, o *vaultOutcome) error {
-	p, err := m.here.GetParametersForImport(ctx, &kms.GetParametersForImportRequest{KeyID: id, WrappingAlgorithm: kms.WrapRSAAESSHA256, WrappingKeySpec: kms.RSA3072})
+	p, err := m.cluster.GetParametersForImport(ctx, &kms.GetParametersForImportRequest{KeyID: id,
+		WrappingAlgorithm: kms.WrapRSAAESSHA256, WrappingKeySpec: kms.RSA3072})
 	if err != nil {
 		return err
 	}
@@ -256,7 +268,7 @@ func (m *vaultMove) importVersions(ctx context.Context, k *vaultKey, t vaultTarg
 			return fmt.Errorf("%w. If this Vault has no wrapped export, use --by export", err)
 		}
 	}
-	for _, n := range t.order(present) {
+	for _, n := range t.importOrder(present) {
 		q := &kms.ImportKeyMaterialRequest{KeyID: id, ImportToken: p.ImportToken, EncryptedKeyMaterial: wrapped[n],
 			ExpirationModel: kms.MaterialDoesNotExpire, KeyMaterialDescription: vaultDescription(n), Vault: &kms.VaultImport{Version: n}}
 		if t.spec == kms.SymmetricDefault {
@@ -267,8 +279,8 @@ func (m *vaultMove) importVersions(ctx context.Context, k *vaultKey, t vaultTarg
 				return err
 			}
 		}
-		if _, err := m.here.ImportKeyMaterial(ctx, q); kms.CodeOf(err) == kms.CodeIncorrectKeyMaterial {
-			return fmt.Errorf("version %d into %s: %w %s", n, t.alias, err, vaultOtherName)
+		if _, err := m.cluster.ImportKeyMaterial(ctx, q); kms.CodeOf(err) == kms.CodeIncorrectKeyMaterial {
+			return fmt.Errorf("version %d into %s: %w %s", n, t.alias, err, vaultPrefixHint)
 		} else if err != nil {
 			return fmt.Errorf("version %d into %s: %w", n, t.alias, err)
 		}
@@ -276,8 +288,9 @@ func (m *vaultMove) importVersions(ctx context.Context, k *vaultKey, t vaultTarg
 	return nil
 }
 
-// test has Vault encrypt a text and decrypts it here. Who moves keys need not have the right to use them, so a refusal is only noted.
-func (m *vaultMove) test(ctx context.Context, k *vaultKey, alias string, o *vaultOutcome) error {
+// testDecrypt has Vault encrypt a text and then decrypts it in the cluster. The person who moves keys may lack
+// permission to use them, so a denial is only noted.
+func (m *vaultMove) testDecrypt(ctx context.Context, k *vaultKey, alias string, o *vaultOutcome) error {
 	text := []byte("lockstep migrate vault")
 	q := &kms.DecryptRequest{KeyID: alias}
 	if k.Derived {
@@ -287,7 +300,7 @@ func (m *vaultMove) test(ctx context.Context, k *vaultKey, alias string, o *vaul
 	var a *kms.DecryptAnswer
 	if err == nil {
 		q.CiphertextBlob = []byte(ciphertext)
-		a, err = m.here.Decrypt(ctx, q)
+		a, err = m.cluster.Decrypt(ctx, q)
 	}
 	if kms.CodeOf(err) == kms.CodeInvalidCiphertext || err == nil && !bytes.Equal(a.Plaintext, text) {
 		return errors.New("a fresh ciphertext of Vault's does not decrypt here. If Vault has just rotated the key, run this again")

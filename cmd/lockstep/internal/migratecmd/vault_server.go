@@ -25,36 +25,38 @@ import (
 )
 
 const (
-	vaultTimeout   = time.Minute
-	vaultMaxAnswer = 16 << 20
-	vaultTemporary = "lockstep-migrate-" // begins the names of the public keys that Vault wraps under
+	vaultTimeout     = time.Minute
+	vaultMaxResponse = 16 << 20
+	// name prefix of the temporary public keys under which Vault wraps material
+	vaultTempKeyPrefix = "lockstep-migrate-"
 )
 
-// vaultServer is a transit engine of Vault or OpenBao.
+// vaultServer is a client for a transit engine of Vault or OpenBao.
 type vaultServer struct {
 	http      *http.Client
-	base      *url.URL // of the mount
+	base      *url.URL // URL of the mount
 	token     kms.SensitiveString
 	namespace string
 }
 
-// vaultServer reads the variables of Vault's own command line.
+// vaultServer creates a client from the environment variables that Vault's own CLI uses.
 func (a commands) vaultServer(o vaultOptions) (*vaultServer, error) {
 	env := func(name string) string { return cmp.Or(a.Env("VAULT_"+name), a.Env("BAO_"+name)) }
 	u, err := url.Parse(cmp.Or(o.addr, env("ADDR")))
 	if err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" {
-		return nil, cli.Misuse("give Vault's URL in VAULT_ADDR or with --from, or saved keys with --file")
+		return nil, cli.UsageErrorf("give Vault's URL in VAULT_ADDR or with --from, or saved keys with --file")
 	}
 	if u.Scheme == "http" && u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback() {
-		return nil, cli.Misuse("a token that can export keys must not cross the network in clear: use https, or a tunnel to 127.0.0.1")
+		return nil, cli.UsageErrorf("a token that can export keys must not cross the network in clear: use https, or " +
+			"a tunnel to 127.0.0.1")
 	}
 	token := env("TOKEN")
 	if home := cmp.Or(a.Env("HOME"), a.Env("USERPROFILE")); token == "" && home != "" {
-		saved, _ := a.Text(filepath.Join(home, ".vault-token")) // without it there is no token, which is said below
+		saved, _ := a.Text(filepath.Join(home, ".vault-token")) // A missing token is reported below.
 		token = string(saved)
 	}
 	if token = strings.TrimSpace(token); token == "" {
-		return nil, cli.Misuse("there is no token for Vault: set VAULT_TOKEN, or run 'vault login'")
+		return nil, cli.UsageErrorf("there is no token for Vault: set VAULT_TOKEN, or run 'vault login'")
 	}
 	config := &tls.Config{ServerName: env("TLS_SERVER_NAME")}
 	if file := env("CACERT"); file != "" {
@@ -68,12 +70,12 @@ func (a commands) vaultServer(o vaultOptions) (*vaultServer, error) {
 	}
 	return &vaultServer{base: u.JoinPath("v1", o.mount), token: kms.SensitiveString(token), namespace: env("NAMESPACE"),
 		http: &http.Client{Timeout: vaultTimeout, Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config},
-			CheckRedirect: func(*http.Request, []*http.Request) error { // the token would go along
+			CheckRedirect: func(*http.Request, []*http.Request) error { // A redirect would forward the token.
 				return errors.New("redirects are not followed: give the URL of Vault's active node")
 			}}}, nil
 }
 
-// call sends a request, and decodes the member data of the answer.
+// call sends a request and decodes the response's "data" field into data.
 func (s *vaultServer) call(ctx context.Context, method, path string, in map[string]any, data any) (err error) {
 	var body []byte
 	if in != nil {
@@ -95,10 +97,11 @@ func (s *vaultServer) call(ctx context.Context, method, path string, in map[stri
 		return errors.New("the certificate of Vault is not trusted: set VAULT_CACERT to the file of its CA")
 	}
 	if err != nil {
-		return fmt.Errorf("cannot reach Vault: %v", err) // not wrapped: the remedies for such errors are about the cluster
+		// Do not wrap err, because the CLI's hints for network errors refer to the cluster.
+		return fmt.Errorf("cannot reach Vault: %v", err)
 	}
 	defer r.Body.Close()
-	raw, err := io.ReadAll(io.LimitReader(r.Body, vaultMaxAnswer))
+	raw, err := io.ReadAll(io.LimitReader(r.Body, vaultMaxResponse))
 	defer clear(raw)
 	if err != nil {
 		return fmt.Errorf("cannot read Vault's answer: %v", err)
@@ -112,7 +115,7 @@ func (s *vaultServer) call(ctx context.Context, method, path string, in map[stri
 	case r.StatusCode/100 != 2:
 		said := cmp.Or(strings.Join(strings.Fields(strings.Join(answer.Errors, "; ")), " "), http.StatusText(r.StatusCode))
 		return fmt.Errorf("%s %s: Vault answers %d: %.300s", method, q.URL.Path, r.StatusCode, said)
-	case data != nil && err != nil: // which may quote the answer
+	case data != nil && err != nil: // Do not report err, because it may quote the response.
 		return fmt.Errorf("%s %s: the answer is not one of Vault's transit engine", method, q.URL.Path)
 	}
 	return nil
@@ -123,7 +126,8 @@ func (s *vaultServer) list(ctx context.Context) ([]string, error) {
 	if err := s.call(ctx, http.MethodGet, "keys?list=true", nil, &data); err != nil {
 		return nil, fmt.Errorf("no transit keys were found: %w", err)
 	}
-	return slices.DeleteFunc(data.Keys, func(name string) bool { return strings.HasPrefix(name, vaultTemporary) }), nil
+	return slices.DeleteFunc(data.Keys, func(name string) bool { return strings.HasPrefix(name, vaultTempKeyPrefix) }),
+		nil
 }
 
 func (s *vaultServer) describe(ctx context.Context, name string) (*vaultKey, error) {
@@ -133,7 +137,8 @@ func (s *vaultServer) describe(ctx context.Context, name string) (*vaultKey, err
 	return k, err
 }
 
-// export returns the material of a key of a type, or with the type hmac the HMAC keys of any.
+// export returns the material of a key of the given type. For the type hmac, it returns the HMAC keys, which keys of
+// every type have.
 func (s *vaultServer) export(ctx context.Context, name, keyType string) (vaultVersions, error) {
 	part := "signing-key"
 	switch vaultSpecs[keyType] {
@@ -149,7 +154,7 @@ func (s *vaultServer) export(ctx context.Context, name, keyType string) (vaultVe
 	return data.versions(keyType)
 }
 
-// backup puts the material of a key's backup into k.
+// backup fetches a key's backup and stores its material in k.
 func (s *vaultServer) backup(ctx context.Context, k *vaultKey) error {
 	var data struct{ Backup kms.Sensitive }
 	if err := s.call(ctx, http.MethodGet, "backup/"+url.PathEscape(k.Name), nil, &data); err != nil {
@@ -163,10 +168,11 @@ func (s *vaultServer) backup(ctx context.Context, k *vaultKey) error {
 	return err
 }
 
-// wrap returns the versions of a key, encrypted under a public key of 3072 bits. Vault has to hold that as a transit key meanwhile.
+// wrap returns the versions of a key, encrypted under the 3072-bit RSA public key spki. Vault must hold that public key
+// as a temporary transit key during the export.
 func (s *vaultServer) wrap(ctx context.Context, name string, spki []byte, o *vaultOutcome) (map[int][]byte, error) {
-	ctx = context.WithoutCancel(ctx) // an interruption must not leave the key behind
-	temporary := vaultTemporary + strings.ToLower(rand.Text())
+	ctx = context.WithoutCancel(ctx) // An interruption must not leave the temporary key behind.
+	temporary := vaultTempKeyPrefix + strings.ToLower(rand.Text())
 	public := string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: spki}))
 	if err := s.call(ctx, http.MethodPut, "keys/"+temporary+"/import", map[string]any{"type": "rsa-3072", "public_key": public}, nil); err != nil {
 		return nil, err

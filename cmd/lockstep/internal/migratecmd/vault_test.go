@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
-// Whole migrations are in integration/clients/fromvault.
+// Complete migrations are tested in integration/clients/fromvault.
 
 func TestVaultTypesOfBothForks(t *testing.T) {
 	for members, want := range map[string]string{`"type":10,"key_size":32`: "hmac", `"type":11,"key_size":32`: "hmac",
@@ -23,7 +23,7 @@ func TestVaultTypesOfBothForks(t *testing.T) {
 
 func TestVaultTokenStaysWithVault(t *testing.T) {
 	a := commands{&cli.App{Streams: cli.Streams{Env: func(name string) string { return map[string]string{"VAULT_TOKEN": "token"}[name] }}}}
-	if _, err := a.vaultServer(vaultOptions{addr: "http://vault.invalid"}); !cli.IsMisuse(err) { // nothing is sent
+	if _, err := a.vaultServer(vaultOptions{addr: "http://vault.invalid"}); !cli.IsUsageError(err) { // nothing is sent
 		t.Errorf("plain HTTP: %v", err)
 	}
 	elsewhere := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the redirect was followed") }))
@@ -55,7 +55,7 @@ func FuzzVaultFile(f *testing.F) {
 	f.Fuzz(func(t *testing.T, file []byte) {
 		for _, file := range [][]byte{file, base64.StdEncoding.AppendEncode(nil, file)} {
 			k, err := parseVaultFile(file)
-			if err != nil || k.movable(k.first(false)) != nil {
+			if err != nil || k.checkMovable(k.firstVersion(false)) != nil {
 				continue
 			}
 			if targets, err := new(vaultMove).plan(k); err == nil && len(targets[0].material[k.Latest]) == 0 {

@@ -1,4 +1,5 @@
-// Package secretcmd has the commands for secrets. No value is taken from the command line, where other users of the machine could read it.
+// Package secretcmd implements the commands for secrets. Values are never taken from the command line, where other
+// users of the machine could read them.
 package secretcmd
 
 import (
@@ -19,10 +20,10 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// commands makes the commands of this package.
+// commands builds the commands of this package.
 type commands struct{ *cli.App }
 
-// Command returns 'lockstep secret'.
+// Command returns the 'lockstep secret' command.
 func Command(app *cli.App) *cobra.Command {
 	a := commands{app}
 	return a.ClientFlags(cli.Group("secret", "Keep versioned secrets, such as the keys of databases",
@@ -49,7 +50,7 @@ is such an alias, and else the managed key alias/aws/kv.`,
 			r.CAS = cas
 		}
 		if *random == "" {
-			r.Value, err = a.value(*in)
+			r.Value, err = a.readValue(*in)
 			return err
 		}
 		var key [32]byte
@@ -58,16 +59,18 @@ is such an alias, and else the managed key alias/aws/kv.`,
 		r.Value, err = json.Marshal(map[string]string{*random: hex.EncodeToString(key[:])})
 		return err
 	}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpPutSecret, (*client.Client).PutSecret), r, fill, func(w io.Writer, answer *kms.PutSecretAnswer) {
-		cli.Pairs(w, "NAME", r.Name, "VERSION", answer.Version.Version, "KEY ID", path.Base(answer.Version.KeyID))
-		for _, n := range answer.Destroyed {
-			cli.Pairs(w, "DESTROYED", n)
-		}
-	})
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpPutSecret, (*client.Client).PutSecret), r, fill,
+		func(w io.Writer, answer *kms.PutSecretAnswer) {
+			cli.Pairs(w, "NAME", r.Name, "VERSION", answer.Version.Version, "KEY ID", path.Base(answer.Version.KeyID))
+			for _, n := range answer.Destroyed {
+				cli.Pairs(w, "DESTROYED", n)
+			}
+		})
 }
 
-// value reads a secret's value. Of a mistake it tells the line only: the decoder's words would quote the secret.
-func (a commands) value(file string) (kms.Sensitive, error) {
+// readValue reads a secret's value. For a syntax error it reports only the line number, because the decoder's message
+// would quote the secret.
+func (a commands) readValue(file string) (kms.Sensitive, error) {
 	text, err := a.Text(file)
 	if err != nil {
 		return nil, err
@@ -83,7 +86,7 @@ func (a commands) get() *cobra.Command {
 	cmd := &cobra.Command{Use: "get NAME", Short: "Print a secret's value",
 		Example: "  lockstep secret get kv/shop/db | jq -r .password\n  lockstep secret get kv/shop/db --version 1"}
 	cmd.Flags().IntVar(&r.Version, "version", 0, "this version instead of the newest")
-	return cli.Show(a.App, cmd, cli.Answering(kms.OpGetSecret, (*client.Client).GetSecret), r, cli.Into(&r.Name),
+	return cli.Show(a.App, cmd, cli.NewOperation(kms.OpGetSecret, (*client.Client).GetSecret), r, cli.Into(&r.Name),
 		func(answer *kms.GetSecretAnswer) string { return string(answer.Value) })
 }
 
@@ -98,7 +101,8 @@ func (a commands) list() *cobra.Command {
 		}
 		return nil
 	}
-	return cli.Listing(a.App, cmd, cli.Answering(kms.OpListSecrets, (*client.Client).ListSecrets), r, cli.Page{Limit: &r.Limit, Marker: &r.Marker}, fill,
+	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpListSecrets, (*client.Client).ListSecrets), r,
+		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, fill,
 		func(all *kms.ListSecretsAnswer) (*[]string, *string) { return &all.Names, &all.NextMarker },
 		func(w io.Writer, names []string) {
 			cli.Row(w, "NAME")
@@ -111,20 +115,23 @@ func (a commands) list() *cobra.Command {
 func (a commands) describe() *cobra.Command {
 	r := &kms.SecretRequest{}
 	cmd := &cobra.Command{Use: "describe NAME", Short: "Show a secret's versions and settings", Example: "  lockstep secret describe mariadb/1"}
-	return cli.Command(a.App, cmd, cli.Answering(kms.OpDescribeSecret, (*client.Client).DescribeSecret), r, cli.Into(&r.Name), func(w io.Writer, s *kms.SecretAnswer) {
-		cli.Given(w, "NAME", s.Name, "ARN", s.ARN, "MAX VERSIONS", s.MaxVersions, "CAS REQUIRED", s.CASRequired, "METADATA", cli.Context(s.Metadata))
-		fmt.Fprintln(w)
-		cli.Row(w, "VERSION", "STATE", "CREATED", "KEY ID")
-		for _, v := range s.Versions {
-			state := "stored"
-			if v.Destroyed {
-				state = "destroyed"
-			} else if v.DeletedAt != nil {
-				state = "deleted"
+	return cli.Command(a.App, cmd, cli.NewOperation(kms.OpDescribeSecret, (*client.Client).DescribeSecret), r,
+		cli.Into(&r.Name), func(w io.Writer, s *kms.SecretAnswer) {
+			cli.NonZeroPairs(w, "NAME", s.Name, "ARN", s.ARN, "MAX VERSIONS", s.MaxVersions, "CAS REQUIRED",
+				s.CASRequired,
+				"METADATA", cli.FormatContext(s.Metadata))
+			fmt.Fprintln(w)
+			cli.Row(w, "VERSION", "STATE", "CREATED", "KEY ID")
+			for _, v := range s.Versions {
+				state := "stored"
+				if v.Destroyed {
+					state = "destroyed"
+				} else if v.DeletedAt != nil {
+					state = "deleted"
+				}
+				cli.Row(w, v.Version, state, v.CreatedAt, path.Base(v.KeyID))
 			}
-			cli.Row(w, v.Version, state, v.CreatedAt, path.Base(v.KeyID))
-		}
-	})
+		})
 }
 
 func (a commands) update() *cobra.Command {
@@ -149,17 +156,18 @@ key: its files and backups need the old versions.`,
 		}
 		return err
 	}
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpUpdateSecret, (*client.Client).UpdateSecret), r, fill, cli.Say(func() string { return r.Name + " is changed." }))
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpUpdateSecret, (*client.Client).UpdateSecret), r, fill,
+		cli.Say(func() string { return r.Name + " is changed." }))
 }
 
-// versions puts the arguments NAME VERSION... into a request.
-func versions(r *kms.SecretVersionsRequest) func([]string) error {
+// versionArgs returns a function that parses the arguments NAME VERSION... into r.
+func versionArgs(r *kms.SecretVersionsRequest) func([]string) error {
 	return func(args []string) error {
 		r.Name = args[0]
 		for _, arg := range args[1:] {
 			n, err := strconv.Atoi(arg)
 			if err != nil || n < 1 {
-				return cli.Misuse("%q is not the number of a version", arg)
+				return cli.UsageErrorf("%q is not the number of a version", arg)
 			}
 			r.Versions = append(r.Versions, n)
 		}
@@ -171,7 +179,8 @@ func (a commands) delete() *cobra.Command {
 	r := &kms.SecretVersionsRequest{}
 	cmd := &cobra.Command{Use: "delete NAME [VERSION...]", Short: "Hide versions of a secret, by default the newest", Args: cli.AtLeast("NAME"),
 		Example: "  lockstep secret delete kv/shop/db 1 2"}
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpDeleteSecretVersions, (*client.Client).DeleteSecretVersions), r, versions(r),
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDeleteSecretVersions,
+		(*client.Client).DeleteSecretVersions), r, versionArgs(r),
 		cli.Say(func() string { return "Deleted; 'lockstep secret undelete' undoes it." }))
 }
 
@@ -179,24 +188,26 @@ func (a commands) undelete() *cobra.Command {
 	r := &kms.SecretVersionsRequest{}
 	cmd := &cobra.Command{Use: "undelete NAME [VERSION...]", Short: "Bring deleted versions back, by default the newest", Args: cli.AtLeast("NAME"),
 		Example: "  lockstep secret undelete kv/shop/db 1 2"}
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpUndeleteSecretVersions, (*client.Client).UndeleteSecretVersions), r, versions(r),
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpUndeleteSecretVersions,
+		(*client.Client).UndeleteSecretVersions), r, versionArgs(r),
 		cli.Say(func() string { return "Undeleted." }))
 }
 
-const forGood = `There is no waiting period. Whatever was encrypted with a destroyed value is
+const destroyWarning = `There is no waiting period. Whatever was encrypted with a destroyed value is
 lost, in backups too. 'lockstep secret delete' can be undone.`
 
-// confirmed asks at a terminal before something is destroyed. A script has to say --yes.
-func (a commands) confirmed(cmd *cobra.Command, fill func([]string) error) func([]string) error {
+// withConfirmation wraps fill so that it asks for confirmation at a terminal before anything is destroyed. Scripts must
+// pass --yes.
+func (a commands) withConfirmation(cmd *cobra.Command, fill func([]string) error) func([]string) error {
 	yes := cmd.Flags().Bool("yes", false, "do not ask")
 	return func(args []string) error {
 		if err := fill(args); err != nil || *yes {
 			return err
 		}
-		if !a.Asks() {
-			return cli.Misuse("this cannot be undone: confirm with --yes")
+		if !a.CanAsk() {
+			return cli.UsageErrorf("this cannot be undone: confirm with --yes")
 		}
-		answer, err := a.Ask(forGood + "\nType the secret's name to go on: ")
+		answer, err := a.Ask(destroyWarning + "\nType the secret's name to go on: ")
 		if err == nil && answer != args[0] {
 			err = errors.New("nothing was destroyed")
 		}
@@ -207,15 +218,19 @@ func (a commands) confirmed(cmd *cobra.Command, fill func([]string) error) func(
 func (a commands) destroy() *cobra.Command {
 	r := &kms.SecretVersionsRequest{}
 	cmd := &cobra.Command{Use: "destroy NAME VERSION...", Short: "Destroy versions of a secret for good", Args: cli.AtLeast("NAME", "VERSION"),
-		Long: "Destroys versions of a secret.\n\n" + forGood, Example: "  lockstep secret destroy kv/shop/db 1 2"}
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpDestroySecretVersions, (*client.Client).DestroySecretVersions), r, a.confirmed(cmd, versions(r)),
+		Long:    "Destroys versions of a secret.\n\n" + destroyWarning,
+		Example: "  lockstep secret destroy kv/shop/db 1 2"}
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDestroySecretVersions,
+		(*client.Client).DestroySecretVersions), r, a.withConfirmation(cmd, versionArgs(r)),
 		cli.Say(func() string { return "Destroyed." }))
 }
 
 func (a commands) destroyAll() *cobra.Command {
 	r := &kms.SecretRequest{}
 	cmd := &cobra.Command{Use: "destroy-all NAME", Short: "Destroy a secret with all its versions for good",
-		Long: "Destroys a secret with all its versions.\n\n" + forGood, Example: "  lockstep secret destroy-all kv/shop/db"}
-	return cli.Command(a.App, cmd, cli.Answerless(kms.OpDestroySecret, (*client.Client).DestroySecret), r, a.confirmed(cmd, cli.Into(&r.Name)),
+		Long:    "Destroys a secret with all its versions.\n\n" + destroyWarning,
+		Example: "  lockstep secret destroy-all kv/shop/db"}
+	return cli.Command(a.App, cmd, cli.NewEmptyOperation(kms.OpDestroySecret, (*client.Client).DestroySecret), r,
+		a.withConfirmation(cmd, cli.Into(&r.Name)),
 		cli.Say(func() string { return r.Name + " is destroyed." }))
 }

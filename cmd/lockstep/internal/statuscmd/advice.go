@@ -9,17 +9,19 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Diagnosis is what was found in a cluster.
+// Diagnosis is the result of checking a cluster for problems.
 type Diagnosis struct {
 	Findings []kms.Finding     `json:"findings"`
-	Bearing  *status.Tolerance `json:"bearing,omitempty"` // nil: the caller may not see the members
-	Hidden   []string          `json:"hidden"`            // what could not be looked at, and what it takes
+	Bearing  *status.Tolerance `json:"bearing,omitempty"` // nil if the caller may not list the members
+	// the checks that could not be run, and what each of them needs
+	Hidden []string `json:"hidden"`
 }
 
-// Diagnose asks every address what status asks, and any of them for the members.
+// Diagnose queries every address as the status command does. It also asks one node for the members and runs the checks
+// that need an identity.
 func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis, error) {
 	c := &commands{App: a, token: metricsToken}
-	r, err := c.ask(ctx)
+	r, err := c.collectReport(ctx)
 	if err != nil {
 		return nil, err
 	}

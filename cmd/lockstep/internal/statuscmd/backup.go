@@ -7,8 +7,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// shownBackup says how the newest backup is.
-func shownBackup(b *ceremony.BackupAnswer, now time.Time) string {
+// formatBackup describes the newest backup.
+func formatBackup(b *ceremony.BackupAnswer, now time.Time) string {
 	switch {
 	case b == nil:
 		return "none by schedule"

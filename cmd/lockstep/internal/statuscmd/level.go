@@ -7,9 +7,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// LevelRows says how the cluster stands between two releases.
+// LevelRows prints the cluster's format level and the progress of an upgrade.
 func LevelRows(w io.Writer, s *kms.LevelAnswer) {
 	cli.Row(w, "LEVEL", s.Taken)
-	cli.Given(w, "NEXT LEVEL", s.Next, "TAKEN FROM", s.Due, "HELD", s.Held, "REASON", s.Reason)
+	cli.NonZeroPairs(w, "NEXT LEVEL", s.Next, "TAKEN FROM", s.Due, "HELD", s.Held, "REASON", s.Reason)
 	cli.Row(w, "GOING BACK", s.GoingBack)
 }

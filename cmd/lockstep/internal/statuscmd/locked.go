@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	lockedTime  = 10 * time.Second // that doctor spends on the search for locked keys
-	lockedNamed = 10               // keys of one kind of lock that doctor names
+	lockedKeysTimeout  = 10 * time.Second // time that doctor spends searching for locked keys
+	maxLockedKeysNamed = 10               // maximum number of keys that doctor names per kind of lock
 )
 
-// LockedKeys reads all pages of the keys that nobody can manage. With an error it returns those found until then.
+// LockedKeys reads all pages of the keys that nobody can manage. On error it also returns the keys found so far.
 func LockedKeys(ctx context.Context, c *client.Client) ([]kms.LockedKey, error) {
 	all := []kms.LockedKey{}
 	for q := new(kms.ListLockedKeysRequest); ; {
@@ -31,9 +31,9 @@ func LockedKeys(ctx context.Context, c *client.Client) ([]kms.LockedKey, error) 
 	}
 }
 
-// judgeLockedKeys warns of keys that nobody can manage, and returns what could not be looked at.
+// judgeLockedKeys warns about keys that nobody can manage, and returns the checks that it could not run.
 func judgeLockedKeys(ctx context.Context, r *status.Report, c *client.Client) (hidden []string) {
-	ctx, cancel := context.WithTimeout(ctx, lockedTime)
+	ctx, cancel := context.WithTimeout(ctx, lockedKeysTimeout)
 	defer cancel()
 	all, err := LockedKeys(ctx, c)
 	switch {
@@ -55,7 +55,7 @@ func judgeLockedKeys(ctx context.Context, r *status.Report, c *client.Client) (h
 	}
 	seen := map[kms.Lock]int{}
 	for _, k := range all {
-		if seen[k.Lock]++; seen[k.Lock] > lockedNamed {
+		if seen[k.Lock]++; seen[k.Lock] > maxLockedKeysNamed {
 			continue
 		}
 		which := "the key " + k.ARN
@@ -65,7 +65,7 @@ func judgeLockedKeys(ctx context.Context, r *status.Report, c *client.Client) (h
 		tell(k.Lock, which)
 	}
 	for _, lock := range []kms.Lock{kms.LockNow, kms.LockLater, kms.LockConditional} {
-		if more := seen[lock] - lockedNamed; more > 0 {
+		if more := seen[lock] - maxLockedKeysNamed; more > 0 {
 			tell(lock, fmt.Sprintf("%d more keys, which 'lockstep operator locked-keys' lists", more))
 		}
 	}

@@ -9,22 +9,22 @@ import (
 	"golang.org/x/term"
 )
 
-// interrupt is what Ctrl-C types on a terminal that makes no signal of it.
+// interrupt is the byte that Ctrl-C produces on a terminal in raw mode.
 const interrupt = '\x03'
 
-// untilKey returns a context that ends when somebody at the terminal presses q. The terminal hands keys over as they are pressed until
-// restore is called.
-func (c *commands) untilKey(ctx context.Context) (until context.Context, restore func()) {
+// untilQuitKey returns a context that ends when the user presses q. The terminal stays in raw mode until restore is
+// called.
+func (c *commands) untilQuitKey(ctx context.Context) (until context.Context, restore func()) {
 	in, ok := c.In.(*os.File)
 	if !ok || c.Width() == 0 || !term.IsTerminal(int(in.Fd())) {
 		return ctx, func() {}
 	}
 	before, err := term.MakeRaw(int(in.Fd()))
 	if err != nil {
-		return ctx, func() {} // Ctrl-C is left
+		return ctx, func() {} // The user can still quit with Ctrl-C.
 	}
 	until, cancel := context.WithCancel(ctx)
-	go func() { // ends with the program: nothing else reads keys
+	go func() { // This goroutine may run until the program exits. Nothing else reads keys.
 		defer cancel()
 		waitForKey(in)
 	}()
@@ -34,7 +34,7 @@ func (c *commands) untilKey(ctx context.Context) (until context.Context, restore
 	}
 }
 
-// waitForKey returns when q or Ctrl-C is typed. It also returns when nothing more can be typed.
+// waitForKey returns when q or Ctrl-C is typed, or when the input ends.
 func waitForKey(keys io.Reader) {
 	var b [1]byte
 	for {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// q and Ctrl-C end the wait, and no other key does.
+// TestWaitForKey checks that q and Ctrl-C end the wait, and no other key does.
 func TestWaitForKey(t *testing.T) {
 	for typed, left := range map[string]string{"x\nqy": "y", "Qz": "z", "a\x03b": "b", "xyz": ""} {
 		keys := strings.NewReader(typed)

@@ -12,13 +12,14 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Report returns the command that has one node ask the others.
+// Report returns the 'operator report' command, in which one node collects the status of all nodes.
 func Report(a *cli.App) *cobra.Command {
-	cmd := &cobra.Command{Use: "report", Short: "Ask one node how all are, and about the last hour",
+	cmd := &cobra.Command{Use: "report", Short: "Show all nodes and the last hour, as one node collects them",
 		Long: `Has one node ask all others, and judges them as 'lockstep status' does. It needs an identity of the operator account
 and an unsealed node, but neither every address nor the metrics_token. With -o json it has the last hour by the minute.`,
 		Example: "  lockstep operator report\n  lockstep operator report -o json"}
-	return cli.Command(a, cmd, cli.Answering(kms.OpGetClusterStatus, cli.Bare((*client.Client).GetClusterStatus)), &kms.Empty{}, cli.Into(), clusterTable)
+	return cli.Command(a, cmd, cli.NewOperation(kms.OpGetClusterStatus,
+		cli.NoRequest((*client.Client).GetClusterStatus)), &kms.Empty{}, cli.Into(), clusterTable)
 }
 
 func clusterTable(w io.Writer, s *kms.ClusterStatusAnswer) {
@@ -26,7 +27,7 @@ func clusterTable(w io.Writer, s *kms.ClusterStatusAnswer) {
 	for _, m := range s.Minutes {
 		all, refused, failed = all+m.Requests, refused+m.Refused, failed+m.Failed
 	}
-	cli.Pairs(w, "CRYPTO", s.Serves, "WRITES", s.Writes, "BACKUP", shownBackup(s.Backup, time.Now()),
+	cli.Pairs(w, "CRYPTO", s.Serves, "WRITES", s.Writes, "BACKUP", formatBackup(s.Backup, time.Now()),
 		"LAST HOUR", fmt.Sprintf("%d calls, %d refused, %d failed", all, refused, failed))
 	fmt.Fprintln(w)
 	cli.Row(w, "NODE", "HEALTHY", "SEALED", "LEADS", "AUDIT", "DISK LASTS", "VERSION")

@@ -28,7 +28,7 @@ Exit status 1 when no node can serve cryptography. For just health and unseal pr
 'lockstep operator status'.`,
 		Example: "  lockstep status\n  LOCKSTEP_METRICS_TOKEN=... lockstep status -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			r, err := c.ask(cmd.Context())
+			r, err := c.collectReport(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -57,11 +57,12 @@ const membersUnknown = `Only these addresses were asked, so other members may be
 in --addr, or use an identity that may run 'lockstep operator members'.
 `
 
-// membersTime bounds the wait for the members, which a node without a leader tells only after it has looked for one.
-const membersTime = 8 * time.Second
+// membersTimeout limits the wait for the member list. A node without a leader responds only after it has searched for a
+// leader.
+const membersTimeout = 8 * time.Second
 
-// members returns the cluster's members, or nil if they are not told. Without an identity it does not ask, since
-// every refusal would be on the audit trail.
+// members returns the cluster's members, or nil if they are unavailable. Without an identity it does not ask, because
+// every refusal would be recorded in the audit trail.
 func (c *commands) members(ctx context.Context, r *status.Report) []kms.Member {
 	cfg, err := c.ClientConfig()
 	if err != nil || cfg.AccessKeyID == "" && len(cfg.TLS.Certificates) == 0 {
@@ -80,7 +81,7 @@ func (c *commands) members(ctx context.Context, r *status.Report) []kms.Member {
 	if err != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, membersTime)
+	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
 	answer, err := to.Members(ctx)
 	if err != nil {
@@ -89,13 +90,13 @@ func (c *commands) members(ctx context.Context, r *status.Report) []kms.Member {
 	return answer.Members
 }
 
-// ask asks every address for all there is.
-func (c *commands) ask(ctx context.Context) (*status.Report, error) {
-	nodes, err := everywhere(c.App, func(to *client.Client, addr string) *status.Reported {
-		n := &status.Reported{Node: askOne(ctx, to, addr)}
-		if n.Health != nil { // who does not answer is not waited for twice
-			n.Sample, _ = c.sampled(ctx, to) // who may not see them is told so below the table
-			n.Metrics = status.Tell(n.Sample)
+// collectReport queries every address for its health, seal status and metrics.
+func (c *commands) collectReport(ctx context.Context) (*status.Report, error) {
+	nodes, err := queryAll(c.App, func(to *client.Client, addr string) *status.Reported {
+		n := &status.Reported{Node: queryNode(ctx, to, addr)}
+		if n.Health != nil { // Do not wait a second time for a node that does not respond.
+			n.Sample, _ = c.fetchMetrics(ctx, to) // If the metrics are not accessible, a note below the table says so.
+			n.Metrics = status.Summarize(n.Sample)
 		}
 		return n
 	})
@@ -126,7 +127,7 @@ func reportTable(w io.Writer, r *status.Report) {
 	if r.Level != nil {
 		LevelRows(w, r.Level)
 	}
-	cli.Row(w, "BACKUP", shownBackup(r.Backup, time.Now()))
+	cli.Row(w, "BACKUP", formatBackup(r.Backup, time.Now()))
 	if text := r.Unsealing(); text != "" {
 		cli.Row(w, "AUTO-UNSEAL", text)
 	}
@@ -141,11 +142,12 @@ func reportTable(w io.Writer, r *status.Report) {
 		}
 		lease, trail, left := "-", "-", "-"
 		if t := n.Metrics; t != nil {
-			lease, trail, left = seconds(t.LeaseSeconds), t.Audit(), t.DaysLeft()
+			lease, trail, left = formatSeconds(t.LeaseSeconds), t.Audit(), t.DaysLeft()
 		} else {
 			hidden = true
 		}
-		cli.Row(w, h.Name, n.Addr, n.State(), h.Leader, h.CanServeCrypto, h.CanWrite, lease, lag(h), h.AppliedIndex, trail, left, h.Version)
+		cli.Row(w, h.Name, n.Addr, n.State(), h.Leader, h.CanServeCrypto, h.CanWrite, lease, formatLag(h),
+			h.AppliedIndex, trail, left, h.Version)
 	}
 	if len(r.Warnings) > 0 {
 		fmt.Fprintln(w)
@@ -154,8 +156,9 @@ func reportTable(w io.Writer, r *status.Report) {
 		}
 	}
 	if hidden {
-		fmt.Fprint(w, "\nLeases, audit trail and keys are told by the nodes' metrics, to who shows their metrics_token (--metrics-token, LOCKSTEP_METRICS_TOKEN).\n")
+		fmt.Fprint(w, "\nLeases, audit trail and keys come from the nodes' metrics, which need their metrics_token "+
+			"(--metrics-token, LOCKSTEP_METRICS_TOKEN).\n")
 	}
 }
 
-func seconds(s float64) string { return fmt.Sprintf("%.1fs", s) }
+func formatSeconds(s float64) string { return fmt.Sprintf("%.1fs", s) }

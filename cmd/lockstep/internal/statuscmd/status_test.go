@@ -18,8 +18,8 @@ import (
 
 var testNow = time.Unix(1_800_000_000, 0)
 
-// wellText is the metrics of a node that leads and is well.
-const wellText = `# TYPE lockstep_build_info gauge
+// healthyMetrics is the metrics text of a healthy leader.
+const healthyMetrics = `# TYPE lockstep_build_info gauge
 lockstep_build_info{node="node-0"} 1
 # TYPE lockstep_initialized gauge
 lockstep_initialized 1
@@ -66,17 +66,17 @@ lockstep_keys{key_spec="SYMMETRIC_DEFAULT",key_state="Enabled"} 3
 lockstep_keys{key_spec="SYMMETRIC_DEFAULT",key_state="Disabled"} 1
 `
 
-func wellNode(name string) status.Node {
+func healthyNode(name string) status.Node {
 	return status.Node{Addr: "http://" + name, Health: &client.Health{Name: name, Initialized: true, CanServeCrypto: true, CanWrite: true, Leader: true, Version: "v1"},
 		SealStatus: &client.SealStatus{Initialized: true, Threshold: 3}}
 }
 
 func judged(t *testing.T, text string, change func(*status.Node)) *status.Report {
 	t.Helper()
-	n := &status.Reported{Node: wellNode("node-0")}
+	n := &status.Reported{Node: healthyNode("node-0")}
 	if text != "" {
 		n.Sample = mustParse(t, text, testNow)
-		n.Metrics = status.Tell(n.Sample)
+		n.Metrics = status.Summarize(n.Sample)
 	}
 	if change != nil {
 		change(&n.Node)
@@ -86,9 +86,10 @@ func judged(t *testing.T, text string, change func(*status.Node)) *status.Report
 	return r
 }
 
-// A cluster that is well warns of nothing; each thing that is wrong gives one warning.
+// TestWarnings checks that a healthy cluster has no warnings, and that each problem gives one warning.
 func TestWarnings(t *testing.T) {
-	if r := judged(t, wellText, nil); len(r.Warnings) > 0 || !r.Serves || !r.Writes || r.Leader != "node-0" || r.Keys["Enabled"] != 5 || r.Keys["Disabled"] != 1 {
+	if r := judged(t, healthyMetrics, nil); len(r.Warnings) > 0 || !r.Serves || !r.Writes || r.Leader != "node-0" ||
+		r.Keys["Enabled"] != 5 || r.Keys["Disabled"] != 1 {
 		t.Errorf("%+v", r)
 	}
 	for name, tt := range map[string]struct {
@@ -121,8 +122,8 @@ func TestWarnings(t *testing.T) {
 		"to be deleted":  {`"k"} 1.79999e9`, `"k"} 1.7999994e9`, nil, "key k is to be deleted and was asked for on node-0 10 minutes ago"},
 		"unreadable":     {"unreadable_records 0", "unreadable_records 4", nil, "node-0: 4 records do not open"},
 	} {
-		r := judged(t, strings.Replace(wellText, tt.old, tt.new, 1), tt.change)
-		if tt.old != "" && !strings.Contains(wellText, tt.old) {
+		r := judged(t, strings.Replace(healthyMetrics, tt.old, tt.new, 1), tt.change)
+		if tt.old != "" && !strings.Contains(healthyMetrics, tt.old) {
 			t.Fatalf("%s: %q is not there", name, tt.old)
 		}
 		for _, f := range r.Findings {
@@ -137,16 +138,16 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
-// What is shown of the disks is how long the first one lasts.
+// TestDaysLeft checks that the status shows the time until the first disk is full.
 func TestDaysLeft(t *testing.T) {
 	for text, want := range map[string]string{
-		wellText: "12 days",
-		strings.Replace(wellText, `"data"} 1e6`, `"data"} 2e5`, 1):                         "2.3 days",
-		strings.Replace(wellText, `"data"} 1e6`, `"data"} +Inf`, 1):                        "over a year",
-		strings.NewReplacer("+Inf", "NaN", `"data"} 1e6`, `"data"} NaN`).Replace(wellText): "-",
-		strings.ReplaceAll(wellText, "lockstep_disk_remaining", "lockstep_other"):          "-",
+		healthyMetrics: "12 days",
+		strings.Replace(healthyMetrics, `"data"} 1e6`, `"data"} 2e5`, 1):                         "2.3 days",
+		strings.Replace(healthyMetrics, `"data"} 1e6`, `"data"} +Inf`, 1):                        "over a year",
+		strings.NewReplacer("+Inf", "NaN", `"data"} 1e6`, `"data"} NaN`).Replace(healthyMetrics): "-",
+		strings.ReplaceAll(healthyMetrics, "lockstep_disk_remaining", "lockstep_other"):          "-",
 	} {
-		told := status.Tell(mustParse(t, text, testNow))
+		told := status.Summarize(mustParse(t, text, testNow))
 		if got := told.DaysLeft(); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
@@ -159,7 +160,7 @@ func TestDaysLeft(t *testing.T) {
 func TestWarningsOfManyNodes(t *testing.T) {
 	r := &status.Report{}
 	for _, name := range []string{"node-0", "node-1"} {
-		r.Nodes = append(r.Nodes, &status.Reported{Node: wellNode(name)})
+		r.Nodes = append(r.Nodes, &status.Reported{Node: healthyNode(name)})
 	}
 	r.Nodes[1].Health.Version = "v2"
 	r.Nodes[0].Health.AppliedIndex, r.Nodes[1].Health.AppliedIndex = 5000, 3999
@@ -170,7 +171,7 @@ func TestWarningsOfManyNodes(t *testing.T) {
 	}
 }
 
-// Who gives no health is not asked for metrics too.
+// TestStatusAsksWhoAnswers checks that a node that fails the health request is not asked for metrics.
 func TestStatusAsksWhoAnswers(t *testing.T) {
 	var asked []string
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
@@ -185,9 +186,9 @@ func TestStatusAsksWhoAnswers(t *testing.T) {
 	}
 }
 
-// A node whose view nobody has confirmed yet has no lag to show.
+// TestUnknownLag checks that no lag is shown for a node whose view has not been confirmed yet.
 func TestUnknownLag(t *testing.T) {
-	n := wellNode("node-0")
+	n := healthyNode("node-0")
 	n.Health.LagSeconds, n.Health.Warning = -1, "waits for node-2"
 	var b bytes.Buffer
 	Table(&b, []status.Node{n})
@@ -202,7 +203,7 @@ func TestUnknownLag(t *testing.T) {
 
 func TestStatusTable(t *testing.T) {
 	var b bytes.Buffer
-	reportTable(&b, judged(t, wellText, func(n *status.Node) {
+	reportTable(&b, judged(t, healthyMetrics, func(n *status.Node) {
 		n.Health.Level = &kms.LevelAnswer{Taken: 1, Next: 2, Due: &testNow, Reason: "time", GoingBack: "is possible"}
 		n.Health.AutoUnseal = ceremony.AutoUnsealReady
 	}))
@@ -221,7 +222,7 @@ func TestStatusTable(t *testing.T) {
 	}
 }
 
-// The newest backup of all nodes is shown.
+// TestNewestBackup checks that the newest backup among all nodes is shown.
 func TestNewestBackup(t *testing.T) {
 	r := &status.Report{}
 	for _, hours := range []time.Duration{0, 3, 2, 5} {
@@ -229,15 +230,15 @@ func TestNewestBackup(t *testing.T) {
 		if at := testNow.Add(-hours * time.Hour).UTC(); hours > 0 {
 			b.Made = &at
 		}
-		n := &status.Reported{Node: wellNode("node-0")}
+		n := &status.Reported{Node: healthyNode("node-0")}
 		n.Health.Backup = b
 		r.Nodes = append(r.Nodes, n)
 	}
-	if got := shownBackup(r.Backup, testNow); got != "none by schedule" {
+	if got := formatBackup(r.Backup, testNow); got != "none by schedule" {
 		t.Errorf("%s", got)
 	}
 	r.Judge(testNow)
-	if got := shownBackup(r.Backup, testNow); got != "2027-01-15T06:00:00Z (2h0m0s ago), 2.0 MB" {
+	if got := formatBackup(r.Backup, testNow); got != "2027-01-15T06:00:00Z (2h0m0s ago), 2.0 MB" {
 		t.Errorf("%s", got)
 	}
 }
@@ -280,12 +281,12 @@ func mustParse(t testing.TB, text string, at time.Time) *status.Sample {
 	return s
 }
 
-// Whatever a node answers, it is read or refused.
+// FuzzSample checks that any response of a node is either parsed or rejected.
 func FuzzSample(f *testing.F) {
 	f.Add([]byte("lockstep_sealed 1\n"), []byte("lockstep_sealed 0\n"))
-	f.Add([]byte(wellText), []byte(wellText))
+	f.Add([]byte(healthyMetrics), []byte(healthyMetrics))
 	f.Add([]byte("# TYPE lockstep_request_duration_seconds histogram\nlockstep_request_duration_seconds_bucket{le=\"NaN\"} NaN\n"), []byte("lockstep_lag_seconds -Inf\n"))
-	f.Add([]byte("# TYPE a histogram\nb 1\n{a,c=\"d\"} 1\n"), []byte(wellText))
+	f.Add([]byte("# TYPE a histogram\nb 1\n{a,c=\"d\"} 1\n"), []byte(healthyMetrics))
 	f.Fuzz(func(t *testing.T, one, two []byte) {
 		before, err := status.Parse(one, time.Unix(1, 0))
 		now, err2 := status.Parse(two, time.Unix(2, 0))
@@ -293,7 +294,7 @@ func FuzzSample(f *testing.F) {
 			return
 		}
 		compare([]reading{{"a", before, nil}}, []reading{{"a", now, nil}})
-		n := &status.Reported{Node: wellNode("node-0"), Metrics: status.Tell(now), Sample: now}
+		n := &status.Reported{Node: healthyNode("node-0"), Metrics: status.Summarize(now), Sample: now}
 		(&status.Report{Nodes: []*status.Reported{n}}).Judge(time.Unix(2, 0))
 	})
 }

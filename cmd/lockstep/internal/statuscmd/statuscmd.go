@@ -1,9 +1,10 @@
-// Package statuscmd holds the commands that show a cluster at a glance: status, once, and top, live.
+// Package statuscmd holds the commands that give an overview of a cluster: status, which prints it once, and top, which
+// updates it live.
 //
-// Both ask every address of the command line, each for itself: health and seal status, which need no identity, and the metrics,
-// which need the nodes' metrics_token. What is not told is left out and said to be.
+// Both query each address from the command line separately. Health and seal status need no identity, and the metrics
+// need the nodes' metrics_token. Unavailable information is left out, and the output says so.
 //
-// The invariant that matters most: a node that does not answer is shown as one that does not answer, never as one that is well.
+// The most important invariant is that a node that does not respond is shown as not responding, never as healthy.
 package statuscmd
 
 import (
@@ -20,13 +21,13 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
-// commands makes the commands of this package.
+// commands builds the commands of this package.
 type commands struct {
 	*cli.App
-	token string // flag
+	token string // value of --metrics-token
 }
 
-// Commands returns status and top.
+// Commands returns the status and top commands.
 func Commands(a *cli.App) []*cobra.Command {
 	c := &commands{App: a}
 	return []*cobra.Command{c.status(), c.top()}
@@ -37,12 +38,12 @@ func (c *commands) tokenFlag(cmd *cobra.Command) *cobra.Command {
 	return c.ClientFlags(cmd)
 }
 
-// Ask asks every address of the command line, all at a time.
+// Ask queries the health and seal status of all addresses from the command line concurrently.
 func Ask(ctx context.Context, a *cli.App) ([]status.Node, error) {
-	return everywhere(a, func(c *client.Client, addr string) status.Node { return askOne(ctx, c, addr) })
+	return queryAll(a, func(c *client.Client, addr string) status.Node { return queryNode(ctx, c, addr) })
 }
 
-func askOne(ctx context.Context, c *client.Client, addr string) status.Node {
+func queryNode(ctx context.Context, c *client.Client, addr string) status.Node {
 	n := status.Node{Addr: addr}
 	health, err := c.Health(ctx)
 	if err == nil {
@@ -56,8 +57,9 @@ func askOne(ctx context.Context, c *client.Client, addr string) status.Node {
 	return n
 }
 
-// everywhere asks every address of the command line, all at a time, and returns the answers in their order.
-func everywhere[T any](a *cli.App, ask func(c *client.Client, addr string) T) ([]T, error) {
+// queryAll calls ask concurrently for every address from the command line, and returns the results in the order of the
+// addresses.
+func queryAll[T any](a *cli.App, ask func(c *client.Client, addr string) T) ([]T, error) {
 	addrs := a.Addrs()
 	all := make([]T, len(addrs))
 	var wg sync.WaitGroup
@@ -73,24 +75,24 @@ func everywhere[T any](a *cli.App, ask func(c *client.Client, addr string) T) ([
 	return all, nil
 }
 
-// sampled asks an address for its metrics.
-func (c *commands) sampled(ctx context.Context, to *client.Client) (*status.Sample, error) {
-	text, err := to.Metrics(ctx, c.Given(c.token, "LOCKSTEP_METRICS_TOKEN", ""))
+// fetchMetrics fetches and parses the metrics of one address.
+func (c *commands) fetchMetrics(ctx context.Context, to *client.Client) (*status.Sample, error) {
+	text, err := to.Metrics(ctx, c.FlagOrEnv(c.token, "LOCKSTEP_METRICS_TOKEN", ""))
 	if err != nil {
 		return nil, err
 	}
 	return status.Parse(text, time.Now())
 }
 
-// lag is the age of a node's view, where it knows that.
-func lag(h *client.Health) string {
+// formatLag formats the age of a node's view, or "-" if the node does not know it.
+func formatLag(h *client.Health) string {
 	if h.LagSeconds < 0 {
 		return "-"
 	}
-	return seconds(h.LagSeconds)
+	return formatSeconds(h.LagSeconds)
 }
 
-// Table shows what nodes say of themselves.
+// Table prints the status that each node reports.
 func Table(w io.Writer, all []status.Node) {
 	cli.Row(w, "ADDRESS", "NAME", "STATE", "LEADS", "CRYPTO", "WRITES", "INDEX", "LAG", "FIPS", "VERSION", "REASON")
 	for _, n := range all {
@@ -99,7 +101,8 @@ func Table(w io.Writer, all []status.Node) {
 			cli.Row(w, n.Addr, "-", n.State(), "-", "-", "-", "-", "-", "-", "-", n.Error)
 			continue
 		}
-		cli.Row(w, n.Addr, h.Name, n.State(), h.Leader, h.CanServeCrypto, h.CanWrite, h.AppliedIndex, lag(h), h.FIPS, h.Version, h.Reason)
+		cli.Row(w, n.Addr, h.Name, n.State(), h.Leader, h.CanServeCrypto, h.CanWrite, h.AppliedIndex, formatLag(h),
+			h.FIPS, h.Version, h.Reason)
 	}
 	for _, n := range all {
 		if h := n.Health; h != nil && h.Warning != "" {

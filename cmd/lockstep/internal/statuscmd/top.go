@@ -23,7 +23,7 @@ import (
 
 const (
 	shortestInterval = 100 * time.Millisecond
-	leastPatience    = time.Second // with a node that does not answer
+	minReadTimeout   = time.Second // minimum time to wait for a node's response
 	topOperations    = 8
 )
 
@@ -39,11 +39,11 @@ metrics_token, except on development nodes.`,
 		Example: "  lockstep top\n  lockstep top --once --interval 5s\n  lockstep top -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if interval < shortestInterval {
-				return cli.Misuse("--interval is at least %s", shortestInterval)
+				return cli.UsageErrorf("--interval is at least %s", shortestInterval)
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()
-			ctx, restore := c.untilKey(ctx)
+			ctx, restore := c.untilQuitKey(ctx)
 			defer restore()
 			return c.watch(ctx, interval, once)
 		},
@@ -53,14 +53,14 @@ metrics_token, except on development nodes.`,
 	return c.tokenFlag(cli.Calls(cmd, "Metrics"))
 }
 
-// reading is what one address answered.
+// reading is the result of fetching the metrics of one address.
 type reading struct {
 	addr   string
 	sample *status.Sample
 	err    error
 }
 
-// watch reads until ctx ends.
+// watch polls the metrics and prints them until ctx ends.
 func (c *commands) watch(ctx context.Context, interval time.Duration, once bool) error {
 	if err := c.CheckOutput(); err != nil {
 		return err
@@ -69,8 +69,8 @@ func (c *commands) watch(ctx context.Context, interval time.Duration, once bool)
 	defer ticker.Stop()
 	var before []reading
 	for {
-		now, err := everywhere(c.App, func(to *client.Client, addr string) reading {
-			return c.read(ctx, to, addr, max(interval, leastPatience))
+		now, err := queryAll(c.App, func(to *client.Client, addr string) reading {
+			return c.read(ctx, to, addr, max(interval, minReadTimeout))
 		})
 		switch {
 		case err != nil:
@@ -78,7 +78,7 @@ func (c *commands) watch(ctx context.Context, interval time.Duration, once bool)
 		case ctx.Err() != nil:
 			return nil
 		case before == nil:
-			if err := nobody(now); err != nil {
+			if err := errIfAllFailed(now); err != nil {
 				return err
 			}
 		default:
@@ -95,19 +95,19 @@ func (c *commands) watch(ctx context.Context, interval time.Duration, once bool)
 	}
 }
 
-// read reads one address. One that does not answer in time holds up no table.
-func (c *commands) read(ctx context.Context, to *client.Client, addr string, patience time.Duration) reading {
-	asked, cancel := context.WithTimeout(ctx, patience)
+// read fetches the metrics of one address. The timeout keeps a slow node from delaying the table.
+func (c *commands) read(ctx context.Context, to *client.Client, addr string, timeout time.Duration) reading {
+	asked, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	s, err := c.sampled(asked, to)
+	s, err := c.fetchMetrics(asked, to)
 	if err != nil && asked.Err() != nil {
-		err = fmt.Errorf("no answer within %s", patience)
+		err = fmt.Errorf("no answer within %s", timeout)
 	}
 	return reading{addr, s, err}
 }
 
-// nobody is the error when no address shows its metrics.
-func nobody(all []reading) error {
+// errIfAllFailed returns the combined errors if no address returned its metrics, and nil otherwise.
+func errIfAllFailed(all []reading) error {
 	var errs []error
 	for _, r := range all {
 		if r.err == nil {
@@ -118,15 +118,15 @@ func nobody(all []reading) error {
 	return errors.Join(errs...)
 }
 
-// activity is what top shows.
+// activity is the data of one refresh of top.
 type activity struct {
-	Time       time.Time  `json:"time"`
-	Nodes      []doing    `json:"nodes"`
-	Operations []doneWith `json:"operations"` // the most frequent ones
+	Time       time.Time           `json:"time"`
+	Nodes      []nodeActivity      `json:"nodes"`
+	Operations []operationActivity `json:"operations"` // the most frequent operations
 }
 
-// doing is what a node did between two readings, a second, and how it is. Numbers that are not known are nil.
-type doing struct {
+// nodeActivity is a node's state and its per-second rates between two readings. Unknown values are nil.
+type nodeActivity struct {
 	Addr     string   `json:"addr"`
 	Name     string   `json:"name"`
 	State    string   `json:"state"`
@@ -143,8 +143,8 @@ type doing struct {
 	Error    string   `json:"error,omitempty"`
 }
 
-// doneWith is what all nodes together did with one operation.
-type doneWith struct {
+// operationActivity is the request rate and latency of one operation across all nodes.
+type operationActivity struct {
 	Operation string   `json:"operation"`
 	Requests  float64  `json:"requests_per_second"`
 	P50       *float64 `json:"p50_seconds"`
@@ -152,25 +152,25 @@ type doneWith struct {
 }
 
 const (
-	requestsTotal = "lockstep_requests_total"
-	requestsTook  = "lockstep_request_duration_seconds"
+	requestsTotal   = "lockstep_requests_total"
+	requestDuration = "lockstep_request_duration_seconds"
 )
 
-// compare says what happened between two readings of the same addresses.
+// compare computes the activity between two readings of the same addresses.
 func compare(before, now []reading) activity {
-	a := activity{Operations: []doneWith{}}
+	a := activity{Operations: []operationActivity{}}
 	for i := range now {
 		if s := now[i].sample; s != nil && s.At.After(a.Time) {
 			a.Time = s.At
 		}
-		a.Nodes = append(a.Nodes, did(before[i], now[i]))
+		a.Nodes = append(a.Nodes, compareNode(before[i], now[i]))
 	}
-	a.Operations = operations(before, now)
+	a.Operations = busiestOperations(before, now)
 	return a
 }
 
-func did(before, now reading) doing {
-	d := doing{Addr: now.addr, Name: "-", State: "no answer"}
+func compareNode(before, now reading) nodeActivity {
+	d := nodeActivity{Addr: now.addr, Name: "-", State: "no answer"}
 	s := now.sample
 	if s == nil {
 		d.Error = cli.OneLine(now.err)
@@ -200,7 +200,8 @@ func did(before, now reading) doing {
 		return s.Sum(requestsTotal, "outcome", "internal") + s.Sum(requestsTotal, "outcome", "unavailable") + s.Sum(requestsTotal, "outcome", "outcome_unknown")
 	})
 	d.CPU = a(func(s *status.Sample) float64 { return s.Sum("process_cpu_seconds_total") })
-	d.P50, d.P99 = quantiles(status.Grown(old.Buckets(requestsTook, "outcome", "ok"), s.Buckets(requestsTook, "outcome", "ok")))
+	d.P50, d.P99 = quantiles(status.BucketIncrease(old.Buckets(requestDuration, "outcome", "ok"),
+		s.Buckets(requestDuration, "outcome", "ok")))
 	return d
 }
 
@@ -231,8 +232,8 @@ func stateOf(s *status.Sample) string {
 	return "follows"
 }
 
-// operations says what all nodes together did, the most frequent operation first.
-func operations(before, now []reading) []doneWith {
+// busiestOperations returns the activity of the most frequent operations across all nodes, in descending order of rate.
+func busiestOperations(before, now []reading) []operationActivity {
 	rates := map[string]float64{}
 	for i := range now {
 		old, s := before[i].sample, now[i].sample
@@ -245,24 +246,25 @@ func operations(before, now []reading) []doneWith {
 			rates[name] += status.Increase(old.Sum(requestsTotal, "operation", name), s.Sum(requestsTotal, "operation", name)) / s.At.Sub(old.At).Seconds()
 		}
 	}
-	all := []doneWith{}
+	all := []operationActivity{}
 	for name, rate := range rates {
 		if rate > 0 {
-			all = append(all, doneWith{Operation: name, Requests: rate})
+			all = append(all, operationActivity{Operation: name, Requests: rate})
 		}
 	}
-	slices.SortFunc(all, func(x, y doneWith) int {
+	slices.SortFunc(all, func(x, y operationActivity) int {
 		return cmp.Or(cmp.Compare(y.Requests, x.Requests), cmp.Compare(x.Operation, y.Operation))
 	})
 	all = all[:min(len(all), topOperations)]
 	for i := range all {
-		all[i].P50, all[i].P99 = quantiles(together(before, now, all[i].Operation))
+		all[i].P50, all[i].P99 = quantiles(sumLatencyBuckets(before, now, all[i].Operation))
 	}
 	return all
 }
 
-// together adds up what the buckets of the nodes grew by, of those that answered both times.
-func together(before, now []reading, operation string) map[float64]float64 {
+// sumLatencyBuckets adds up the growth of an operation's latency buckets over the nodes that responded to both
+// readings.
+func sumLatencyBuckets(before, now []reading, operation string) map[float64]float64 {
 	sum := map[float64]float64{}
 	for i := range now {
 		old, s := before[i].sample, now[i].sample
@@ -270,9 +272,9 @@ func together(before, now []reading, operation string) map[float64]float64 {
 			continue
 		}
 		of := func(s *status.Sample) map[float64]float64 {
-			return s.Buckets(requestsTook, "outcome", "ok", "operation", operation)
+			return s.Buckets(requestDuration, "outcome", "ok", "operation", operation)
 		}
-		for bound, n := range status.Grown(of(old), of(s)) {
+		for bound, n := range status.BucketIncrease(of(old), of(s)) {
 			sum[bound] += n
 		}
 	}
@@ -290,7 +292,7 @@ func (c *commands) show(a activity) error {
 			fmt.Fprintln(w)
 		})
 	}
-	return c.Draw("\x1b[H\x1b[J", a.table) // to the upper left corner, and clear what is below it
+	return c.Draw("\x1b[H\x1b[J", a.table) // Move the cursor to the top left and clear the screen below it.
 }
 
 func (a activity) table(w io.Writer) {
@@ -301,8 +303,10 @@ func (a activity) table(w io.Writer) {
 			cli.Row(w, n.Addr, n.State, "-", "-", "-", "-", "-", "-", "-", "-", "-", n.Error)
 			continue
 		}
-		cli.Row(w, n.Name, n.State, shown(n.Requests, "%.1f"), shown(n.Errors, "%.1f"), shown(n.Failures, "%.1f"), latency(n.P50), latency(n.P99),
-			shown(n.CPU, "%.2f"), shown(n.Inside, "%.0f"), shown(n.Lag, "%.1fs"), shown(n.Lease, "%.1fs"), shown(n.Audit, "%.0f"))
+		cli.Row(w, n.Name, n.State, formatOptional(n.Requests, "%.1f"), formatOptional(n.Errors, "%.1f"),
+			formatOptional(n.Failures, "%.1f"), formatLatency(n.P50), formatLatency(n.P99),
+			formatOptional(n.CPU, "%.2f"), formatOptional(n.Inside, "%.0f"), formatOptional(n.Lag, "%.1fs"),
+			formatOptional(n.Lease, "%.1fs"), formatOptional(n.Audit, "%.0f"))
 	}
 	if len(a.Operations) == 0 {
 		return
@@ -310,18 +314,18 @@ func (a activity) table(w io.Writer) {
 	fmt.Fprintln(w)
 	cli.Row(w, "OPERATION", "REQ/S", "P50", "P99")
 	for _, o := range a.Operations {
-		cli.Row(w, o.Operation, shown(&o.Requests, "%.1f"), latency(o.P50), latency(o.P99))
+		cli.Row(w, o.Operation, formatOptional(&o.Requests, "%.1f"), formatLatency(o.P50), formatLatency(o.P99))
 	}
 }
 
-func shown(v *float64, format string) string {
+func formatOptional(v *float64, format string) string {
 	if v == nil {
 		return "-"
 	}
 	return fmt.Sprintf(format, *v)
 }
 
-func latency(s *float64) string {
+func formatLatency(s *float64) string {
 	if s == nil {
 		return "-"
 	}

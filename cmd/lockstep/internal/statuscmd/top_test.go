@@ -19,11 +19,11 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
-// counted is the metrics of a node that has answered so many requests of an operation well, so many not, and so many not by its own
-// fault.
-func counted(ok, denied, unavailable int) string {
+// metricsWithCounts returns the metrics of a node with the given numbers of successful, denied and unavailable requests
+// for one operation.
+func metricsWithCounts(ok, denied, unavailable int) string {
 	var b strings.Builder
-	b.WriteString(wellText + "# TYPE lockstep_requests_total counter\n")
+	b.WriteString(healthyMetrics + "# TYPE lockstep_requests_total counter\n")
 	for outcome, n := range map[string]int{"ok": ok, "denied": denied, "unavailable": unavailable} {
 		fmt.Fprintf(&b, "lockstep_requests_total{operation=\"Encrypt\",door=\"rest\",outcome=%q} %d\n", outcome, n)
 	}
@@ -39,29 +39,34 @@ func counted(ok, denied, unavailable int) string {
 	return b.String()
 }
 
-func is(v *float64, want float64) bool { return v != nil && math.Abs(*v-want) < 1e-9 }
+func approxEqual(v *float64, want float64) bool { return v != nil && math.Abs(*v-want) < 1e-9 }
 
 func TestCompare(t *testing.T) {
-	before := []reading{{"a", mustParse(t, counted(100, 0, 0), testNow), nil}, {"b", nil, errors.New("gone")}}
-	now := []reading{{"a", mustParse(t, counted(120, 4, 2), testNow.Add(2*time.Second)), nil}, {"b", mustParse(t, counted(7, 0, 0), testNow.Add(2*time.Second)), nil}}
+	before := []reading{{"a", mustParse(t, metricsWithCounts(100, 0, 0), testNow), nil}, {"b", nil, errors.New("gone")}}
+	now := []reading{{"a", mustParse(t, metricsWithCounts(120, 4, 2), testNow.Add(2*time.Second)), nil},
+		{"b", mustParse(t, metricsWithCounts(7, 0, 0), testNow.Add(2*time.Second)), nil}}
 	a := compare(before, now)
 	n := a.Nodes[0]
-	if n.Name != "node-0" || n.State != "leads" || !is(n.Requests, 13) || !is(n.Errors, 3) || !is(n.Failures, 1) || !is(n.CPU, 1) ||
-		!is(n.P50, .0015) || !is(n.P99, .00199) || !is(n.Lease, 59.5) || !is(n.Audit, 2) || n.Lag != nil {
+	if n.Name != "node-0" || n.State != "leads" || !approxEqual(n.Requests, 13) || !approxEqual(n.Errors, 3) ||
+		!approxEqual(n.Failures, 1) || !approxEqual(n.CPU, 1) ||
+		!approxEqual(n.P50, .0015) || !approxEqual(n.P99, .00199) || !approxEqual(n.Lease, 59.5) ||
+		!approxEqual(n.Audit, 2) || n.Lag != nil {
 		t.Errorf("%+v", n)
 	}
 	if n := a.Nodes[1]; n.Requests != nil || n.Name != "node-0" { // nothing to compare with yet
 		t.Errorf("%+v", n)
 	}
-	if len(a.Operations) != 1 || a.Operations[0].Operation != "Encrypt" || a.Operations[0].Requests != 13 || !is(a.Operations[0].P50, .0015) {
+	if len(a.Operations) != 1 || a.Operations[0].Operation != "Encrypt" || a.Operations[0].Requests != 13 ||
+		!approxEqual(a.Operations[0].P50, .0015) {
 		t.Errorf("%+v", a.Operations)
 	}
-	// The second had counted much before it was away: that is none of what was done between.
-	now[1].sample = mustParse(t, strings.ReplaceAll(counted(10_000, 0, 0), `le="0.001"} 0`, `le="0.001"} 10000`), testNow.Add(2*time.Second))
-	if a := compare(before, now); len(a.Operations) != 1 || !is(a.Operations[0].P50, .0015) {
+	// The second node had high counts before it went away. They must not be attributed to the interval.
+	now[1].sample = mustParse(t, strings.ReplaceAll(metricsWithCounts(10_000, 0, 0), `le="0.001"} 0`,
+		`le="0.001"} 10000`), testNow.Add(2*time.Second))
+	if a := compare(before, now); len(a.Operations) != 1 || !approxEqual(a.Operations[0].P50, .0015) {
 		t.Errorf("%+v", a.Operations)
 	}
-	a = compare(now, before) // the first began anew, the second is gone
+	a = compare(now, before) // The first node has restarted and the second is gone.
 	if n := a.Nodes[1]; n.State != "no answer" || n.Error != "gone" || n.Requests != nil {
 		t.Errorf("%+v", n)
 	}
@@ -82,8 +87,8 @@ func TestStateOf(t *testing.T) {
 	}
 }
 
-// answering serves metrics that grow with every reading, to who shows the token.
-func answering(t *testing.T, readings *atomic.Int64) string {
+// serveMetrics serves metrics that grow with every scrape, to callers that present the token.
+func serveMetrics(t *testing.T, readings *atomic.Int64) string {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		if q.URL.Path != "/metrics" || q.Header.Get("Authorization") != "Bearer a token of the metrics" {
@@ -92,7 +97,7 @@ func answering(t *testing.T, readings *atomic.Int64) string {
 		}
 		n := int(readings.Add(1))
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4")
-		io.WriteString(w, counted(10*n, n, 0))
+		io.WriteString(w, metricsWithCounts(10*n, n, 0))
 	}))
 	t.Cleanup(s.Close)
 	return s.URL
@@ -114,7 +119,8 @@ func top(ctx context.Context, out io.Writer, env map[string]string, args ...stri
 func TestTopOnce(t *testing.T) {
 	t.Parallel()
 	var readings atomic.Int64
-	env := map[string]string{"LOCKSTEP_ADDR": answering(t, &readings) + ",http://127.0.0.1:1", "LOCKSTEP_METRICS_TOKEN": "a token of the metrics"}
+	env := map[string]string{"LOCKSTEP_ADDR": serveMetrics(t, &readings) + ",http://127.0.0.1:1",
+		"LOCKSTEP_METRICS_TOKEN": "a token of the metrics"}
 	var b bytes.Buffer
 	if err := top(t.Context(), &b, env, "--once", "--interval", "2s"); err != nil {
 		t.Fatal(err)
@@ -126,12 +132,13 @@ func TestTopOnce(t *testing.T) {
 	if err := top(t.Context(), io.Discard, env, "--once"); err == nil {
 		t.Error("nobody answers, and top shows it as if")
 	}
-	if err := top(t.Context(), io.Discard, env, "--interval", "1ms"); !cli.IsMisuse(err) {
+	if err := top(t.Context(), io.Discard, env, "--interval", "1ms"); !cli.IsUsageError(err) {
 		t.Errorf("%v", err)
 	}
 }
 
-// An address that takes the connection and says nothing is waited for no longer than an interval, or a second.
+// TestTopDoesNotWaitForTheSilent checks that top waits no longer than an interval, or a second, for an address that
+// accepts the connection but never responds.
 func TestTopDoesNotWaitForTheSilent(t *testing.T) {
 	t.Parallel()
 	var readings atomic.Int64
@@ -140,7 +147,8 @@ func TestTopDoesNotWaitForTheSilent(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	env := map[string]string{"LOCKSTEP_ADDR": answering(t, &readings) + ",http://" + l.Addr().String(), "LOCKSTEP_METRICS_TOKEN": "a token of the metrics"}
+	env := map[string]string{"LOCKSTEP_ADDR": serveMetrics(t, &readings) + ",http://" + l.Addr().String(),
+		"LOCKSTEP_METRICS_TOKEN": "a token of the metrics"}
 	var b bytes.Buffer
 	if err := top(t.Context(), &b, env, "--once", "--interval", "2s"); err != nil {
 		t.Fatal(err)
@@ -150,14 +158,14 @@ func TestTopDoesNotWaitForTheSilent(t *testing.T) {
 	}
 }
 
-// until is a writer that calls done once it was given enough lines.
-type until struct {
+// lineWaiter is a writer that calls done once it has received enough lines.
+type lineWaiter struct {
 	bytes.Buffer
 	lines int
 	done  func()
 }
 
-func (u *until) Write(p []byte) (int, error) {
+func (u *lineWaiter) Write(p []byte) (int, error) {
 	n, err := u.Buffer.Write(p)
 	if bytes.Count(u.Bytes(), []byte("\n")) >= u.lines {
 		u.done()
@@ -165,13 +173,14 @@ func (u *until) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// With -o json each reading after the first is one object, until the command is interrupted.
+// TestTopGoesOn checks that with -o json each scrape after the first prints one object, until the command is
+// interrupted.
 func TestTopGoesOn(t *testing.T) {
 	var readings atomic.Int64
-	env := map[string]string{"LOCKSTEP_ADDR": answering(t, &readings)}
+	env := map[string]string{"LOCKSTEP_ADDR": serveMetrics(t, &readings)}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	u := &until{lines: 3, done: cancel}
+	u := &lineWaiter{lines: 3, done: cancel}
 	if err := top(ctx, u, env, "-o", "json", "--interval", "100ms", "--metrics-token", "a token of the metrics"); err != nil {
 		t.Fatal(err)
 	}

@@ -14,12 +14,13 @@ import (
 )
 
 const (
-	day       = 24 * time.Hour
-	year      = 365 * day
-	longRekey = 7 * day // that holders may take to prove their shares
+	day            = 24 * time.Hour
+	year           = 365 * day
+	rekeyWarnAfter = 7 * day // time that holders may take to prove their shares before a warning
 )
 
-// judgeTrails warns when nodes that are well cannot search all of their audit trail, as when a rotated file is damaged. It returns what could not be looked at.
+// judgeTrails warns if healthy nodes cannot search their whole audit trail, for example because a rotated file is
+// damaged. If the check cannot be run, it returns the reason.
 func judgeTrails(ctx context.Context, r *status.Report, to *client.Client, members []kms.Member) (hidden string) {
 	away, gone := 0, 0
 	for _, m := range members {
@@ -32,9 +33,9 @@ func judgeTrails(ctx context.Context, r *status.Report, to *client.Client, membe
 			gone++
 		}
 	}
-	away = max(away, gone) // the leader may not have noticed yet
+	away = max(away, gone) // The leader may not have noticed a failed node yet.
 	silent := 0
-	for range 2 { // a busy node may be late once
+	for range 2 { // Try twice, because a busy node may respond late once.
 		found, err := to.LookupEvents(ctx, &kms.LookupEventsRequest{Limit: 1})
 		if err != nil {
 			return "whether the audit files can be read: " + cli.OneLine(err)
@@ -47,13 +48,14 @@ func judgeTrails(ctx context.Context, r *status.Report, to *client.Client, membe
 	return ""
 }
 
-// takesShares are the events that succeed with key shares of the present set alone.
-var takesShares = []string{"SubmitUnsealShare", "CreateRootAccessKey", kms.OpRekeyFinish.Name, kms.OpAddAutoUnseal.Name}
+// shareEvents lists the events that succeed only with key shares of the current set.
+var shareEvents = []string{"SubmitUnsealShare", "CreateRootAccessKey", kms.OpRekeyFinish.Name, kms.OpAddAutoUnseal.Name}
 
-// judgeShares warns when nobody has given a key share for a year: nobody knows then whether the holders still have them. It returns what could not be
-// looked at.
+// judgeShares warns if nobody has submitted a key share for a year, because it is then unknown whether the holders
+// still have their shares. If the check cannot be run, it returns the reason.
 func judgeShares(ctx context.Context, r *status.Report, to *client.Client, now time.Time) (hidden string) {
-	if s, err := to.RekeyStatus(ctx); err == nil && s.Pending != nil && len(s.Pending.Missing) > 0 && now.Sub(s.Pending.CreatedAt) > longRekey {
+	if s, err := to.RekeyStatus(ctx); err == nil && s.Pending != nil && len(s.Pending.Missing) > 0 &&
+		now.Sub(s.Pending.CreatedAt) > rekeyWarnAfter {
 		missing := make([]string, len(s.Pending.Missing))
 		for i, n := range s.Pending.Missing {
 			missing[i] = strconv.Itoa(n)
@@ -61,12 +63,12 @@ func judgeShares(ctx context.Context, r *status.Report, to *client.Client, now t
 		r.Warn("rekey", "a rekey is under way since %s, and nobody has proven share %s", s.Pending.CreatedAt.Format(time.DateOnly), strings.Join(missing, ", "))
 	}
 	var last time.Time
-	for _, event := range takesShares {
+	for _, event := range shareEvents {
 		found, err := to.LookupEvents(ctx, &kms.LookupEventsRequest{EventName: event, Limit: 50})
 		if err != nil {
 			return "whether the key shares are there: " + cli.OneLine(err)
 		}
-		for _, line := range found.Events { // the newest first
+		for _, line := range found.Events { // Events are listed newest first.
 			var e struct {
 				EventTime time.Time
 				ErrorCode string

@@ -19,24 +19,27 @@ import (
 )
 
 const (
-	headerSize      = 16 << 20 // cryptsetup's default
-	inspected       = 64 << 20 // at each end of a device, where file systems, partition tables, RAID and LVM leave their marks
-	wrongPassphrase = 2        // an exit status of cryptsetup
-	lockDir         = "/run/lock"
+	headerSize = 16 << 20 // cryptsetup's default
+	// inspectSize is the number of bytes checked at each end of a device, where file systems, partition tables, RAID
+	// and LVM store their metadata.
+	inspectSize         = 64 << 20
+	exitWrongPassphrase = 2 // cryptsetup's exit status for a wrong passphrase
+	lockDir             = "/run/lock"
 )
 
-// noStretching suits a passphrase of 256 random bits. The default would cost seconds and a gigabyte of memory at each boot.
+// noStretching holds the options for minimal key stretching, which is enough for a passphrase of 256 random bits. The
+// default would cost seconds and a gigabyte of memory at each boot.
 var noStretching = []string{"--pbkdf=pbkdf2", "--pbkdf-force-iterations=1000"}
 
-// noTokens makes "cryptsetup open" use the passphrase that it is given. It tries the header's tokens first, and beside
-// one that works (a TPM, the kernel keyring) it would report success for any passphrase and any slot.
+// noTokens makes "cryptsetup open" use only the given passphrase. By default it tries the header's tokens first. If a
+// token works, such as a TPM or the kernel keyring, it would report success for any passphrase and any slot.
 const noTokens = "--token-type=none"
 
-// device is a block device or image file, as cryptsetup handles it.
+// device is a block device or image file that is accessed through cryptsetup.
 type device struct {
-	path    string // absolute, so never taken for an option
+	path    string // absolute, so that it cannot be mistaken for an option
 	program string
-	lock    *os.File // nil unless it is held
+	lock    *os.File // nil unless the lock is held
 }
 
 func newDevice(path string) (*device, error) {
@@ -44,7 +47,8 @@ func newDevice(path string) (*device, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range []string{"cryptsetup", "/usr/sbin/cryptsetup", "/sbin/cryptsetup"} { // cron's PATH has no sbin
+	// cron's PATH does not include sbin.
+	for _, name := range []string{"cryptsetup", "/usr/sbin/cryptsetup", "/sbin/cryptsetup"} {
 		if program, err := exec.LookPath(name); err == nil {
 			return &device{path: path, program: program}, nil
 		}
@@ -52,12 +56,13 @@ func newDevice(path string) (*device, error) {
 	return nil, errors.New("cryptsetup is not installed: volumes need Linux and cryptsetup 2.4 or later (Debian: cryptsetup-bin)")
 }
 
-// command prepares a run of cryptsetup. Nothing cancels it: a header is best written to the end.
+// command prepares a cryptsetup command. It cannot be canceled, because a write to the header should not be
+// interrupted.
 func (d *device) command(stdin []byte, args ...string) *exec.Cmd {
 	cmd := exec.Command(d.program, args...)
 	cmd.Stdin = bytes.NewReader(stdin)
 	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "LOCKSTEP_") }), "LC_ALL=C")
-	cmd.ExtraFiles = []*os.File{d.lock} // a cryptsetup that outlives this process keeps the lock
+	cmd.ExtraFiles = []*os.File{d.lock} // If cryptsetup outlives this process, it keeps holding the lock.
 	return cmd
 }
 
@@ -74,7 +79,7 @@ func (d *device) run(stdin []byte, args ...string) error {
 	return err
 }
 
-// field returns the value of the first line "name: value" that cryptsetup printed.
+// field returns the value of the first "name: value" line in cryptsetup's output.
 func field(printed []byte, name string) string {
 	for line := range strings.Lines(string(printed)) {
 		if value, ok := strings.CutPrefix(strings.TrimSpace(line), name+":"); ok {
@@ -84,8 +89,9 @@ func field(printed []byte, name string) string {
 	return ""
 }
 
-// present refuses what is neither a block device nor a file; reading a pipe or a terminal would hang.
-func (d *device) present() error {
+// checkFileType returns an error unless the path is a block device or a regular file. Reading a pipe or a terminal
+// would hang.
+func (d *device) checkFileType() error {
 	info, err := os.Stat(d.path)
 	if err == nil && !info.Mode().IsRegular() && info.Mode().Type() != fs.ModeDevice {
 		return fmt.Errorf("%s is neither a block device nor an image file", d.path)
@@ -96,7 +102,7 @@ func (d *device) present() error {
 var validUUID = regexp.MustCompile(`^[[:xdigit:]][[:xdigit:]-]{35}$`)
 
 func (d *device) header() (*header, error) {
-	if err := d.present(); err != nil {
+	if err := d.checkFileType(); err != nil {
 		return nil, err
 	}
 	dump, err := output(d.command(nil, "luksDump", d.path))
@@ -122,10 +128,11 @@ func (d *device) header() (*header, error) {
 	return h, nil
 }
 
-// formattable refuses a device that is too small or, unless it may be overwritten, not blank. It looks for any byte but zero rather than
-// for known signatures, which raw database files and plain dm-crypt do not have.
-func (d *device) formattable(overwrite bool) error {
-	if err := d.present(); err != nil {
+// checkFormattable rejects a device that is too small. Unless overwrite is set, it also rejects a device that is not
+// blank. It looks for any non-zero byte instead of known signatures, because raw database files and plain dm-crypt have
+// no signature.
+func (d *device) checkFormattable(overwrite bool) error {
+	if err := d.checkFileType(); err != nil {
 		return err
 	}
 	f, err := os.Open(d.path)
@@ -144,8 +151,8 @@ func (d *device) formattable(overwrite bool) error {
 	}
 	block := make([]byte, 1<<20)
 	for at := int64(0); at < size; at += int64(len(block)) {
-		if at == inspected {
-			at = max(at, size-inspected)
+		if at == inspectSize {
+			at = max(at, size-inspectSize)
 		}
 		n, err := f.ReadAt(block, at)
 		if err != nil && !errors.Is(err, io.EOF) {
@@ -162,9 +169,10 @@ func (d *device) formattable(overwrite bool) error {
 	return nil
 }
 
-// exclude keeps other formats and rotations on this machine off the device, until d.lock is closed. The device's own lock is cryptsetup's.
-func (d *device) exclude() error {
-	file, err := platform.Look(d.path)
+// acquireLock keeps other format and rotate commands on this machine away from the device until d.lock is closed. It
+// uses a separate lock file, because cryptsetup locks the device itself.
+func (d *device) acquireLock() error {
+	file, err := platform.StatFile(d.path)
 	if err != nil {
 		return fmt.Errorf("%s: %w", d.path, err)
 	}
@@ -197,7 +205,7 @@ func (d *device) addSlot(slot string, existing, added secret.Bytes) error {
 		return err
 	}
 	defer r.Close()
-	_, err = w.Write(added) // fits into the pipe
+	_, err = w.Write(added) // The passphrase fits in the pipe's buffer, so this does not block.
 	if err := errors.Join(err, w.Close()); err != nil {
 		return err
 	}
@@ -207,24 +215,25 @@ func (d *device) addSlot(slot string, existing, added secret.Bytes) error {
 	return err
 }
 
-// fits reports whether passphrase opens a slot. It needs no device mapper.
-func (d *device) fits(slot string, passphrase secret.Bytes) (bool, error) {
+// opensSlot reports whether passphrase opens a slot. It does not need the device mapper.
+func (d *device) opensSlot(slot string, passphrase secret.Bytes) (bool, error) {
 	err := d.run(passphrase, "open", "--test-passphrase", noTokens, "--key-file=-", "--key-slot="+slot, d.path)
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == wrongPassphrase {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitWrongPassphrase {
 		return false, nil
 	}
 	return err == nil, err
 }
 
-// mapping returns the name under which the device is open, or "". Snapshots share their origin's UUID, so that does not tell.
-func (d *device) mapping() (string, error) {
+// mappedName returns the name under which the device is open, or "". It compares the backing devices, because a
+// snapshot has the same UUID as its origin.
+func (d *device) mappedName() (string, error) {
 	self, err := os.Stat(d.path)
 	if err != nil {
 		return "", err
 	}
-	mappings, _ := filepath.Glob("/sys/block/dm-*/dm") // the pattern is valid
+	mappings, _ := filepath.Glob("/sys/block/dm-*/dm") // The pattern is valid.
 	for _, dir := range mappings {
-		id, _ := os.ReadFile(dir + "/uuid") // another volume may just have been closed
+		id, _ := os.ReadFile(dir + "/uuid") // Another volume may just have been closed.
 		if !bytes.HasPrefix(id, []byte("CRYPT-")) {
 			continue
 		}

@@ -12,8 +12,9 @@ import (
 const (
 	tokenType    = "lockstep"
 	tokenVersion = 1
-	labelPrefix  = "lockstep-" // before the volume's name; udev links /dev/disk/by-label/LABEL to the device
-	maxSlots     = 32          // of LUKS2, and as many tokens
+	// labelPrefix precedes the volume's name in the LUKS2 label. udev links /dev/disk/by-label/LABEL to the device.
+	labelPrefix = "lockstep-"
+	maxSlots    = 32 // LUKS2's limit on key slots, and also on tokens
 )
 
 // token is a LUKS2 token that holds an encrypted data key. The data key's 32 bytes are the passphrase of its key slot.
@@ -21,25 +22,27 @@ type token struct {
 	Type     string   `json:"type"`
 	Keyslots []string `json:"keyslots"` // kept up to date by cryptsetup
 
-	Version    int    `json:"version"`
-	KeyID      string `json:"key_id"` // ARN, since an alias may move
-	Volume     string `json:"volume"` // in the encryption context. It is the header's UUID, but survives a change of that
+	Version int    `json:"version"`
+	KeyID   string `json:"key_id"` // the key's ARN, because an alias may be moved
+	// Volume is part of the encryption context. It is the header's original UUID and stays the same if the UUID is
+	// changed.
+	Volume     string `json:"volume"`
 	Ciphertext []byte `json:"ciphertext"`
 	Planned    string `json:"planned_keyslot,omitempty"` // the slot that a rotation was about to add
 
-	id string // in the header
+	id string // the token's id in the header
 }
 
 func (t *token) context() map[string]string {
 	return map[string]string{"lockstep:purpose": "volume", "lockstep:volume": t.Volume}
 }
 
-// header is what this package needs of a LUKS2 header.
+// header holds the parts of a LUKS2 header that this package needs.
 type header struct {
 	uuid, name string
 	slots      []string
-	tokens     []*token // ours only
-	unreadable error    // why some of ours are not among them
+	tokens     []*token // only Lockstep's tokens
+	unreadable error    // set if a Lockstep token could not be parsed
 }
 
 // parseMetadata reads the JSON area of a header.
@@ -51,7 +54,7 @@ func parseMetadata(metadata []byte) (*header, error) {
 	h := &header{slots: slices.Sorted(maps.Keys(area.Keyslots))}
 	for _, id := range slices.Sorted(maps.Keys(area.Tokens)) {
 		t := &token{id: id}
-		err := json.Unmarshal(area.Tokens[id], t) // fills Type even if other members do not fit
+		err := json.Unmarshal(area.Tokens[id], t) // Unmarshal fills Type even if other fields have the wrong type.
 		switch {
 		case t.Type != tokenType:
 			continue

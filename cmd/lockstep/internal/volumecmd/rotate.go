@@ -9,15 +9,17 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
-// rotate replaces the data key. LUKS2 keeps two copies of its metadata, so each of these steps happens or does not, and the volume opens
-// after any of them:
+// rotate replaces the data key. LUKS2 keeps two copies of its metadata, so each of these steps is atomic, and the
+// volume still opens after any of them:
 //
-//  1. Add a token that plans the new slot. Without it, an interruption after step 2 would leave a slot that looks like someone's passphrase.
+//  1. Add a token that names the planned slot. Without it, an interruption after
+//     step 2 would leave a slot that looks like a user's passphrase.
 //  2. Add the slot.
-//  3. Add its token, read that back and try it.
-//  4. Remove our other tokens, each after its slot. That includes what interrupted rotations left.
+//  3. Add the slot's token, read it back and test it.
+//  4. Remove the other Lockstep tokens, each after its slot. This includes
+//     leftovers of interrupted rotations.
 func (v *volume) rotate(ctx context.Context, key string) (*report, error) {
-	if err := v.exclude(); err != nil {
+	if err := v.acquireLock(); err != nil {
 		return nil, err
 	}
 	defer v.lock.Close()
@@ -25,7 +27,7 @@ func (v *volume) rotate(ctx context.Context, key string) (*report, error) {
 	if err != nil {
 		return nil, err
 	}
-	if h.unreadable != nil { // its slot would outlive the rotation
+	if h.unreadable != nil { // The unreadable token's slot would survive the rotation.
 		return nil, fmt.Errorf("%s: %w", v.path, h.unreadable)
 	}
 	old, err := v.unlock(ctx, h.tokens, "")
@@ -36,9 +38,9 @@ func (v *volume) rotate(ctx context.Context, key string) (*report, error) {
 	if key == "" && slices.ContainsFunc(h.tokens, func(t *token) bool { return t.KeyID != old.KeyID }) {
 		return nil, fmt.Errorf("moving %s to another key was interrupted: say with --key which one it should have", v.path)
 	}
-	for _, t := range h.tokens { // so that failing runs do not fill the header with plans
+	for _, t := range h.tokens { // Remove unused planning tokens, so that failing runs do not fill the header.
 		if len(t.Keyslots) == 0 && !slices.Contains(h.slots, t.Planned) {
-			if err := v.retire(ctx, h, t, old); err != nil {
+			if err := v.removeToken(ctx, h, t, old); err != nil {
 				return nil, err
 			}
 		}
@@ -67,21 +69,21 @@ func (v *volume) replace(ctx context.Context, old, next *dataKey) error {
 	if err := v.addSlot(next.slot, old.passphrase, next.passphrase); err != nil {
 		return err
 	}
-	h, err := v.store(ctx, next)
+	h, err := v.storeToken(ctx, next)
 	if err != nil {
 		return err
 	}
 	var failed error
 	for _, t := range h.tokens {
-		if t.id != next.id { // one that cannot be retired must not keep the others alive
-			failed = cmp.Or(failed, v.retire(ctx, h, t, next))
+		if t.id != next.id { // Continue after an error, so that one token does not keep the others from being removed.
+			failed = cmp.Or(failed, v.removeToken(ctx, h, t, next))
 		}
 	}
 	return failed
 }
 
-// retire removes a token and the slots that are its own.
-func (v *volume) retire(ctx context.Context, h *header, t *token, keep *dataKey) error {
+// removeToken removes a token and the key slots that hold its data key.
+func (v *volume) removeToken(ctx context.Context, h *header, t *token, keep *dataKey) error {
 	for _, slot := range append(slices.Clone(t.Keyslots), t.Planned) {
 		at := slices.Index(h.slots, slot)
 		if at < 0 || slot == keep.slot {
@@ -94,7 +96,7 @@ func (v *volume) retire(ctx context.Context, h *header, t *token, keep *dataKey)
 		if !owned {
 			continue
 		}
-		// Given a passphrase, cryptsetup checks once more that it opens a slot that remains.
+		// When given a passphrase, cryptsetup checks again that it opens a remaining slot.
 		if err := v.run(keep.passphrase, "luksKillSlot", "--key-file=-", "--", v.path, slot); err != nil {
 			return err
 		}
@@ -103,18 +105,18 @@ func (v *volume) retire(ctx context.Context, h *header, t *token, keep *dataKey)
 	return v.run(nil, "token", "remove", "--token-id="+t.id, v.path)
 }
 
-// owns reports whether slot holds the data key of t. A slot that was only planned may have been taken for a recovery
-// key since, and "cryptsetup luksChangeKey" puts another passphrase into a slot that the token still lists.
+// owns reports whether slot holds the data key of t. The header alone is not proof: a planned slot may since have been
+// used for a recovery key, and "cryptsetup luksChangeKey" replaces the passphrase of a slot that the token still lists.
 func (v *volume) owns(ctx context.Context, t *token, slot string) (bool, error) {
 	passphrase, err := v.decrypt(ctx, t, "")
 	if err != nil {
-		if slices.Equal(t.Keyslots, []string{slot}) && !cli.Passing(err) && ctx.Err() == nil {
-			return true, nil // the cluster refuses the old key, so the header's word has to do
+		if slices.Equal(t.Keyslots, []string{slot}) && !cli.IsTransient(err) && ctx.Err() == nil {
+			return true, nil // The cluster refuses to use the old key, so trust the header.
 		}
 		return false, fmt.Errorf("cannot tell whether key slot %s belongs to the leftover token %s: %w", slot, t.id, err)
 	}
 	defer passphrase.Wipe()
-	fits, err := v.fits(slot, passphrase)
+	fits, err := v.opensSlot(slot, passphrase)
 	if !fits && err == nil {
 		fmt.Fprintf(v.app.Err, "key slot %s holds no data key of Lockstep's and was kept\n", slot)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// volume is a device together with the cluster that has its key.
+// volume is a device together with the cluster that holds its key.
 type volume struct {
 	*device
 	app *cli.App
@@ -39,7 +39,8 @@ func (v *volume) connect(key string) (*client.Client, error) {
 	return v.app.Connect()
 }
 
-// generate makes a data key. It gets the plaintext as open will, so a missing permission shows before the device is touched.
+// generate creates a data key. It obtains the plaintext with Decrypt, as open will, so that a missing permission is
+// noticed before the device is modified.
 func (v *volume) generate(ctx context.Context, key, uuid, slot string) (*dataKey, error) {
 	c, err := v.connect(key)
 	if err != nil {
@@ -56,7 +57,7 @@ func (v *volume) generate(ctx context.Context, key, uuid, slot string) (*dataKey
 	return &dataKey{t, slot, passphrase}, err
 }
 
-// decrypt returns the passphrase in t, which must be under key if one is given.
+// decrypt returns the passphrase in t. If key is not empty, the passphrase must be encrypted with that key.
 func (v *volume) decrypt(ctx context.Context, t *token, key string) (secret.Bytes, error) {
 	c, err := v.connect(t.KeyID)
 	if err != nil {
@@ -69,7 +70,8 @@ func (v *volume) decrypt(ctx context.Context, t *token, key string) (secret.Byte
 	return secret.Bytes(answer.Plaintext), nil
 }
 
-// unlock returns the first of the tokens that opens its slot. There are several after an interrupted rotation.
+// unlock returns the data key of the first token that opens its slot. There can be several tokens after an interrupted
+// rotation.
 func (v *volume) unlock(ctx context.Context, tokens []*token, key string) (*dataKey, error) {
 	var failures []error
 	for _, t := range tokens {
@@ -79,7 +81,7 @@ func (v *volume) unlock(ctx context.Context, tokens []*token, key string) (*data
 				failures = append(failures, err)
 				break
 			}
-			fits, err := v.fits(slot, passphrase)
+			fits, err := v.opensSlot(slot, passphrase)
 			if fits {
 				return &dataKey{t, slot, passphrase}, nil
 			}
@@ -93,8 +95,8 @@ func (v *volume) unlock(ctx context.Context, tokens []*token, key string) (*data
 	return nil, fmt.Errorf("cannot unlock %s: %w", v.path, errors.Join(failures...))
 }
 
-// store writes the token of k, and proves that what is on the device now is enough to open it.
-func (v *volume) store(ctx context.Context, k *dataKey) (*header, error) {
+// storeToken writes the token of k, and verifies that the data now on the device is enough to open the volume.
+func (v *volume) storeToken(ctx context.Context, k *dataKey) (*header, error) {
 	if err := v.addToken(k.token); err != nil {
 		return nil, err
 	}
@@ -113,23 +115,25 @@ func (v *volume) store(ctx context.Context, k *dataKey) (*header, error) {
 }
 
 func (v *volume) format(ctx context.Context, key, name string, overwrite bool) (*report, error) {
-	if err := v.exclude(); err != nil {
+	if err := v.acquireLock(); err != nil {
 		return nil, err
 	}
 	defer v.lock.Close()
 	var id [16]byte
 	rand.Read(id[:])
-	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80 // version 4
+	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80 // UUID version 4
 	uuid := kms.UUID(id)
 	k, err := v.generate(ctx, key, uuid, "0")
 	if err != nil {
 		return nil, err
 	}
 	defer k.passphrase.Wipe()
-	if err := v.formattable(overwrite); err != nil { // only now, since the cluster may have taken a while
+	// Check as late as possible, because the call to the cluster may have taken a while.
+	if err := v.checkFormattable(overwrite); err != nil {
 		return nil, err
 	}
-	if name, err := v.mapping(); err != nil || name != "" { // cryptsetup refuses a block device that is in use, but not an image file
+	// cryptsetup refuses a block device that is in use, but not an image file.
+	if name, err := v.mappedName(); err != nil || name != "" {
 		return nil, cmp.Or(err, fmt.Errorf("%s is open as %s%s, and was left as it is", v.path, mapperDir, name))
 	}
 	args := []string{"luksFormat", v.path, "--batch-mode", "--type=luks2", "--cipher=aes-xts-plain64", "--key-size=512",
@@ -137,7 +141,7 @@ func (v *volume) format(ctx context.Context, key, name string, overwrite bool) (
 	if err := v.run(k.passphrase, append(args, noStretching...)...); err != nil {
 		return nil, err
 	}
-	h, err := v.store(ctx, k)
+	h, err := v.storeToken(ctx, k)
 	if err != nil {
 		return nil, fmt.Errorf("formatting did not finish: %w", err)
 	}
@@ -167,7 +171,7 @@ func (v *volume) open(ctx context.Context, o openOptions) (*report, error) {
 	}
 	r := v.report(h, k.KeyID, "opened")
 	r.Path = mapperDir + h.name
-	switch name, err := v.mapping(); {
+	switch name, err := v.mappedName(); {
 	case err != nil:
 		return nil, err
 	case name == h.name && !o.readOnly:
@@ -191,7 +195,7 @@ func (v *volume) close() (*report, error) {
 	if err != nil {
 		return nil, err
 	}
-	name, err := v.mapping()
+	name, err := v.mappedName()
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,9 @@
-// Package volumecmd is 'lockstep volume': LUKS2 volumes whose passphrase is a data key, kept encrypted in the volume's own header.
+// Package volumecmd implements 'lockstep volume'. It manages LUKS2 volumes whose passphrase is a data key that is
+// stored, encrypted, in the volume's own header.
 //
-// It promises that cryptsetup makes every change to a header, and that a data key reaches it through a pipe only. The invariant that
-// matters most: a key slot is removed only after its successor has been read back from the device, decrypted and tried.
+// All changes to a header are made by cryptsetup, and data keys are passed to cryptsetup only through pipes. The most
+// important invariant is that a key slot is removed only after its replacement has been read back from the device,
+// decrypted and tested.
 package volumecmd
 
 import (
@@ -20,23 +22,24 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// commands makes the commands of this package, and holds the flags that they share.
+// commands builds the commands of this package and holds their shared flags.
 type commands struct {
 	*cli.App
 	key, name, credentials string
 }
 
-// report is what a command prints.
+// report is the output of a command.
 type report struct {
 	Device string `json:"device"`
 	UUID   string `json:"uuid"`
 	Name   string `json:"name"`
 	KeyID  string `json:"key_id,omitempty"`
-	Path   string `json:"path,omitempty"` // of the decrypted device
+	Path   string `json:"path,omitempty"` // path of the decrypted device
 	Result string `json:"result"`
 }
 
-// validName fits into a LUKS2 label after labelPrefix, and needs no escaping in a path or a unit's name.
+// validName matches the volume names that fit in a LUKS2 label after labelPrefix and need no escaping in a path or a
+// systemd unit name.
 var validName = regexp.MustCompile(`^[A-Za-z0-9][\w-]{0,37}$`)
 
 // Command returns 'lockstep volume'.
@@ -52,12 +55,12 @@ the volume opens only while that key may be used. Requires Linux and cryptsetup.
 	return a.ClientFlags(cmd)
 }
 
-// onVolume completes a command whose argument is a device.
+// onVolume sets up cmd to take a device as its argument and to run do on that volume.
 func (a *commands) onVolume(cmd *cobra.Command, do func(context.Context, *volume) (*report, error)) *cobra.Command {
 	cmd.Args = cli.Exactly("DEVICE")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if a.name != "" && !validName.MatchString(a.name) {
-			return cli.Misuse("--name has up to 38 letters, digits, - and _, and begins with a letter or digit")
+			return cli.UsageErrorf("--name has up to 38 letters, digits, - and _, and begins with a letter or digit")
 		}
 		if err := errors.Join(a.CheckOutput(), platform.Harden()); err != nil {
 			return err
@@ -75,7 +78,8 @@ func (a *commands) onVolume(cmd *cobra.Command, do func(context.Context, *volume
 			return err
 		}
 		return a.Print(r, func(w io.Writer) {
-			cli.Given(w, "DEVICE", r.Device, "UUID", r.UUID, "NAME", r.Name, "KEY", r.KeyID, "PATH", r.Path, "RESULT", r.Result)
+			cli.NonZeroPairs(w, "DEVICE", r.Device, "UUID", r.UUID, "NAME", r.Name, "KEY", r.KeyID, "PATH", r.Path,
+				"RESULT", r.Result)
 		})
 	}
 	return cmd
@@ -91,7 +95,7 @@ Afterwards, open the volume and make a file system on it.`,
 	overwrite := cmd.Flags().Bool("overwrite", false, "destroy whatever is on the device")
 	return cli.Calls(a.onVolume(cmd, func(ctx context.Context, v *volume) (*report, error) {
 		if a.key == "" {
-			return nil, cli.Misuse("--key is required")
+			return nil, cli.UsageErrorf("--key is required")
 		}
 		return v.format(ctx, a.key, a.name, *overwrite)
 	}), kms.OpGenerateDataKey.Name, kms.OpDecrypt.Name)
@@ -113,15 +117,16 @@ header names the key; with --key, a volume under any other key is refused.`,
 	}), kms.OpDecrypt.Name)
 }
 
-// retry repeats f while it fails for a reason that passes by itself, as at boot. A refusal ends it at once.
-func (a *commands) retry(ctx context.Context, patience time.Duration, f func() (*report, error)) (*report, error) {
-	end := time.Now().Add(patience)
+// retry repeats f for up to timeout while it fails with a temporary error, as happens at boot. Any other error is
+// returned immediately.
+func (a *commands) retry(ctx context.Context, timeout time.Duration, f func() (*report, error)) (*report, error) {
+	end := time.Now().Add(timeout)
 	for pause := time.Second / 4; ; pause = min(2*pause, 10*time.Second) {
 		r, err := f()
-		if passing := errors.Is(err, fs.ErrNotExist) || cli.Passing(err); !passing || time.Until(end) <= 0 {
+		if passing := errors.Is(err, fs.ErrNotExist) || cli.IsTransient(err); !passing || time.Until(end) <= 0 {
 			return r, err
 		}
-		fmt.Fprintf(a.Err, "waiting: %s\n", cli.OneLine(a.Remedy(err)))
+		fmt.Fprintf(a.Err, "waiting: %s\n", cli.OneLine(a.WithRemedy(err)))
 		select {
 		case <-ctx.Done():
 			return nil, err

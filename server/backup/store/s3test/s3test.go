@@ -1,4 +1,5 @@
-// Package s3test is a store for tests that speaks as much of S3 as backups need, on loopback. It has one bucket.
+// Package s3test is a fake S3 service for tests. It listens on loopback, has one bucket, and implements as much of S3
+// as backups need.
 package s3test
 
 import (
@@ -16,23 +17,23 @@ import (
 	"time"
 )
 
-// Bucket is the name of the bucket, and AccessKeyID whose requests are taken.
+// Bucket is the name of the only bucket, and AccessKeyID is the only access key that is accepted.
 const (
 	Bucket      = "backups"
 	AccessKeyID = "AKIAS3TEST"
 )
 
-// Store is such a store. Its fields may be set between requests.
+// Store is a fake S3 service. Its fields may be set between requests.
 type Store struct {
 	URL string
 
-	mu      sync.Mutex
-	objects map[string][]byte            // guarded by mu
-	uploads map[string]map[string][]byte // guarded by mu: parts by number, by key and id of the upload
-	meddle  func(w http.ResponseWriter, q *http.Request) bool
+	mu        sync.Mutex
+	objects   map[string][]byte            // guarded by mu
+	uploads   map[string]map[string][]byte // guarded by mu; maps an upload's key and id to its parts by number
+	intercept func(w http.ResponseWriter, q *http.Request) bool
 }
 
-// Start starts a store until the end of the test.
+// Start starts a Store that runs until the end of the test.
 func Start(t testing.TB) *Store {
 	s := &Store{objects: map[string][]byte{}, uploads: map[string]map[string][]byte{}}
 	h := httptest.NewServer(s)
@@ -41,7 +42,7 @@ func Start(t testing.TB) *Store {
 	return s
 }
 
-// Env is the environment in which a client of the store runs.
+// Env returns the environment variables for a client of the Store.
 func (s *Store) Env() []string {
 	return []string{"AWS_ENDPOINT_URL_S3=" + s.URL, "AWS_ACCESS_KEY_ID=" + AccessKeyID, "AWS_SECRET_ACCESS_KEY=secret", "AWS_REGION=eu-west-1"}
 }
@@ -56,21 +57,21 @@ func (s *Store) Getenv(name string) string {
 	return ""
 }
 
-// Meddle has f see each request first. Those of which it returns true it has answered.
-func (s *Store) Meddle(f func(w http.ResponseWriter, q *http.Request) bool) {
+// Intercept installs f to see each request first. f returns true if it has written the response.
+func (s *Store) Intercept(f func(w http.ResponseWriter, q *http.Request) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.meddle = f
+	s.intercept = f
 }
 
-// Keys returns what is in the bucket, and the uploads that were begun and neither completed nor aborted.
+// Keys returns the keys of the objects in the bucket, and of the uploads that were neither completed nor aborted.
 func (s *Store) Keys() (objects, uploads []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return sorted(s.objects), sorted(s.uploads)
+	return sortedKeys(s.objects), sortedKeys(s.uploads)
 }
 
-func sorted[V any](m map[string]V) (keys []string) {
+func sortedKeys[V any](m map[string]V) (keys []string) {
 	for k := range m {
 		keys = append(keys, k)
 	}
@@ -78,7 +79,7 @@ func sorted[V any](m map[string]V) (keys []string) {
 	return keys
 }
 
-func refuse(w http.ResponseWriter, status int, code string) {
+func writeError(w http.ResponseWriter, status int, code string) {
 	w.Header().Set("Content-Type", "application/xml")
 	w.WriteHeader(status)
 	fmt.Fprintf(w, "<Error><Code>%s</Code><Message>said by the store</Message></Error>", code)
@@ -86,7 +87,7 @@ func refuse(w http.ResponseWriter, status int, code string) {
 
 func (s *Store) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	s.mu.Lock()
-	meddle := s.meddle
+	meddle := s.intercept
 	s.mu.Unlock()
 	if meddle != nil && meddle(w, q) {
 		return
@@ -95,13 +96,13 @@ func (s *Store) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	bucket, key, _ := strings.Cut(strings.TrimPrefix(q.URL.Path, "/"), "/")
 	switch {
 	case err != nil || int64(len(body)) != max(0, q.ContentLength):
-		refuse(w, http.StatusBadRequest, "IncompleteBody")
+		writeError(w, http.StatusBadRequest, "IncompleteBody")
 		return
 	case !strings.Contains(q.Header.Get("Authorization"), "AWS4-HMAC-SHA256 Credential="+AccessKeyID+"/"):
-		refuse(w, http.StatusForbidden, "InvalidAccessKeyId")
+		writeError(w, http.StatusForbidden, "InvalidAccessKeyId")
 		return
 	case bucket != Bucket:
-		refuse(w, http.StatusNotFound, "NoSuchBucket")
+		writeError(w, http.StatusNotFound, "NoSuchBucket")
 		return
 	}
 	s.mu.Lock()
@@ -111,7 +112,7 @@ func (s *Store) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	parts, known := s.uploads[id]
 	switch {
 	case ask.Has("uploadId") && !known:
-		refuse(w, http.StatusNotFound, "NoSuchUpload")
+		writeError(w, http.StatusNotFound, "NoSuchUpload")
 	case key == "" && ask.Has("uploads"):
 		s.listUploads(w, ask.Get("prefix"))
 	case key == "":
@@ -134,7 +135,7 @@ func (s *Store) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 		delete(s.objects, key)
 		w.WriteHeader(http.StatusNoContent)
 	case s.objects[key] == nil:
-		refuse(w, http.StatusNotFound, "NoSuchKey")
+		writeError(w, http.StatusNotFound, "NoSuchKey")
 	default:
 		http.ServeContent(w, q, "", time.Time{}, bytes.NewReader(s.objects[key]))
 	}
@@ -145,7 +146,7 @@ func (s *Store) complete(w http.ResponseWriter, key, id string, body []byte) {
 		Part []struct{ PartNumber, ETag string }
 	}
 	if err := xml.Unmarshal(body, &list); err != nil || len(list.Part) != len(s.uploads[id]) {
-		refuse(w, http.StatusBadRequest, "InvalidPart")
+		writeError(w, http.StatusBadRequest, "InvalidPart")
 		return
 	}
 	whole := []byte{}
@@ -157,11 +158,11 @@ func (s *Store) complete(w http.ResponseWriter, key, id string, body []byte) {
 	fmt.Fprintf(w, "<CompleteMultipartUploadResult><Key>%s</Key></CompleteMultipartUploadResult>", key)
 }
 
-// list shows two objects at a time.
+// list lists two objects per page.
 func (s *Store) list(w http.ResponseWriter, prefix, after string) {
 	fmt.Fprint(w, "<ListBucketResult>")
 	n := 0
-	for _, key := range sorted(s.objects) {
+	for _, key := range sortedKeys(s.objects) {
 		if rest, ok := strings.CutPrefix(key, prefix); !ok || key <= after || strings.Contains(rest, "/") {
 			continue
 		}
@@ -177,7 +178,7 @@ func (s *Store) list(w http.ResponseWriter, prefix, after string) {
 
 func (s *Store) listUploads(w http.ResponseWriter, prefix string) {
 	fmt.Fprint(w, "<ListMultipartUploadsResult>")
-	for _, upload := range sorted(s.uploads) {
+	for _, upload := range sortedKeys(s.uploads) {
 		if key, id, _ := strings.Cut(upload, "?"); strings.HasPrefix(key, prefix) {
 			fmt.Fprintf(w, "<Upload><Key>%s</Key><UploadId>%s</UploadId></Upload>", key, id)
 		}

@@ -1,28 +1,30 @@
 package rest
 
-// member is what members of one name have in common, whatever message they are in. What a type's own field says comes after it.
-type member struct {
-	says    string
-	example any // nil: none
+// fieldDoc documents all JSON fields with the same name, in any message. A field's own comment is appended to the
+// description.
+type fieldDoc struct {
+	description string
+	example     any // nil if there is no example
 }
 
 const (
-	keyID  = "0b2c6c1e-4f57-4f0e-9d3a-3e1d6b0a7c55"
-	keyARN = "arn:aws:kms:us-east-1:111122223333:key/" + keyID
-	userID = "arn:aws:iam::111122223333:user/shop"
-	roleID = "arn:aws:iam::111122223333:role/shop"
+	exampleKeyID   = "0b2c6c1e-4f57-4f0e-9d3a-3e1d6b0a7c55"
+	exampleKeyARN  = "arn:aws:kms:us-east-1:111122223333:key/" + exampleKeyID
+	exampleUserARN = "arn:aws:iam::111122223333:user/shop"
+	exampleRoleARN = "arn:aws:iam::111122223333:role/shop"
 )
 
-// members has the names in the bodies of requests and answers, but those whose fields all speak for themselves. TYPE.NAME goes before
-// NAME; enumerations that are no Go type stand here by their shape.
-var members = map[string]member{
+// fieldDocs documents the fields of request and response bodies by JSON name. It omits names whose fields all have
+// their own comments. An entry TYPE.NAME takes precedence over NAME. Enumerations without a Go type are listed under
+// their shape name.
+var fieldDocs = map[string]fieldDoc{
 	// keys
-	"key_id":                             {"The key.", keyARN},
+	"key_id":                             {"The key.", exampleKeyARN},
 	"arn":                                {"ARN.", nil},
-	"KeyMetadata.key_id":                 {"The key's id.", keyID},
-	"KeyMetadata.arn":                    {"The key's ARN.", keyARN},
-	"KeyEntry.key_id":                    {"The key's id.", keyID},
-	"KeyEntry.arn":                       {"The key's ARN.", keyARN},
+	"KeyMetadata.key_id":                 {"The key's id.", exampleKeyID},
+	"KeyMetadata.arn":                    {"The key's ARN.", exampleKeyARN},
+	"KeyEntry.key_id":                    {"The key's id.", exampleKeyID},
+	"KeyEntry.arn":                       {"The key's ARN.", exampleKeyARN},
 	"key":                                {"The key.", nil},
 	"keys":                               {"The keys.", nil},
 	"key_spec":                           {"What the key is made of.", "SYMMETRIC_DEFAULT"},
@@ -33,7 +35,7 @@ var members = map[string]member{
 	"BatchResult.error":                  {"Why the item failed.", nil},
 	"ItemError.code":                     {"The error's code.", nil},
 	"ItemError.message":                  {"Text for people.", nil},
-	"KeyLastUsageAnswer.operations":      {}, // says enough itself
+	"KeyLastUsageAnswer.operations":      {}, // The field's own comment is sufficient.
 	"key_usage":                          {"What the key is for.", "ENCRYPT_DECRYPT"},
 	"key_state":                          {"Whether the key can be used, and if not, why.", "Enabled"},
 	"key_manager":                        {"Who manages the key.", nil},
@@ -57,14 +59,14 @@ var members = map[string]member{
 	"value":                              {"The value.", nil},
 	"values":                             {"Values, one of which it has; any when left out.", nil},
 	"resources":                          {"The keys with their tags.", nil},
-	"resource_arn":                       {"The key's ARN.", keyARN},
+	"resource_arn":                       {"The key's ARN.", exampleKeyARN},
 	"policy":                             {"The policy.", nil},
 	"policy_name":                        {"The policy's name.", "use-app"},
 	"policy_names":                       {"Names of policies.", nil},
 	"bypass_policy_lockout_safety_check": {"Take a policy too that keeps the caller from changing it again.", nil},
 	"alias":                              {"The alias.", nil},
 	"aliases":                            {"The aliases.", nil},
-	"target_key_id":                      {"The key that the alias names, by its id or ARN.", keyID},
+	"target_key_id":                      {"The key that the alias names, by its id or ARN.", exampleKeyID},
 	"key_creation_date":                  {"When the key was made.", nil},
 	"tracking_start_date":                {"Since when uses are remembered.", nil},
 	"last_use":                           {"The last use; absent when there was none.", nil},
@@ -137,7 +139,7 @@ var members = map[string]member{
 	"grants":             {"The grants.", nil},
 	"grant_id":           {"The grant.", nil},
 	"grant_token":        {"Proves the grant to nodes that may not know it yet.", nil},
-	"grantee_principal":  {"Who may use the key.", userID},
+	"grantee_principal":  {"Who may use the key.", exampleUserARN},
 	"retiring_principal": {"Who may retire the grant.", nil},
 	"issuing_account":    {"The account that granted it.", nil},
 	"operations":         {"The operations.", []string{"Encrypt", "Decrypt"}},
@@ -193,7 +195,7 @@ var members = map[string]member{
 	"trust_anchors":                    {"The trust anchors.", nil},
 	"certificate":                      {"The certificate authorities.", nil},
 	"mappings":                         {"Which certificates may assume which role; the first that matches counts.", nil},
-	"role_arn":                         {"The role.", roleID},
+	"role_arn":                         {"The role.", exampleRoleARN},
 	"role_session_name":                {"The name of the session, for records.", "build-4711"},
 	"external_id":                      {"What the role's trust policy may ask for.", nil},
 	"duration_seconds":                 {"How long the session lasts.", 3600},
@@ -204,9 +206,9 @@ var members = map[string]member{
 	"subject_from_web_identity_token":  {"The token's subject.", nil},
 	"provider":                         {"The issuer.", nil},
 	"audience":                         {"The token's audience.", nil},
-	"principal_arn":                    {"ARN of a user, role or root.", userID},
+	"principal_arn":                    {"ARN of a user, role or root.", exampleUserARN},
 	"action":                           {"The action, as policies name it.", "kms:Decrypt"},
-	"resource":                         {"What it is done to.", keyARN},
+	"resource":                         {"What it is done to.", exampleKeyARN},
 	"context":                          {"Values of condition keys.", nil},
 	"last_used_at":                     {"When it was last used.", nil},
 	"default_version_id":               {"The version that counts.", nil},
@@ -298,7 +300,7 @@ var members = map[string]member{
 	"code":       {"Tells refusals apart; it is never renamed, and a release may have more.", "not_found"},
 	"request_id": {"Finds the request in the node's log and in the audit trail.", nil},
 
-	// key stores outside the cluster, which are refused
+	// custom key stores, which are not supported
 	"custom_key_store_id":                  {"The key store.", nil},
 	"custom_key_store_name":                {"The key store's name.", nil},
 	"new_custom_key_store_name":            {"Its next name.", nil},

@@ -1,0 +1,4 @@
+package auth
+
+// Deprecated: use MappingMatches.
+var Maps = MappingMatches

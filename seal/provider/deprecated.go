@@ -1,0 +1,4 @@
+package provider
+
+// Deprecated: use SameScheme.
+var Knows = SameScheme

@@ -1,0 +1,7 @@
+package autounseal
+
+// Deprecated: use EncodeHeld.
+var Tell = EncodeHeld
+
+// Deprecated: use MergeHeld.
+var Learn = MergeHeld

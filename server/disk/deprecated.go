@@ -1,0 +1,4 @@
+package disk
+
+// Deprecated: use Probe.
+type Look[T any] = Probe[T]

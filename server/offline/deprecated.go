@@ -1,0 +1,4 @@
+package offline
+
+// Deprecated: use State.
+type Kept = State
