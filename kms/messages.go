@@ -46,7 +46,7 @@ type (
 
 	// ListAliasesRequest asks for a page of aliases. If KeyID is set, only that key's aliases are listed.
 	ListAliasesRequest struct {
-		KeyID  string `json:"-" query:"key_id" is:"KeyID"`
+		KeyID  string `json:"-" query:"key_id" is:"KeyID"` // the id or ARN of the key whose aliases are listed
 		Limit  int    `json:"-" query:"limit" is:"noted,Page100"`
 		Marker string `json:"-" query:"marker" is:"noted"`
 	}

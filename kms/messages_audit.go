@@ -14,12 +14,14 @@ type (
 	// LookupEventsRequest asks for a page of audit records from all nodes, newest first. Each field that is set is a
 	// filter, and a record must match all filters.
 	LookupEventsRequest struct {
-		// the earliest searchTimeout to include, in RFC 3339 format
+		// the earliest eventTime to include, in RFC 3339 format
 		StartTime string `json:"-" query:"start_time" is:"Filter"`
-		// the latest searchTimeout to include, in RFC 3339 format
-		EndTime         string `json:"-" query:"end_time" is:"Filter"`
-		Principal       string `json:"-" query:"principal" is:"Filter"` // the caller's ARN, principal id or access key id, or the ARN of its session's role
-		KeyID           string `json:"-" query:"key" is:"Filter"`       // a key id, key ARN, alias name or alias ARN
+		// the latest eventTime to include, in RFC 3339 format
+		EndTime string `json:"-" query:"end_time" is:"Filter"`
+		// the caller's ARN, principal id or access key id, or the ARN of its session's role
+		Principal string `json:"-" query:"principal" is:"Filter"`
+		// a key that the record must have among its resources: a key id, key ARN, alias name or alias ARN
+		KeyID           string `json:"-" query:"key" is:"Filter"`
 		EventName       string `json:"-" query:"event" is:"Filter"`
 		SourceIPAddress string `json:"-" query:"source" is:"Filter"`
 		ErrorCode       string `json:"-" query:"error" is:"Filter"`

@@ -315,7 +315,7 @@ type (
 		ImportType             ImportType      `json:"import_type,omitempty" is:"noted"`
 		KeyMaterialID          string          `json:"key_material_id,omitempty" is:"noted,Material"`
 		KeyMaterialDescription string          `json:"key_material_description,omitempty" is:"noted"`
-		// Vault marks the material as a version of a transit key that is being moved from Vault.
+		// Vault marks the material as a version of a migrated transit key.
 		Vault *VaultImport `json:"vault,omitempty" since:"2"`
 	}
 

@@ -59,7 +59,7 @@ type (
 		Advice string `json:"advice"` // the recommended action
 	}
 
-	// Minute counts the requests of one minute on the nodes that reported their status. Requests from the console are
+	// Minute counts the requests of one minute on the nodes that reported their status. Console requests are
 	// not counted. A node loses its counts when it restarts.
 	Minute struct {
 		Start      time.Time `json:"start"`       // the time at which the minute began

@@ -14,12 +14,12 @@ func (c *Client) Encrypt(ctx context.Context, r *kms.EncryptRequest, opts ...Opt
 	return do[kms.EncryptAnswer](ctx, c, c.routes["Encrypt"][0], r, opts)
 }
 
-// GenerateDataKey makes a data key.
+// GenerateDataKey generates a random data key and returns it both in plaintext and encrypted.
 func (c *Client) GenerateDataKey(ctx context.Context, r *kms.GenerateDataKeyRequest, opts ...Option) (*kms.GenerateDataKeyAnswer, error) {
 	return do[kms.GenerateDataKeyAnswer](ctx, c, c.routes["GenerateDataKey"][0], r, opts)
 }
 
-// GenerateDataKeyWithoutPlaintext makes a data key and answers it encrypted only.
+// GenerateDataKeyWithoutPlaintext generates a random data key and returns only its ciphertext.
 func (c *Client) GenerateDataKeyWithoutPlaintext(ctx context.Context, r *kms.GenerateDataKeyRequest, opts ...Option) (*kms.GenerateDataKeyAnswer, error) {
 	return do[kms.GenerateDataKeyAnswer](ctx, c, c.routes["GenerateDataKeyWithoutPlaintext"][0], r, opts)
 }
@@ -29,22 +29,22 @@ func (c *Client) Sign(ctx context.Context, r *kms.SignRequest, opts ...Option) (
 	return do[kms.SignAnswer](ctx, c, c.routes["Sign"][0], r, opts)
 }
 
-// Verify checks a signature; one that is not right is an error, kms.CodeInvalidSignature.
+// Verify verifies a signature. An invalid signature gives the error kms.CodeInvalidSignature.
 func (c *Client) Verify(ctx context.Context, r *kms.VerifyRequest, opts ...Option) (*kms.VerifyAnswer, error) {
 	return do[kms.VerifyAnswer](ctx, c, c.routes["Verify"][0], r, opts)
 }
 
-// GenerateMac makes an HMAC.
+// GenerateMac computes the HMAC of a message of up to 4096 bytes.
 func (c *Client) GenerateMac(ctx context.Context, r *kms.GenerateMacRequest, opts ...Option) (*kms.GenerateMacAnswer, error) {
 	return do[kms.GenerateMacAnswer](ctx, c, c.routes["GenerateMac"][0], r, opts)
 }
 
-// VerifyMac checks an HMAC; one that is not right is an error, kms.CodeInvalidMac.
+// VerifyMac verifies an HMAC. An invalid HMAC gives the error kms.CodeInvalidMac.
 func (c *Client) VerifyMac(ctx context.Context, r *kms.VerifyMacRequest, opts ...Option) (*kms.VerifyMacAnswer, error) {
 	return do[kms.VerifyMacAnswer](ctx, c, c.routes["VerifyMac"][0], r, opts)
 }
 
-// ReEncrypt moves a ciphertext to another key.
+// ReEncrypt re-encrypts a ciphertext under the given key. The plaintext does not leave the node.
 func (c *Client) ReEncrypt(ctx context.Context, r *kms.ReEncryptRequest, opts ...Option) (*kms.ReEncryptAnswer, error) {
 	return do[kms.ReEncryptAnswer](ctx, c, c.routes["ReEncrypt"][0], r, opts)
 }
@@ -54,27 +54,27 @@ func (c *Client) GenerateRandom(ctx context.Context, r *kms.GenerateRandomReques
 	return do[kms.GenerateRandomAnswer](ctx, c, c.routes["GenerateRandom"][0], r, opts)
 }
 
-// GenerateDataKeyPair makes a data key pair.
+// GenerateDataKeyPair generates a key pair and returns its private key both in plaintext and encrypted.
 func (c *Client) GenerateDataKeyPair(ctx context.Context, r *kms.GenerateDataKeyPairRequest, opts ...Option) (*kms.GenerateDataKeyPairAnswer, error) {
 	return do[kms.GenerateDataKeyPairAnswer](ctx, c, c.routes["GenerateDataKeyPair"][0], r, opts)
 }
 
-// GenerateDataKeyPairWithoutPlaintext makes a data key pair and answers its private key encrypted only.
+// GenerateDataKeyPairWithoutPlaintext generates a key pair and encrypts its private key.
 func (c *Client) GenerateDataKeyPairWithoutPlaintext(ctx context.Context, r *kms.GenerateDataKeyPairRequest, opts ...Option) (*kms.GenerateDataKeyPairAnswer, error) {
 	return do[kms.GenerateDataKeyPairAnswer](ctx, c, c.routes["GenerateDataKeyPairWithoutPlaintext"][0], r, opts)
 }
 
-// DeriveSharedSecret derives the secret that a key shares with another's public key.
+// DeriveSharedSecret derives the ECDH shared secret of a key and a peer's public key.
 func (c *Client) DeriveSharedSecret(ctx context.Context, r *kms.DeriveSharedSecretRequest, opts ...Option) (*kms.DeriveSharedSecretAnswer, error) {
 	return do[kms.DeriveSharedSecretAnswer](ctx, c, c.routes["DeriveSharedSecret"][0], r, opts)
 }
 
-// Encapsulate makes a shared secret and its ciphertext.
+// Encapsulate generates a shared secret and its ciphertext (ML-KEM).
 func (c *Client) Encapsulate(ctx context.Context, r *kms.EncapsulateRequest, opts ...Option) (*kms.EncapsulateAnswer, error) {
 	return do[kms.EncapsulateAnswer](ctx, c, c.routes["Encapsulate"][0], r, opts)
 }
 
-// Decapsulate returns the shared secret of a ciphertext.
+// Decapsulate returns the shared secret of a ciphertext (ML-KEM).
 func (c *Client) Decapsulate(ctx context.Context, r *kms.DecapsulateRequest, opts ...Option) (*kms.DecapsulateAnswer, error) {
 	return do[kms.DecapsulateAnswer](ctx, c, c.routes["Decapsulate"][0], r, opts)
 }
@@ -84,17 +84,17 @@ func (c *Client) GetPublicKey(ctx context.Context, r *kms.GetPublicKeyRequest, o
 	return do[kms.GetPublicKeyAnswer](ctx, c, c.routes["GetPublicKey"][0], r, opts)
 }
 
-// EncryptBatch encrypts up to 500 plaintexts, each with its own outcome.
+// EncryptBatch encrypts up to 500 plaintexts. Each item succeeds or fails separately.
 func (c *Client) EncryptBatch(ctx context.Context, r *kms.EncryptBatchRequest, opts ...Option) (*kms.BatchAnswer, error) {
 	return do[kms.BatchAnswer](ctx, c, c.routes["EncryptBatch"][0], r, opts)
 }
 
-// DecryptBatch decrypts up to 500 ciphertexts, each with its own outcome.
+// DecryptBatch decrypts up to 500 ciphertexts. Each item succeeds or fails separately.
 func (c *Client) DecryptBatch(ctx context.Context, r *kms.DecryptBatchRequest, opts ...Option) (*kms.BatchAnswer, error) {
 	return do[kms.BatchAnswer](ctx, c, c.routes["DecryptBatch"][0], r, opts)
 }
 
-// GenerateDataKeyBatch makes up to 500 data keys, each with its own outcome.
+// GenerateDataKeyBatch generates up to 500 data keys. Each item succeeds or fails separately.
 func (c *Client) GenerateDataKeyBatch(ctx context.Context, r *kms.GenerateDataKeyBatchRequest, opts ...Option) (*kms.BatchAnswer, error) {
 	return do[kms.BatchAnswer](ctx, c, c.routes["GenerateDataKeyBatch"][0], r, opts)
 }
@@ -119,7 +119,7 @@ func (c *Client) DescribeKey(ctx context.Context, r *kms.DescribeKeyRequest, opt
 	return do[kms.KeyAnswer](ctx, c, c.routes["DescribeKey"][0], r, opts)
 }
 
-// GetKeyLastUsage says when, how and by whom a key was last used.
+// GetKeyLastUsage reports when, how and by whom a key was last used.
 func (c *Client) GetKeyLastUsage(ctx context.Context, r *kms.KeyRequest, opts ...Option) (*kms.KeyLastUsageAnswer, error) {
 	return do[kms.KeyLastUsageAnswer](ctx, c, c.routes["GetKeyLastUsage"][0], r, opts)
 }
@@ -129,17 +129,17 @@ func (c *Client) EnableKey(ctx context.Context, r *kms.KeyRequest, opts ...Optio
 	return do[kms.KeyAnswer](ctx, c, c.routes["EnableKey"][0], r, opts)
 }
 
-// DisableKey disables a key.
+// DisableKey disables a key. It cannot be used until it is enabled again.
 func (c *Client) DisableKey(ctx context.Context, r *kms.KeyRequest, opts ...Option) (*kms.KeyAnswer, error) {
 	return do[kms.KeyAnswer](ctx, c, c.routes["DisableKey"][0], r, opts)
 }
 
-// ScheduleKeyDeletion has a key destroyed after a waiting time.
+// ScheduleKeyDeletion schedules the deletion of a key in 7 to 30 days. The key cannot be used meanwhile.
 func (c *Client) ScheduleKeyDeletion(ctx context.Context, r *kms.ScheduleKeyDeletionRequest, opts ...Option) (*kms.KeyAnswer, error) {
 	return do[kms.KeyAnswer](ctx, c, c.routes["ScheduleKeyDeletion"][0], r, opts)
 }
 
-// CancelKeyDeletion keeps a key that was to be deleted; it is disabled then.
+// CancelKeyDeletion cancels the scheduled deletion of a key and leaves the key disabled.
 func (c *Client) CancelKeyDeletion(ctx context.Context, r *kms.KeyRequest, opts ...Option) (*kms.KeyAnswer, error) {
 	return do[kms.KeyAnswer](ctx, c, c.routes["CancelKeyDeletion"][0], r, opts)
 }
@@ -164,12 +164,12 @@ func (c *Client) ListKeyPolicies(ctx context.Context, r *kms.KeyListRequest, opt
 	return do[kms.ListKeyPoliciesAnswer](ctx, c, c.routes["ListKeyPolicies"][0], r, opts)
 }
 
-// TagResource sets tags of a key.
+// TagResource adds or replaces tags of a key.
 func (c *Client) TagResource(ctx context.Context, r *kms.TagResourceRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["TagResource"][0], r, new(kms.Empty), opts)
 }
 
-// UntagResource takes tags off a key.
+// UntagResource removes tags from a key.
 func (c *Client) UntagResource(ctx context.Context, r *kms.UntagResourceRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["UntagResource"][0], r, new(kms.Empty), opts)
 }
@@ -184,7 +184,7 @@ func (c *Client) GetResources(ctx context.Context, r *kms.GetResourcesRequest, o
 	return do[kms.GetResourcesAnswer](ctx, c, c.routes["GetResources"][0], r, opts)
 }
 
-// RotateKeyOnDemand gives a key new material now.
+// RotateKeyOnDemand rotates a key now. Older ciphertexts can still be decrypted.
 func (c *Client) RotateKeyOnDemand(ctx context.Context, r *kms.KeyRequest, opts ...Option) (*kms.KeyAnswer, error) {
 	return do[kms.KeyAnswer](ctx, c, c.routes["RotateKeyOnDemand"][0], r, opts)
 }
@@ -199,7 +199,7 @@ func (c *Client) DisableKeyRotation(ctx context.Context, r *kms.KeyRequest, opts
 	return do[kms.KeyRotationStatusAnswer](ctx, c, c.routes["DisableKeyRotation"][0], r, opts)
 }
 
-// GetKeyRotationStatus says how a key is rotated.
+// GetKeyRotationStatus returns the rotation settings of a key.
 func (c *Client) GetKeyRotationStatus(ctx context.Context, r *kms.KeyRequest, opts ...Option) (*kms.KeyRotationStatusAnswer, error) {
 	return do[kms.KeyRotationStatusAnswer](ctx, c, c.routes["GetKeyRotationStatus"][0], r, opts)
 }
@@ -209,32 +209,32 @@ func (c *Client) ListKeyRotations(ctx context.Context, r *kms.ListKeyRotationsRe
 	return do[kms.ListKeyRotationsAnswer](ctx, c, c.routes["ListKeyRotations"][0], r, opts)
 }
 
-// GetParametersForImport returns a wrapping key and an import token.
+// GetParametersForImport returns a wrapping key and an import token for importing key material.
 func (c *Client) GetParametersForImport(ctx context.Context, r *kms.GetParametersForImportRequest, opts ...Option) (*kms.GetParametersForImportAnswer, error) {
 	return do[kms.GetParametersForImportAnswer](ctx, c, c.routes["GetParametersForImport"][0], r, opts)
 }
 
-// ImportKeyMaterial brings wrapped key material into a key.
+// ImportKeyMaterial imports wrapped key material into a key whose origin is EXTERNAL.
 func (c *Client) ImportKeyMaterial(ctx context.Context, r *kms.ImportKeyMaterialRequest, opts ...Option) (*kms.KeyMaterialAnswer, error) {
 	return do[kms.KeyMaterialAnswer](ctx, c, c.routes["ImportKeyMaterial"][0], r, opts)
 }
 
-// DeleteImportedKeyMaterial deletes imported key material.
+// DeleteImportedKeyMaterial deletes imported key material. It can be imported again.
 func (c *Client) DeleteImportedKeyMaterial(ctx context.Context, r *kms.DeleteImportedKeyMaterialRequest, opts ...Option) (*kms.KeyMaterialAnswer, error) {
 	return do[kms.KeyMaterialAnswer](ctx, c, c.routes["DeleteImportedKeyMaterial"][0], r, opts)
 }
 
-// ReplicateKey makes a replica of a multi-Region key in another region.
+// ReplicateKey creates a replica key of a multi-Region key in another region.
 func (c *Client) ReplicateKey(ctx context.Context, r *kms.ReplicateKeyRequest, opts ...Option) (*kms.ReplicateKeyAnswer, error) {
 	return do[kms.ReplicateKeyAnswer](ctx, c, c.routes["ReplicateKey"][0], r, opts)
 }
 
-// UpdatePrimaryRegion makes a replica of a multi-Region key its primary key.
+// UpdatePrimaryRegion makes a replica key the primary key of a multi-Region key.
 func (c *Client) UpdatePrimaryRegion(ctx context.Context, r *kms.UpdatePrimaryRegionRequest, opts ...Option) (*kms.KeyAnswer, error) {
 	return do[kms.KeyAnswer](ctx, c, c.routes["UpdatePrimaryRegion"][0], r, opts)
 }
 
-// CreateGrant lets a principal use a key.
+// CreateGrant creates a grant, which lets a principal use a key.
 func (c *Client) CreateGrant(ctx context.Context, r *kms.CreateGrantRequest, opts ...Option) (*kms.CreateGrantAnswer, error) {
 	return do[kms.CreateGrantAnswer](ctx, c, c.routes["CreateGrant"][0], r, opts)
 }
@@ -244,12 +244,12 @@ func (c *Client) ListGrants(ctx context.Context, r *kms.ListGrantsRequest, opts 
 	return do[kms.ListGrantsAnswer](ctx, c, c.routes["ListGrants"][0], r, opts)
 }
 
-// RevokeGrant ends a grant of a key.
+// RevokeGrant revokes a grant of a key.
 func (c *Client) RevokeGrant(ctx context.Context, r *kms.RevokeGrantRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["RevokeGrant"][0], r, new(kms.Empty), opts)
 }
 
-// RetireGrant ends a grant, by its token or by key and id.
+// RetireGrant retires a grant, which is identified by its token or by its key and id.
 func (c *Client) RetireGrant(ctx context.Context, r *kms.RetireGrantRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["RetireGrant"][0], r, new(kms.Empty), opts)
 }
@@ -259,7 +259,7 @@ func (c *Client) ListRetirableGrants(ctx context.Context, r *kms.ListRetirableGr
 	return do[kms.ListGrantsAnswer](ctx, c, c.routes["ListRetirableGrants"][0], r, opts)
 }
 
-// CreateAlias gives a key another name.
+// CreateAlias creates an alias for a key.
 func (c *Client) CreateAlias(ctx context.Context, r *kms.CreateAliasRequest, opts ...Option) (*kms.AliasAnswer, error) {
 	return do[kms.AliasAnswer](ctx, c, c.routes["CreateAlias"][0], r, opts)
 }
@@ -269,52 +269,52 @@ func (c *Client) ListAliases(ctx context.Context, r *kms.ListAliasesRequest, opt
 	return do[kms.ListAliasesAnswer](ctx, c, c.routes["ListAliases"][0], r, opts)
 }
 
-// UpdateAlias moves an alias. The name has the prefix "alias/" here too.
+// UpdateAlias points an alias at another key. The name must include the prefix "alias/".
 func (c *Client) UpdateAlias(ctx context.Context, r *kms.UpdateAliasRequest, opts ...Option) (*kms.AliasAnswer, error) {
 	return do[kms.AliasAnswer](ctx, c, c.routes["UpdateAlias"][0], r, opts)
 }
 
-// DeleteAlias deletes an alias. The name has the prefix "alias/" here too.
+// DeleteAlias deletes an alias, but not its key. The name must include the prefix "alias/".
 func (c *Client) DeleteAlias(ctx context.Context, r *kms.DeleteAliasRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["DeleteAlias"][0], r, new(kms.Empty), opts)
 }
 
-// CreateCustomKeyStore asks for a key store outside the cluster. This release serves none: whoever may ask gets kms.CodeUnsupported, here and from what changes one.
+// CreateCustomKeyStore fails with kms.CodeUnsupported, because custom key stores are not supported.
 func (c *Client) CreateCustomKeyStore(ctx context.Context, r *kms.CreateCustomKeyStoreRequest, opts ...Option) (*kms.CreateCustomKeyStoreAnswer, error) {
 	return do[kms.CreateCustomKeyStoreAnswer](ctx, c, c.routes["CreateCustomKeyStore"][0], r, opts)
 }
 
-// DescribeCustomKeyStores returns one page of key stores outside the cluster: an empty one.
+// DescribeCustomKeyStores returns an empty list, because custom key stores are not supported.
 func (c *Client) DescribeCustomKeyStores(ctx context.Context, r *kms.DescribeCustomKeyStoresRequest, opts ...Option) (*kms.DescribeCustomKeyStoresAnswer, error) {
 	return do[kms.DescribeCustomKeyStoresAnswer](ctx, c, c.routes["DescribeCustomKeyStores"][0], r, opts)
 }
 
-// UpdateCustomKeyStore changes a key store outside the cluster.
+// UpdateCustomKeyStore is always refused, because custom key stores are not supported.
 func (c *Client) UpdateCustomKeyStore(ctx context.Context, r *kms.UpdateCustomKeyStoreRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["UpdateCustomKeyStore"][0], r, new(kms.Empty), opts)
 }
 
-// DeleteCustomKeyStore deletes a key store outside the cluster.
+// DeleteCustomKeyStore is always refused, because custom key stores are not supported.
 func (c *Client) DeleteCustomKeyStore(ctx context.Context, r *kms.CustomKeyStoreRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["DeleteCustomKeyStore"][0], r, new(kms.Empty), opts)
 }
 
-// ConnectCustomKeyStore connects a key store outside the cluster.
+// ConnectCustomKeyStore is always refused, because custom key stores are not supported.
 func (c *Client) ConnectCustomKeyStore(ctx context.Context, r *kms.CustomKeyStoreRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["ConnectCustomKeyStore"][0], r, new(kms.Empty), opts)
 }
 
-// DisconnectCustomKeyStore disconnects a key store outside the cluster.
+// DisconnectCustomKeyStore is always refused, because custom key stores are not supported.
 func (c *Client) DisconnectCustomKeyStore(ctx context.Context, r *kms.CustomKeyStoreRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["DisconnectCustomKeyStore"][0], r, new(kms.Empty), opts)
 }
 
-// GetCallerIdentity says who the client is to the cluster.
+// GetCallerIdentity returns the identity of the caller.
 func (c *Client) GetCallerIdentity(ctx context.Context, opts ...Option) (*kms.CallerIdentityAnswer, error) {
 	return do[kms.CallerIdentityAnswer](ctx, c, c.routes["GetCallerIdentity"][0], nil, opts)
 }
 
-// CreateAccount makes an account with a root access key.
+// CreateAccount creates an account and its root access key. The secret is returned only once.
 func (c *Client) CreateAccount(ctx context.Context, r *kms.CreateAccountRequest, opts ...Option) (*kms.CreateAccountAnswer, error) {
 	return do[kms.CreateAccountAnswer](ctx, c, c.routes["CreateAccount"][0], r, opts)
 }
@@ -344,27 +344,27 @@ func (c *Client) LookupEvents(ctx context.Context, r *kms.LookupEventsRequest, o
 	return do[kms.LookupEventsAnswer](ctx, c, c.routes["LookupEvents"][0], r, opts)
 }
 
-// GetAuditCheckpoint returns the latest signed head of each node's audit trail.
+// GetAuditCheckpoint returns the latest signed head of each node's audit trail, for verifying its files.
 func (c *Client) GetAuditCheckpoint(ctx context.Context, opts ...Option) (*kms.AuditCheckpointAnswer, error) {
 	return do[kms.AuditCheckpointAnswer](ctx, c, c.routes["GetAuditCheckpoint"][0], nil, opts)
 }
 
-// AllowMember lets a removed or unexpected node name join.
+// AllowMember allows a node to join whose name was removed or is not expected.
 func (c *Client) AllowMember(ctx context.Context, r *kms.AllowMemberRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["AllowMember"][0], r, new(kms.Empty), opts)
 }
 
-// RemoveMember removes a node from the cluster.
+// RemoveMember removes a node from the cluster and refuses its name from then on.
 func (c *Client) RemoveMember(ctx context.Context, r *kms.RemoveMemberRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["RemoveMember"][0], r, new(kms.Empty), opts)
 }
 
-// PromoteMember gives a node a vote, which it has as soon as it has caught up.
+// PromoteMember makes a node a voter as soon as it has caught up.
 func (c *Client) PromoteMember(ctx context.Context, r *kms.MemberRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["PromoteMember"][0], r, new(kms.Empty), opts)
 }
 
-// DemoteMember takes a node's vote, until it is given one again; it goes on serving.
+// DemoteMember removes a node's vote until it is promoted again. The node keeps serving requests.
 func (c *Client) DemoteMember(ctx context.Context, r *kms.MemberRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["DemoteMember"][0], r, new(kms.Empty), opts)
 }
@@ -379,42 +379,42 @@ func (c *Client) GetLevel(ctx context.Context, opts ...Option) (*kms.LevelAnswer
 	return do[kms.LevelAnswer](ctx, c, c.routes["GetLevel"][0], nil, opts)
 }
 
-// TakeLevel takes the level of the newest release that every node runs. No node can return to the release before.
+// TakeLevel moves the cluster to the newest format level that every node supports. This rules out a rollback.
 func (c *Client) TakeLevel(ctx context.Context, opts ...Option) (*kms.LevelAnswer, error) {
 	return do[kms.LevelAnswer](ctx, c, c.routes["TakeLevel"][0], nil, opts)
 }
 
-// HoldLevel keeps the cluster from taking the next level by itself, or lets it again.
+// HoldLevel stops the cluster from moving to the next format level automatically, or lifts that hold.
 func (c *Client) HoldLevel(ctx context.Context, r *kms.HoldLevelRequest, opts ...Option) (*kms.LevelAnswer, error) {
 	return do[kms.LevelAnswer](ctx, c, c.routes["HoldLevel"][0], r, opts)
 }
 
-// Rekey makes new key shares, which take over when the rekey is finished.
+// Rekey starts a rekey and returns the new key shares. Requires a threshold of the current key shares.
 func (c *Client) Rekey(ctx context.Context, r *ceremony.RekeyRequest, opts ...Option) (*ceremony.RekeyAnswer, error) {
 	return do[ceremony.RekeyAnswer](ctx, c, c.routes["Rekey"][0], r, opts)
 }
 
-// RekeyStatus says which key shares unseal, and which are to take over.
+// RekeyStatus describes the current set of key shares and any rekey in progress.
 func (c *Client) RekeyStatus(ctx context.Context, opts ...Option) (*ceremony.RekeyStatusAnswer, error) {
 	return do[ceremony.RekeyStatusAnswer](ctx, c, c.routes["RekeyStatus"][0], nil, opts)
 }
 
-// RekeyProve notes that holders have their new key shares.
+// RekeyProve records that holders have received their new key shares.
 func (c *Client) RekeyProve(ctx context.Context, r *ceremony.KeySharesRequest, opts ...Option) (*ceremony.RekeyStatusAnswer, error) {
 	return do[ceremony.RekeyStatusAnswer](ctx, c, c.routes["RekeyProve"][0], r, opts)
 }
 
-// RekeyFinish has the new key shares take over, with a threshold of them; the ones before unseal nothing any more.
+// RekeyFinish activates the new key shares in place of the old ones. Requires a threshold of the new shares.
 func (c *Client) RekeyFinish(ctx context.Context, r *ceremony.KeySharesRequest, opts ...Option) (*ceremony.RekeyFinishAnswer, error) {
 	return do[ceremony.RekeyFinishAnswer](ctx, c, c.routes["RekeyFinish"][0], r, opts)
 }
 
-// RekeyCancel drops the new key shares; the present ones stay valid.
+// RekeyCancel cancels a rekey. The current key shares stay valid.
 func (c *Client) RekeyCancel(ctx context.Context, opts ...Option) error {
 	return c.call(ctx, c.routes["RekeyCancel"][0], nil, new(kms.Empty), opts)
 }
 
-// DestructionStatus says, node by node, where sealed material of deleted keys may be left.
+// DestructionStatus reports where each node may still keep encrypted material of deleted keys.
 func (c *Client) DestructionStatus(ctx context.Context, r *ceremony.DestructionStatusRequest, opts ...Option) (*ceremony.DestructionStatusAnswer, error) {
 	return do[ceremony.DestructionStatusAnswer](ctx, c, c.routes["DestructionStatus"][0], r, opts)
 }
@@ -424,7 +424,7 @@ func (c *Client) GetClusterStatus(ctx context.Context, opts ...Option) (*kms.Clu
 	return do[kms.ClusterStatusAnswer](ctx, c, c.routes["GetClusterStatus"][0], nil, opts)
 }
 
-// GetAutoUnseal lists the keys of providers that unseal nodes beside the key shares.
+// GetAutoUnseal lists the provider keys that unseal nodes automatically.
 func (c *Client) GetAutoUnseal(ctx context.Context, opts ...Option) (*ceremony.AutoUnsealAnswer, error) {
 	return do[ceremony.AutoUnsealAnswer](ctx, c, c.routes["GetAutoUnseal"][0], nil, opts)
 }
@@ -439,12 +439,12 @@ func (c *Client) RemoveAutoUnseal(ctx context.Context, r *ceremony.RemoveAutoUns
 	return do[ceremony.AutoUnsealAnswer](ctx, c, c.routes["RemoveAutoUnseal"][0], r, opts)
 }
 
-// StageSnapshot brings a part of a backup to the cluster, to be restored.
+// StageSnapshot uploads one part of a backup for a restore or merge.
 func (c *Client) StageSnapshot(ctx context.Context, r *ceremony.StageSnapshotRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["StageSnapshot"][0], r, new(kms.Empty), opts)
 }
 
-// RestoreSnapshot puts a staged backup in the place of the cluster's state, and seals all nodes.
+// RestoreSnapshot replaces the cluster's state with a staged backup and seals all nodes.
 func (c *Client) RestoreSnapshot(ctx context.Context, r *ceremony.RestoreSnapshotRequest, opts ...Option) (*ceremony.RestoreSnapshotAnswer, error) {
 	return do[ceremony.RestoreSnapshotAnswer](ctx, c, c.routes["RestoreSnapshot"][0], r, opts)
 }
@@ -459,12 +459,12 @@ func (c *Client) ReleaseRestored(ctx context.Context, opts ...Option) error {
 	return c.call(ctx, c.routes["ReleaseRestored"][0], nil, new(kms.Empty), opts)
 }
 
-// Release lets deletions go on that are held after a restore, a recovery, an outage or a jump of the clocks.
+// Release resumes the deletions that are on hold after a restore, a recovery, an outage or a clock jump.
 func (c *Client) Release(ctx context.Context, r *ceremony.ReleaseRequest, opts ...Option) (*ceremony.ReleaseAnswer, error) {
 	return do[ceremony.ReleaseAnswer](ctx, c, c.routes["Release"][0], r, opts)
 }
 
-// ResetKeyPolicy gives a key of any account its default policy, with a threshold of the key shares.
+// ResetKeyPolicy resets a key of any account to the default policy. Requires a threshold of the key shares.
 func (c *Client) ResetKeyPolicy(ctx context.Context, r *kms.ResetKeyPolicyRequest, opts ...Option) (*kms.ResetKeyPolicyAnswer, error) {
 	return do[kms.ResetKeyPolicyAnswer](ctx, c, c.routes["ResetKeyPolicy"][0], r, opts)
 }
@@ -479,37 +479,37 @@ func (c *Client) Seal(ctx context.Context, r *kms.SealRequest, opts ...Option) (
 	return do[kms.SealAnswer](ctx, c, c.routes["Seal"][0], r, opts)
 }
 
-// AssumeRole returns the credentials of a session of a role.
+// AssumeRole returns temporary credentials for a session of a role.
 func (c *Client) AssumeRole(ctx context.Context, r *kms.AssumeRoleRequest, opts ...Option) (*kms.SessionAnswer, error) {
 	return do[kms.SessionAnswer](ctx, c, c.routes["AssumeRole"][0], r, opts)
 }
 
-// AssumeRoleWithWebIdentity returns the credentials of a session of a role for an OpenID Connect token. The client's own identity is not sent.
+// AssumeRoleWithWebIdentity exchanges an OpenID Connect token for a session. The client's credentials are not sent.
 func (c *Client) AssumeRoleWithWebIdentity(ctx context.Context, r *kms.AssumeRoleWithWebIdentityRequest, opts ...Option) (*kms.SessionAnswer, error) {
 	return do[kms.SessionAnswer](ctx, c, c.routes["AssumeRoleWithWebIdentity"][0], r, opts)
 }
 
-// GetSessionToken returns the credentials of a session of the client's own user or root.
+// GetSessionToken returns temporary credentials for the calling user or root.
 func (c *Client) GetSessionToken(ctx context.Context, r *kms.GetSessionTokenRequest, opts ...Option) (*kms.SessionTokenAnswer, error) {
 	return do[kms.SessionTokenAnswer](ctx, c, c.routes["GetSessionToken"][0], r, opts)
 }
 
-// CreateAccountAlias gives the account an alias, in place of the one that it has.
+// CreateAccountAlias sets the alias of the caller's account, replacing any existing alias.
 func (c *Client) CreateAccountAlias(ctx context.Context, r *kms.AccountAliasRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["CreateAccountAlias"][0], r, new(kms.Empty), opts)
 }
 
-// ListAccountAliases returns the alias of the account, if it has one.
+// ListAccountAliases returns the alias of the caller's account, if it has one.
 func (c *Client) ListAccountAliases(ctx context.Context, opts ...Option) (*kms.ListAccountAliasesAnswer, error) {
 	return do[kms.ListAccountAliasesAnswer](ctx, c, c.routes["ListAccountAliases"][0], nil, opts)
 }
 
-// DeleteAccountAlias takes the alias off the account.
+// DeleteAccountAlias removes the alias of the caller's account.
 func (c *Client) DeleteAccountAlias(ctx context.Context, r *kms.DeleteAccountAliasRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["DeleteAccountAlias"][0], r, new(kms.Empty), opts)
 }
 
-// CreateUser creates a user.
+// CreateUser creates a user. The user has no permissions until a policy gives them.
 func (c *Client) CreateUser(ctx context.Context, r *kms.CreateUserRequest, opts ...Option) (*kms.UserAnswer, error) {
 	return do[kms.UserAnswer](ctx, c, c.routes["CreateUser"][0], r, opts)
 }
@@ -529,12 +529,12 @@ func (c *Client) DeleteUser(ctx context.Context, r *kms.IdentityRequest, opts ..
 	return c.call(ctx, c.routes["DeleteUser"][0], r, new(kms.Empty), opts)
 }
 
-// TagUser sets tags of a user.
+// TagUser adds or replaces tags of a user.
 func (c *Client) TagUser(ctx context.Context, r *kms.TagIdentityRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["TagUser"][0], r, new(kms.Empty), opts)
 }
 
-// UntagUser takes tags off a user.
+// UntagUser removes tags from a user.
 func (c *Client) UntagUser(ctx context.Context, r *kms.UntagIdentityRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["UntagUser"][0], r, new(kms.Empty), opts)
 }
@@ -544,7 +544,7 @@ func (c *Client) ListGroupsForUser(ctx context.Context, r *kms.IdentityRequest, 
 	return do[kms.ListGroupsAnswer](ctx, c, c.routes["ListGroupsForUser"][0], r, opts)
 }
 
-// CreateAccessKey creates an access key of a user, or of the root: kms.RootName.
+// CreateAccessKey creates an access key for a user, or for the root if the name is kms.RootName.
 func (c *Client) CreateAccessKey(ctx context.Context, r *kms.IdentityRequest, opts ...Option) (*kms.AccessKeyAnswer, error) {
 	return do[kms.AccessKeyAnswer](ctx, c, c.routes["CreateAccessKey"][0], r, opts)
 }
@@ -564,7 +564,7 @@ func (c *Client) DeleteAccessKey(ctx context.Context, r *kms.DeleteAccessKeyRequ
 	return c.call(ctx, c.routes["DeleteAccessKey"][0], r, new(kms.Empty), opts)
 }
 
-// GetAccessKeyLastUsed says when an access key was last used.
+// GetAccessKeyLastUsed reports when an access key was last used.
 func (c *Client) GetAccessKeyLastUsed(ctx context.Context, r *kms.AccessKeyRequest, opts ...Option) (*kms.AccessKeyLastUsedAnswer, error) {
 	return do[kms.AccessKeyLastUsedAnswer](ctx, c, c.routes["GetAccessKeyLastUsed"][0], r, opts)
 }
@@ -579,12 +579,12 @@ func (c *Client) DetachUserPolicy(ctx context.Context, r *kms.AttachPolicyReques
 	return c.call(ctx, c.routes["DetachUserPolicy"][0], r, new(kms.Empty), opts)
 }
 
-// ListAttachedUserPolicies lists the managed policies that a user has attached.
+// ListAttachedUserPolicies lists the managed policies that are attached to a user.
 func (c *Client) ListAttachedUserPolicies(ctx context.Context, r *kms.IdentityRequest, opts ...Option) (*kms.ListAttachedPoliciesAnswer, error) {
 	return do[kms.ListAttachedPoliciesAnswer](ctx, c, c.routes["ListAttachedUserPolicies"][0], r, opts)
 }
 
-// PutUserPolicy writes an inline policy of a user.
+// PutUserPolicy creates or replaces an inline policy of a user.
 func (c *Client) PutUserPolicy(ctx context.Context, r *kms.PutInlinePolicyRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["PutUserPolicy"][0], r, new(kms.Empty), opts)
 }
@@ -604,12 +604,12 @@ func (c *Client) DeleteUserPolicy(ctx context.Context, r *kms.DeleteInlinePolicy
 	return c.call(ctx, c.routes["DeleteUserPolicy"][0], r, new(kms.Empty), opts)
 }
 
-// PutUserPermissionsBoundary bounds what a user may do by a managed policy.
+// PutUserPermissionsBoundary sets a managed policy as the permissions boundary of a user.
 func (c *Client) PutUserPermissionsBoundary(ctx context.Context, r *kms.PutBoundaryRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["PutUserPermissionsBoundary"][0], r, new(kms.Empty), opts)
 }
 
-// DeleteUserPermissionsBoundary takes the permissions boundary off a user.
+// DeleteUserPermissionsBoundary removes the permissions boundary of a user.
 func (c *Client) DeleteUserPermissionsBoundary(ctx context.Context, r *kms.IdentityRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["DeleteUserPermissionsBoundary"][0], r, new(kms.Empty), opts)
 }
@@ -629,17 +629,17 @@ func (c *Client) GetGroup(ctx context.Context, r *kms.IdentityListRequest, opts 
 	return do[kms.GetGroupAnswer](ctx, c, c.routes["GetGroup"][0], r, opts)
 }
 
-// DeleteGroup deletes a group that has no users and policies.
+// DeleteGroup deletes a group that has no users or policies.
 func (c *Client) DeleteGroup(ctx context.Context, r *kms.IdentityRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["DeleteGroup"][0], r, new(kms.Empty), opts)
 }
 
-// AddUserToGroup puts a user into a group.
+// AddUserToGroup adds a user to a group.
 func (c *Client) AddUserToGroup(ctx context.Context, r *kms.GroupMemberRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["AddUserToGroup"][0], r, new(kms.Empty), opts)
 }
 
-// RemoveUserFromGroup takes a user out of a group.
+// RemoveUserFromGroup removes a user from a group.
 func (c *Client) RemoveUserFromGroup(ctx context.Context, r *kms.GroupMemberRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["RemoveUserFromGroup"][0], r, new(kms.Empty), opts)
 }
@@ -654,12 +654,12 @@ func (c *Client) DetachGroupPolicy(ctx context.Context, r *kms.AttachPolicyReque
 	return c.call(ctx, c.routes["DetachGroupPolicy"][0], r, new(kms.Empty), opts)
 }
 
-// ListAttachedGroupPolicies lists the managed policies that a group has attached.
+// ListAttachedGroupPolicies lists the managed policies that are attached to a group.
 func (c *Client) ListAttachedGroupPolicies(ctx context.Context, r *kms.IdentityRequest, opts ...Option) (*kms.ListAttachedPoliciesAnswer, error) {
 	return do[kms.ListAttachedPoliciesAnswer](ctx, c, c.routes["ListAttachedGroupPolicies"][0], r, opts)
 }
 
-// PutGroupPolicy writes an inline policy of a group.
+// PutGroupPolicy creates or replaces an inline policy of a group.
 func (c *Client) PutGroupPolicy(ctx context.Context, r *kms.PutInlinePolicyRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["PutGroupPolicy"][0], r, new(kms.Empty), opts)
 }
@@ -694,7 +694,7 @@ func (c *Client) GetRole(ctx context.Context, r *kms.IdentityRequest, opts ...Op
 	return do[kms.RoleAnswer](ctx, c, c.routes["GetRole"][0], r, opts)
 }
 
-// UpdateRole changes a role's description or how long its sessions last at most.
+// UpdateRole changes a role's description or its maximum session duration.
 func (c *Client) UpdateRole(ctx context.Context, r *kms.UpdateRoleRequest, opts ...Option) (*kms.RoleAnswer, error) {
 	return do[kms.RoleAnswer](ctx, c, c.routes["UpdateRole"][0], r, opts)
 }
@@ -709,17 +709,17 @@ func (c *Client) UpdateAssumeRolePolicy(ctx context.Context, r *kms.UpdateAssume
 	return do[kms.RoleAnswer](ctx, c, c.routes["UpdateAssumeRolePolicy"][0], r, opts)
 }
 
-// TagRole sets tags of a role.
+// TagRole adds or replaces tags of a role.
 func (c *Client) TagRole(ctx context.Context, r *kms.TagIdentityRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["TagRole"][0], r, new(kms.Empty), opts)
 }
 
-// UntagRole takes tags off a role.
+// UntagRole removes tags from a role.
 func (c *Client) UntagRole(ctx context.Context, r *kms.UntagIdentityRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["UntagRole"][0], r, new(kms.Empty), opts)
 }
 
-// RevokeSessions revokes the sessions of a role that were issued before a time.
+// RevokeSessions revokes all sessions of a role, or those issued before a given time.
 func (c *Client) RevokeSessions(ctx context.Context, r *kms.RevokeSessionsRequest, opts ...Option) (*kms.RoleAnswer, error) {
 	return do[kms.RoleAnswer](ctx, c, c.routes["RevokeSessions"][0], r, opts)
 }
@@ -734,12 +734,12 @@ func (c *Client) DetachRolePolicy(ctx context.Context, r *kms.AttachPolicyReques
 	return c.call(ctx, c.routes["DetachRolePolicy"][0], r, new(kms.Empty), opts)
 }
 
-// ListAttachedRolePolicies lists the managed policies that a role has attached.
+// ListAttachedRolePolicies lists the managed policies that are attached to a role.
 func (c *Client) ListAttachedRolePolicies(ctx context.Context, r *kms.IdentityRequest, opts ...Option) (*kms.ListAttachedPoliciesAnswer, error) {
 	return do[kms.ListAttachedPoliciesAnswer](ctx, c, c.routes["ListAttachedRolePolicies"][0], r, opts)
 }
 
-// PutRolePolicy writes an inline policy of a role.
+// PutRolePolicy creates or replaces an inline policy of a role.
 func (c *Client) PutRolePolicy(ctx context.Context, r *kms.PutInlinePolicyRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["PutRolePolicy"][0], r, new(kms.Empty), opts)
 }
@@ -759,12 +759,12 @@ func (c *Client) DeleteRolePolicy(ctx context.Context, r *kms.DeleteInlinePolicy
 	return c.call(ctx, c.routes["DeleteRolePolicy"][0], r, new(kms.Empty), opts)
 }
 
-// PutRolePermissionsBoundary bounds what a role may do by a managed policy.
+// PutRolePermissionsBoundary sets a managed policy as the permissions boundary of a role.
 func (c *Client) PutRolePermissionsBoundary(ctx context.Context, r *kms.PutBoundaryRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["PutRolePermissionsBoundary"][0], r, new(kms.Empty), opts)
 }
 
-// DeleteRolePermissionsBoundary takes the permissions boundary off a role.
+// DeleteRolePermissionsBoundary removes the permissions boundary of a role.
 func (c *Client) DeleteRolePermissionsBoundary(ctx context.Context, r *kms.IdentityRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["DeleteRolePermissionsBoundary"][0], r, new(kms.Empty), opts)
 }
@@ -784,12 +784,12 @@ func (c *Client) GetPolicy(ctx context.Context, r *kms.PolicyRequest, opts ...Op
 	return do[kms.PolicyAnswer](ctx, c, c.routes["GetPolicy"][0], r, opts)
 }
 
-// DeletePolicy deletes a managed policy that is attached nowhere.
+// DeletePolicy deletes a managed policy and all its versions. The policy must not be attached.
 func (c *Client) DeletePolicy(ctx context.Context, r *kms.PolicyRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["DeletePolicy"][0], r, new(kms.Empty), opts)
 }
 
-// CreatePolicyVersion gives a managed policy another document.
+// CreatePolicyVersion adds a version with a new document to a managed policy.
 func (c *Client) CreatePolicyVersion(ctx context.Context, r *kms.CreatePolicyVersionRequest, opts ...Option) (*kms.PolicyVersionAnswer, error) {
 	return do[kms.PolicyVersionAnswer](ctx, c, c.routes["CreatePolicyVersion"][0], r, opts)
 }
@@ -809,32 +809,32 @@ func (c *Client) SetDefaultPolicyVersion(ctx context.Context, r *kms.PolicyVersi
 	return c.call(ctx, c.routes["SetDefaultPolicyVersion"][0], r, new(kms.Empty), opts)
 }
 
-// DeletePolicyVersion deletes a version that is not the default one.
+// DeletePolicyVersion deletes a version of a managed policy, other than the default version.
 func (c *Client) DeletePolicyVersion(ctx context.Context, r *kms.PolicyVersionRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["DeletePolicyVersion"][0], r, new(kms.Empty), opts)
 }
 
-// TagPolicy sets tags of a managed policy.
+// TagPolicy adds or replaces tags of a managed policy.
 func (c *Client) TagPolicy(ctx context.Context, r *kms.TagPolicyRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["TagPolicy"][0], r, new(kms.Empty), opts)
 }
 
-// UntagPolicy takes tags off a managed policy.
+// UntagPolicy removes tags from a managed policy.
 func (c *Client) UntagPolicy(ctx context.Context, r *kms.UntagPolicyRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["UntagPolicy"][0], r, new(kms.Empty), opts)
 }
 
-// ListEntitiesForPolicy lists the users, groups and roles that have a managed policy.
+// ListEntitiesForPolicy lists the identities that have a managed policy attached or as their boundary.
 func (c *Client) ListEntitiesForPolicy(ctx context.Context, r *kms.PolicyRequest, opts ...Option) (*kms.ListEntitiesForPolicyAnswer, error) {
 	return do[kms.ListEntitiesForPolicyAnswer](ctx, c, c.routes["ListEntitiesForPolicy"][0], r, opts)
 }
 
-// SimulatePrincipalPolicy says whether a principal may do something, and why.
+// SimulatePrincipalPolicy reports whether a principal may perform an action, and which policy decides.
 func (c *Client) SimulatePrincipalPolicy(ctx context.Context, r *kms.SimulateRequest, opts ...Option) (*kms.SimulateAnswer, error) {
 	return do[kms.SimulateAnswer](ctx, c, c.routes["SimulatePrincipalPolicy"][0], r, opts)
 }
 
-// WhoCan returns one page of who may do something with a key.
+// WhoCan returns one page of the principals that may perform an action on a key.
 func (c *Client) WhoCan(ctx context.Context, r *kms.WhoCanRequest, opts ...Option) (*kms.WhoCanAnswer, error) {
 	return do[kms.WhoCanAnswer](ctx, c, c.routes["WhoCan"][0], r, opts)
 }
@@ -854,7 +854,7 @@ func (c *Client) GetOpenIDConnectProvider(ctx context.Context, r *kms.ProviderRe
 	return do[kms.OIDCProviderAnswer](ctx, c, c.routes["GetOpenIDConnectProvider"][0], r, opts)
 }
 
-// UpdateOpenIDConnectProvider replaces the keys that are kept of an issuer, or the CA of its TLS certificate.
+// UpdateOpenIDConnectProvider replaces the stored keys of an issuer, or the CA that is trusted for it.
 func (c *Client) UpdateOpenIDConnectProvider(ctx context.Context, r *kms.UpdateOIDCProviderRequest, opts ...Option) (*kms.OIDCProviderAnswer, error) {
 	return do[kms.OIDCProviderAnswer](ctx, c, c.routes["UpdateOpenIDConnectProvider"][0], r, opts)
 }
@@ -864,27 +864,27 @@ func (c *Client) DeleteOpenIDConnectProvider(ctx context.Context, r *kms.Provide
 	return c.call(ctx, c.routes["DeleteOpenIDConnectProvider"][0], r, new(kms.Empty), opts)
 }
 
-// AddClientIDToOpenIDConnectProvider accepts another audience.
+// AddClientIDToOpenIDConnectProvider adds an accepted audience to an OpenID Connect provider.
 func (c *Client) AddClientIDToOpenIDConnectProvider(ctx context.Context, r *kms.ClientIDRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["AddClientIDToOpenIDConnectProvider"][0], r, new(kms.Empty), opts)
 }
 
-// RemoveClientIDFromOpenIDConnectProvider accepts an audience no more.
+// RemoveClientIDFromOpenIDConnectProvider removes an accepted audience from an OpenID Connect provider.
 func (c *Client) RemoveClientIDFromOpenIDConnectProvider(ctx context.Context, r *kms.ClientIDRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["RemoveClientIDFromOpenIDConnectProvider"][0], r, new(kms.Empty), opts)
 }
 
-// UpdateOpenIDConnectProviderThumbprint replaces the thumbprints that are kept of an OpenID Connect provider.
+// UpdateOpenIDConnectProviderThumbprint replaces the stored thumbprints of an OpenID Connect provider.
 func (c *Client) UpdateOpenIDConnectProviderThumbprint(ctx context.Context, r *kms.UpdateThumbprintRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["UpdateOpenIDConnectProviderThumbprint"][0], r, new(kms.Empty), opts)
 }
 
-// TagOpenIDConnectProvider sets tags of an OpenID Connect provider.
+// TagOpenIDConnectProvider adds or replaces tags of an OpenID Connect provider.
 func (c *Client) TagOpenIDConnectProvider(ctx context.Context, r *kms.TagProviderRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["TagOpenIDConnectProvider"][0], r, new(kms.Empty), opts)
 }
 
-// UntagOpenIDConnectProvider takes tags off an OpenID Connect provider.
+// UntagOpenIDConnectProvider removes tags from an OpenID Connect provider.
 func (c *Client) UntagOpenIDConnectProvider(ctx context.Context, r *kms.UntagProviderRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["UntagOpenIDConnectProvider"][0], r, new(kms.Empty), opts)
 }
@@ -904,7 +904,7 @@ func (c *Client) GetTrustAnchor(ctx context.Context, r *kms.ProviderRequest, opt
 	return do[kms.TrustAnchorAnswer](ctx, c, c.routes["GetTrustAnchor"][0], r, opts)
 }
 
-// UpdateTrustAnchor replaces the authorities of a trust anchor, or its mappings.
+// UpdateTrustAnchor replaces the CA certificates of a trust anchor, its mappings, or both.
 func (c *Client) UpdateTrustAnchor(ctx context.Context, r *kms.UpdateTrustAnchorRequest, opts ...Option) (*kms.TrustAnchorAnswer, error) {
 	return do[kms.TrustAnchorAnswer](ctx, c, c.routes["UpdateTrustAnchor"][0], r, opts)
 }
@@ -914,12 +914,12 @@ func (c *Client) DeleteTrustAnchor(ctx context.Context, r *kms.ProviderRequest, 
 	return c.call(ctx, c.routes["DeleteTrustAnchor"][0], r, new(kms.Empty), opts)
 }
 
-// GetSecret returns a value of a secret.
+// GetSecret returns the value of one version of a secret.
 func (c *Client) GetSecret(ctx context.Context, r *kms.GetSecretRequest, opts ...Option) (*kms.GetSecretAnswer, error) {
 	return do[kms.GetSecretAnswer](ctx, c, c.routes["GetSecret"][0], r, opts)
 }
 
-// PutSecret adds a version to a secret, and creates the secret if there is none.
+// PutSecret adds a version to a secret, and creates the secret if it does not exist.
 func (c *Client) PutSecret(ctx context.Context, r *kms.PutSecretRequest, opts ...Option) (*kms.PutSecretAnswer, error) {
 	return do[kms.PutSecretAnswer](ctx, c, c.routes["PutSecret"][0], r, opts)
 }
@@ -949,12 +949,12 @@ func (c *Client) UndeleteSecretVersions(ctx context.Context, r *kms.SecretVersio
 	return c.call(ctx, c.routes["UndeleteSecretVersions"][0], r, new(kms.Empty), opts)
 }
 
-// DestroySecretVersions destroys versions of a secret, at once and for good.
+// DestroySecretVersions destroys versions of a secret immediately and permanently.
 func (c *Client) DestroySecretVersions(ctx context.Context, r *kms.SecretVersionsRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["DestroySecretVersions"][0], r, new(kms.Empty), opts)
 }
 
-// DestroySecret destroys a secret with all its versions, at once and for good.
+// DestroySecret destroys a secret and all its versions immediately and permanently.
 func (c *Client) DestroySecret(ctx context.Context, r *kms.SecretRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["DestroySecret"][0], r, new(kms.Empty), opts)
 }

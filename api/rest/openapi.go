@@ -49,10 +49,12 @@ func openAPI(version string) []byte {
 		"components": object{
 			"schemas": g.schemas,
 			"securitySchemes": object{
-				"accessKey": object{"type": "http", "scheme": "basic", "description": "Access key id and secret access key."},
+				"accessKey": object{"type": "http", "scheme": "basic",
+					"description": "The user name is an access key id, and the password is its secret access key."},
 				"sessionToken": object{"type": "http", "scheme": "bearer",
-					"description": "The session_token that assume-role and assume-role-with-web-identity answer."},
-				"metricsToken": object{"type": "http", "scheme": "bearer", "description": "The metrics_token of the node's configuration."},
+					"description": "The session_token that was returned when the session was created."},
+				"metricsToken": object{"type": "http", "scheme": "bearer",
+					"description": "The metrics_token from the node's configuration."},
 			},
 		},
 	}, "", "  ")
@@ -63,13 +65,17 @@ func openAPI(version string) []byte {
 	return body
 }
 
-const apiDescription = `The REST API of Lockstep, which every node of a cluster serves.
+const apiDescription = `This is the REST API of Lockstep. Every node of a cluster serves it.
 
-Names are in snake_case, bytes in standard base64, times as RFC 3339 has them. What stands in a path is percent-encoded, with %2F for a slash. A listing that has
-more answers next_marker, which gets the next page as marker.
+Field names are in snake_case, bytes are in standard base64, and times are in RFC 3339 format. Path variables are
+percent-encoded, with %2F for a slash. If a listing has more pages, its response includes next_marker. Send that value
+as marker to get the next page.
 
-An access key is the user name and password of Basic authentication, or signs requests with AWS Signature Version 4; the token of a session is a
-bearer token. With status 503 nothing was done, and another node may do it. With 504 the change may have been made: send it again with the same Idempotency-Key.`
+To authenticate with an access key, send its id and secret as the user name and password of Basic authentication, or
+sign the request with AWS Signature Version 4. To authenticate with a session, send its token as a bearer token.
+
+After status 503, nothing was done, and you can retry on another node. After status 504, the change may have been made.
+Send it again with the same Idempotency-Key.`
 
 // tagByCollection maps the first path segment after /v1/ to the OpenAPI tag that groups its operations.
 var tagByCollection = map[string]string{"keys": "Keys", "retire-grant": "Keys", "list-retirable-grants": "Keys",
@@ -94,10 +100,11 @@ type generator struct {
 	descriptions map[string]string // descriptions, keyed by TYPE, TYPE.Field or "code CODE"
 }
 
-// describe adds a description and an example to a schema.
+// describe adds a description and an example to a schema. Any description that the schema already has comes last.
 func describe(schema object, example any, said ...string) object {
-	said = slices.DeleteFunc(said, func(s string) bool { return s == "" })
-	if _, has := schema["description"]; !has && len(said) > 0 {
+	existing, _ := schema["description"].(string)
+	said = slices.DeleteFunc(append(said, existing), func(s string) bool { return s == "" })
+	if len(said) > 0 {
 		schema["description"] = strings.Join(said, " ")
 	}
 	if example != nil {
@@ -113,12 +120,12 @@ func describeLimits(f *reflect.StructField) string {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	unit := " entries"
+	subject, unit := "The value has", " entries"
 	switch {
 	case most == 0, validate.EnumValues(t) != nil:
 		return ""
 	case t.Kind() == reflect.Int:
-		unit = ""
+		subject, unit = "The value is", ""
 	case t.Kind() == reflect.String:
 		unit = " characters"
 	case t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
@@ -126,24 +133,24 @@ func describeLimits(f *reflect.StructField) string {
 	}
 	switch least {
 	case most:
-		return fmt.Sprintf("%d%s.", most, unit)
+		return fmt.Sprintf("%s %d%s.", subject, most, unit)
 	case 0:
-		return fmt.Sprintf("At most %d%s.", most, unit)
+		return fmt.Sprintf("%s at most %d%s.", subject, most, unit)
 	}
-	return fmt.Sprintf("%d to %d%s.", least, most, unit)
+	return fmt.Sprintf("%s %d to %d%s.", subject, least, most, unit)
 }
 
 // describePermissions returns the text that says which permission an operation needs, and when its response is sent.
 func describePermissions(op *kms.Operation) string {
-	said := "Needs the right to `" + op.Action + "`."
+	said := "Requires the permission `" + op.Action + "`."
 	if op == kms.OpGetCallerIdentity || op.Open {
-		said = "Needs no right."
+		said = "Requires no permission."
 	}
 	if op.Foreign {
-		said += " Takes keys of other accounts, by their ARN."
+		said += " Accepts a key of another account if it is named by its ARN."
 	}
 	if op.Revokes {
-		said += " It is answered when every node honours the change, after 2 s at most unless `wait` says otherwise."
+		said += " By default, the response waits up to 2 seconds for every node to see the change. See `wait`."
 	}
 	return said
 }
@@ -156,7 +163,7 @@ func (g *generator) codes() string {
 			g.descriptions["code "+string(code)]))
 	}
 	slices.Sort(lines)
-	return "With the status of each:\n\n" + strings.Join(lines, "\n")
+	return "These are the codes, each with its HTTP status:\n\n" + strings.Join(lines, "\n")
 }
 
 var pathVariable = regexp.MustCompile(`\{(\w+)\}`)
@@ -181,9 +188,10 @@ func (g *generator) operation(rt wire.Route) object {
 	headers := object{wire.HeaderRequestID: object{"schema": object{"type": "string"},
 		"description": fieldDocs["request_id"].description}}
 	if !rt.Text {
-		headers[wire.HeaderIndex] = object{"schema": object{"type": "string"}, "description": "EPOCH.INDEX of the state that the answer saw."}
+		headers[wire.HeaderIndex] = object{"schema": object{"type": "string"},
+			"description": "The version of the state that served the request, as EPOCH.INDEX."}
 	}
-	success := object{"description": "Done.", "headers": headers}
+	success := object{"description": "The request succeeded.", "headers": headers}
 	switch {
 	case rt.Stream:
 		success["content"] = object{"application/octet-stream": object{"schema": object{"type": "string", "format": "binary"}}}
@@ -193,14 +201,19 @@ func (g *generator) operation(rt wire.Route) object {
 		success["content"] = object{"text/plain": object{"schema": object{"type": "string"}}}
 	}
 	responses := object{strconv.Itoa(rt.Status): success,
-		"default": object{"description": "Refused or failed.", "content": jsonContent(g.ref(reflect.TypeFor[wire.ErrorBody]()))}}
+		"default": object{"description": "The request was refused or failed.",
+			"content": jsonContent(g.ref(reflect.TypeFor[wire.ErrorBody]()))}}
 	if rt.Name == wire.Health {
-		for status, means := range map[int]string{http.StatusNotImplemented: "The cluster is not initialized.", http.StatusServiceUnavailable: "The node serves no cryptography now; reason says why."} {
+		for status, means := range map[int]string{
+			http.StatusNotImplemented:     "The cluster is not initialized.",
+			http.StatusServiceUnavailable: "The node cannot serve cryptographic operations. `reason` says why.",
+		} {
 			responses[strconv.Itoa(status)] = object{"description": means, "headers": headers, "content": success["content"]}
 		}
 	}
 	if rt.Operation != nil && rt.Operation.Mutates {
-		accepted := object{"description": "Done; some members may still honour the old state (wait=all with timeout)."}
+		accepted := object{"description": "The change was made, but the `timeout` of wait=all passed before every " +
+			"node had seen it."}
 		accepted["content"] = jsonContent(object{"allOf": []any{g.ref(rt.Answer), object{"type": "object", "required": []string{"awaiting"}, "properties": object{
 			"awaiting": describe(object{"type": "array", "items": object{"type": "string"}}, nil,
 				fieldDocs["awaiting"].description)}}}})
@@ -227,7 +240,8 @@ func (g *generator) parameters(rt wire.Route) (params []any) {
 		for i := range rt.Request.NumField() {
 			f := rt.Request.Field(i)
 			if name := f.Tag.Get("query"); name != "" {
-				add(name, "query", strings.TrimSpace(queryHelp[name]+" "+describeLimits(&f)),
+				help := cmp.Or(queryHelp[name], g.descriptions[rt.Request.Name()+"."+f.Name])
+				add(name, "query", strings.TrimSpace(help+" "+describeLimits(&f)),
 					strings.HasPrefix(f.Tag.Get("is"), "required"), g.fieldSchema(&f))
 				if f.Type.Kind() == reflect.Slice { // A list is sent as name=a,b, not as name=a&name=b.
 					p := params[len(params)-1].(object)
@@ -240,65 +254,69 @@ func (g *generator) parameters(rt wire.Route) (params []any) {
 	if op == nil {
 		return params
 	}
-	add(wire.HeaderRegion, "header", "The region; default is the first one served.", false, object{"type": "string"})
+	add(wire.HeaderRegion, "header", "The region of the request. The default is the cluster's first region.",
+		false, object{"type": "string"})
 	if !rt.Open {
-		add(wire.HeaderAccount, "header", "The account that a client certificate logs in to; default is the operator account. Other identities have one.", false, object{"type": "string"})
+		add(wire.HeaderAccount, "header", "The account that a client certificate logs in to. The default is the "+
+			"operator account. Other credentials already belong to an account.", false, object{"type": "string"})
 	}
-	add(wire.HeaderMinIndex, "header", "EPOCH.INDEX that the node must have seen; it waits up to 2 s.", false, object{"type": "string"})
+	add(wire.HeaderMinIndex, "header", "The version of the state, as EPOCH.INDEX, that the node must have reached. "+
+		"The node waits up to 2 seconds for it.", false, object{"type": "string"})
 	switch {
 	case op.Mutates:
-		add(wire.HeaderIdempotencyKey, "header", "Makes a repeated write one write, for 10 minutes.", false, object{"type": "string", "maxLength": maxIdempotencyKey})
-		add("wait", "query", "all: answer when every member honours the change; none: do not wait.", false,
-			g.enumRef("Wait", []string{"all", "none"}))
-		add("timeout", "query", "With wait=all: answer 202 with the members still awaited after this long.", false, object{"type": "string"})
+		add(wire.HeaderIdempotencyKey, "header", "A unique value that makes retries safe. A change that is repeated "+
+			"with the same value is applied once. The cluster remembers the value for up to 10 minutes.", false,
+			object{"type": "string", "maxLength": maxIdempotencyKey})
+		add("wait", "query", "With `all`, the response waits until every node has seen the change. With `none`, it "+
+			"does not wait for other nodes.", false, g.enumRef("Wait", []string{"all", "none"}))
+		add("timeout", "query", "The longest time to wait with wait=all, from 1ms to 1h. After that, the response "+
+			"has status 202 and lists the nodes that have not seen the change.", false, object{"type": "string"})
 	case !op.Crypto:
-		add("stale", "query", "true: answer from this node's state without asking the leader, while the node has its lease.", false, object{"type": "boolean"})
+		add("stale", "query", "If true, the node responds from its own state without asking the leader, as long as "+
+			"it holds its lease.", false, object{"type": "boolean"})
 	}
 	return params
 }
 
+// pathHelp describes the path variables, by their name followed by the route's NamePrefix.
 var pathHelp = map[string]string{
 	"key":        "A key id, key ARN, alias/NAME or alias ARN, percent-encoded.",
 	"namealias/": "The alias, as NAME or alias/NAME, percent-encoded.",
-	"name":       "A name.",
-	"account":    "A 12-digit account id.",
-	"id":         "An access key id.",
-	"policy":     "The ARN of a managed policy, percent-encoded.",
-	"store":      "A key store's id.",
-	"secret":     "A secret's name, MOUNT/PATH, percent-encoded.",
+	"name":       "The name of the user, group, role, node, setting or account alias that the path refers to.",
+	"account":    "The 12-digit id of the account.",
+	"id":         "The id of the access key.",
+	"policy":     "The ARN of the managed policy, percent-encoded.",
+	"store":      "The id of the key store.",
+	"secret":     "The name of the secret, as MOUNT/PATH, percent-encoded.",
 	"provider":   "An ARN, a trust anchor's name or an issuer's URL without \"https://\", percent-encoded.",
 }
 
+// queryHelp describes the query parameters by name. A parameter without an entry is described by its field's comment.
 var queryHelp = map[string]string{
-	"limit":   "The most entries of a page.",
-	"marker":  "The next_marker of the page before.",
-	"key_id":  "Only what belongs to this key.",
-	"attempt": "The id that the answer to a share gave.",
+	"limit":   fieldDocs["limit"].description,
+	"marker":  fieldDocs["marker"].description,
+	"attempt": "The `attempt_id` that was returned when a key share was submitted.",
 
 	"grant_tokens":         "Grant tokens, separated by commas.",
-	"grant_id":             "Only the grant of this id.",
-	"grantee_principal":    "Only grants to this principal's ARN.",
-	"retiring_principal":   "The ARN of the principal that may retire them.",
+	"grant_id":             "Lists only the grant with this id.",
+	"grantee_principal":    "Lists only the grants to the principal with this ARN.",
 	"policy_name":          "The name of the inline policy.",
-	"version_id":           "The version, such as v1; default is the default version.",
-	"include_key_material": "ROTATIONS_ONLY (default) or ALL_KEY_MATERIAL: first and imported material too.",
+	"version_id":           "The id of the version, such as v1. If omitted, the default version is returned.",
+	"include_key_material": "ROTATIONS_ONLY (default), or ALL_KEY_MATERIAL to include first and imported material.",
 
-	"start_time": "RFC 3339: only records whose eventTime is not before.",
-	"end_time":   "RFC 3339: only records whose eventTime is not after.",
-	"principal":  "Only calls of this caller: its ARN, principal id or access key id, or the ARN of its session's role.",
-	"key":        "Only records that have this key among their resources: a key id, key ARN, alias/NAME or alias ARN.",
-	"event":      "Only records of this eventName.",
-	"source":     "Only records of this sourceIPAddress.",
-	"error":      "Only records of this errorCode.",
-	"request_id": "Only records of this requestID.",
-	"event_id":   "Only the record of this eventID.",
-	"account":    "Only records of callers or resources of this account.",
-	"read_only":  "true or false: only records of this readOnly.",
+	"start_time": "Lists only records whose eventTime is at or after this RFC 3339 time.",
+	"end_time":   "Lists only records whose eventTime is at or before this RFC 3339 time.",
+	"principal":  "Lists only records of this caller: an ARN, principal id, access key id, or a session's role ARN.",
+	"event":      "Lists only records with this eventName.",
+	"source":     "Lists only records with this sourceIPAddress.",
+	"error":      "Lists only records with this errorCode.",
+	"request_id": "Lists only records with this requestID.",
+	"event_id":   "Lists only the record with this eventID.",
+	"account":    "Lists only records whose caller or resource belongs to this account.",
+	"read_only":  "Lists only records whose readOnly has this value, true or false.",
 
-	"delimiter": "A slash: a folder below the prefix is listed in place of the names in it.",
-
-	"custom_key_store_id":   "Only the key store of this id.",
-	"custom_key_store_name": "Only the key store of this name.",
+	"custom_key_store_id":   "Lists only the key store with this id.",
+	"custom_key_store_name": "Lists only the key store with this name.",
 }
 
 func jsonContent(schema object) object {
@@ -344,9 +362,6 @@ func (g *generator) fields(t reflect.Type, properties object, required *[]string
 		said := []string{cmp.Or(g.descriptions[t.Name()+"."+f.Name], m.description), describeLimits(&f)}
 		if f.Type == reflect.TypeFor[kms.Code]() {
 			said = append(said, g.codes())
-		}
-		if strings.Join(said, "") == "" {
-			said = append(said, "The "+strings.ReplaceAll(name, "_", " ")+".")
 		}
 		schema := g.fieldSchema(&f)
 		if !exampleFits(f.Type, m.example) {
@@ -411,7 +426,7 @@ func (g *generator) schema(t reflect.Type) object {
 	switch {
 	case t == reflect.TypeFor[kms.PolicyDocument]():
 		return object{"oneOf": []any{object{"type": "string"}, object{"type": "object"}},
-			"description": "A policy document: its text, or the document itself."}
+			"description": "The value is either the policy's JSON text as a string, or the JSON object itself."}
 	case t == reflect.TypeFor[json.RawMessage]():
 		return object{"type": "object", "description": "A CloudTrail event."}
 	case t == reflect.TypeFor[time.Time]():

@@ -126,7 +126,7 @@ func TestOpenAPIDescribesEverything(t *testing.T) {
 		properties, _ := s["properties"].(resttest.Schema)
 		for member, p := range properties {
 			if p.(resttest.Schema)["description"] == nil {
-				t.Errorf("%s.%s is not described: give its field a comment, or its name a row in members.go", name, member)
+				t.Errorf("%s.%s is not described: give it a comment, or a row in fields.go", name, member)
 			}
 		}
 	}

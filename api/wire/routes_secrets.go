@@ -4,9 +4,9 @@ import "github.com/lockstep-kms/lockstep/kms"
 
 func secretRoutes() []Route {
 	return []Route{
-		opRoute(kms.OpGetSecret, "GET", "/v1/secrets/{secret}/value", "Answers a value of a secret."),
+		opRoute(kms.OpGetSecret, "GET", "/v1/secrets/{secret}/value", "Returns the value of one version of a secret."),
 		opRoute(kms.OpPutSecret, "POST", "/v1/secrets/{secret}/value",
-			"Adds a version to a secret, and creates the secret if there is none."),
+			"Adds a version to a secret, and creates the secret if it does not exist."),
 		opRoute(kms.OpListSecrets, "GET", "/v1/secrets", "Lists the names of secrets.",
 			"Returns one page of the names of secrets."),
 		opRoute(kms.OpDescribeSecret, "GET", "/v1/secrets/{secret}",
@@ -17,8 +17,8 @@ func secretRoutes() []Route {
 		opRoute(kms.OpUndeleteSecretVersions, "POST", "/v1/secrets/{secret}/undelete-versions",
 			"Makes deleted versions of a secret readable again."),
 		opRoute(kms.OpDestroySecretVersions, "POST", "/v1/secrets/{secret}/destroy-versions",
-			"Destroys versions of a secret, at once and for good."),
+			"Destroys versions of a secret immediately and permanently."),
 		opRoute(kms.OpDestroySecret, "DELETE", "/v1/secrets/{secret}",
-			"Destroys a secret with all its versions, at once and for good."),
+			"Destroys a secret and all its versions immediately and permanently."),
 	}
 }

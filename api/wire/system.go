@@ -38,9 +38,10 @@ type HealthAnswer struct {
 	// provider.
 	AutoUnseal ceremony.AutoUnseal `json:"auto_unseal,omitempty"`
 
+	// The next field is a pointer so that responses stay comparable with ==.
+
 	// UnsealClusters lists the ids of the clusters that must be up for this node to unseal itself, starting with its
-	// own cluster. The list lets two clusters detect that they depend on each other. The Go field is a pointer so that
-	// responses stay comparable with ==.
+	// own cluster. The list lets two clusters detect that they depend on each other.
 	UnsealClusters *[]string `json:"unseal_clusters,omitempty"`
 }
 

@@ -47,7 +47,7 @@ type (
 		OthersLeft int          `json:"others_left,omitempty"` // the number of unmerged objects that are not listed
 		// the number of records in the backup that cannot be decrypted
 		Unreadable int `json:"unreadable,omitempty"`
-		// List is a token that identifies the full set of added objects. Send it as agreed to confirm the merge.
+		// List is a token that identifies the full set of added objects. Send it as `agreed` to confirm the merge.
 		List string `json:"list,omitempty"`
 	}
 

@@ -23,7 +23,7 @@ type (
 		Keys   []HeldKey `json:"keys"`
 		Held   int       `json:"held"`   // the total number of deletions on hold
 		Passed int       `json:"passed"` // the number of deletions that a release carries out immediately
-		// List is a token that identifies the deletions that a release carries out immediately. Send it as agreed to
+		// List is a token that identifies the deletions that a release carries out immediately. Send it as `agreed` to
 		// confirm them.
 		List string    `json:"list,omitempty"`
 		Now  time.Time `json:"now"` // the current time according to the voters' clocks

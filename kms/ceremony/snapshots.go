@@ -56,7 +56,7 @@ type (
 	}
 
 	// RestoreSnapshotAnswer describes the result of a restore, or the result that it would have. If the restore would
-	// remove objects or bring any back, nothing is restored unless the request confirms it with Agreed or Revive.
+	// remove objects or bring any back, nothing is restored unless the request confirms it with `agreed` or `revive`.
 	RestoreSnapshotAnswer struct {
 		Restored  bool      `json:"restored"`
 		ClusterID string    `json:"cluster_id"`
@@ -67,11 +67,11 @@ type (
 		Unreadable int       `json:"unreadable,omitempty"`
 		Revived    []Revived `json:"revived,omitempty"` // the objects that the restore brings back, at most 1,000
 		Others     int       `json:"others,omitempty"`  // the number of revived objects that are not listed
-		// List is a token that identifies the full set of revived and lost objects. Send it as agreed to confirm the
+		// List is a token that identifies the full set of revived and lost objects. Send it as `agreed` to confirm the
 		// restore.
 		List string `json:"list,omitempty"`
 
-		// The objects that the cluster has and the backup lacks. At most 1,000 are listed.
+		// The objects that the cluster has and the backup lacks, at most 1,000.
 		Lost []Difference `json:"lost,omitempty"`
 		// The number of lost objects that are not listed.
 		OthersLost int `json:"others_lost,omitempty"`

@@ -52,8 +52,7 @@ func methods() ([]byte, error) {
 		if rt.Operation == nil || slices.Contains(handWritten, rt.Name) {
 			continue
 		}
-		// Method docs say "Returns" where route docs say "Answers".
-		does := strings.Replace(cmp.Or(rt.Doc, rt.Summary), "Answers ", "Returns ", 1)
+		does := cmp.Or(rt.Doc, rt.Summary)
 		parameter, request := fmt.Sprintf("r *%s, ", rt.Request), "r"
 		if rt.Request == empty {
 			parameter, request = "", "nil"
