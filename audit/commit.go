@@ -170,7 +170,7 @@ func (l *Log) commit() {
 			}
 			<-g.settled
 			if g.err == nil && b.block != nil {
-				l.logger.Info("audit records are written again", "blocked_since", b.block.since)
+				l.logger.Info("audit records can be written again", "blocked_since", b.block.since)
 			}
 			if l.reuse(g, b); len(l.work) > 0 {
 				runtime.Gosched() // Yield again, for the same reason as above.

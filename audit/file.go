@@ -101,7 +101,7 @@ func OpenFile(path string, o FileOptions) (*FileSink, error) {
 		return nil, err
 	}
 	if err != nil {
-		s.options.Logger.Error("the audit file cannot be opened for writing; it is tried again", "file", path, "error", err)
+		s.options.Logger.Error("the audit file cannot be opened for writing; retrying", "file", path, "error", err)
 	}
 	if s.found, err = s.findChainEnd(); err != nil {
 		if s.out != nil {

@@ -63,7 +63,8 @@ func (s *FileSink) findChainEnd() (Found, error) {
 		if first := firstReadableSeq(f.path); first == 0 || first >= begins {
 			return Found{}, fmt.Errorf("the end of the audit trail may be in %s, which cannot be read: put a whole copy of it there, or move it away, and what only it had counts as missing: %w", f.path, err)
 		}
-		s.options.Logger.Warn("a rotated audit file cannot be read; the trail goes on from a later one", "file", f.path, "error", err)
+		s.options.Logger.Warn("a rotated audit file cannot be read; the trail continues from a later file",
+			"file", f.path, "error", err)
 	}
 	found.Clean = found.Clean && size == 0 // Any content of the current file was written after AuditStopped.
 	return found, nil

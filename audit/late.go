@@ -18,7 +18,8 @@ func (l *Log) Later(r Record) {
 	// Copy the slices, because the caller may keep using them.
 	r.Parameters, r.Response, r.Details, r.Resources = slices.Clone(r.Parameters), slices.Clone(r.Response), slices.Clone(r.Details), slices.Clone(r.Resources)
 	if !l.queueLate(&r) {
-		l.logger.Error("something was done that will have no audit record: too many wait, or the log is closed", "event", r.Name, "request", r.RequestID)
+		l.logger.Error("the audit record of a completed action was dropped: the queue is full or the log is closed",
+			"event", r.Name, "request", r.RequestID)
 	}
 }
 

@@ -262,7 +262,7 @@ func (l *Log) block(err error) error {
 	}
 	l.mu.Unlock()
 	if first {
-		l.logger.Error("audit records cannot be written; everything is refused until they can", "error", err)
+		l.logger.Error("audit records cannot be written; requests are refused until they can", "error", err)
 	}
 	return blockedError(err)
 }

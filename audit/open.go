@@ -66,7 +66,7 @@ var (
 
 // admit waits for a sink to open, retrying on errors, and then puts it to use.
 func (l *Log) admit(m *sinkQueue, o *Opening) {
-	l.logger.Error("an audit sink cannot be opened in time; it is taken in when it can be", "sink", o.name)
+	l.logger.Error("opening an audit sink timed out; it will be used once it opens", "sink", o.name)
 	for told := false; ; {
 		got := <-o.done
 		if got.err == nil {
@@ -81,7 +81,7 @@ func (l *Log) admit(m *sinkQueue, o *Opening) {
 			return
 		}
 		if !told {
-			l.logger.Error("an audit sink cannot be opened; it is tried again", "sink", o.name, "error", got.err)
+			l.logger.Error("an audit sink cannot be opened; retrying", "sink", o.name, "error", got.err)
 			told = true
 		}
 		time.Sleep(retryAfter)

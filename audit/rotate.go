@@ -51,7 +51,7 @@ func (s *FileSink) maintainFiles(rotate bool) {
 	if rotate && s.WantsRotation(now) {
 		if err := s.rotate(now); err != nil {
 			s.rotateNotBefore.Store(now.Add(rotateRetryDelay).UnixNano())
-			s.report(&s.rotateErr, "the audit file cannot be rotated; it is written on", err)
+			s.report(&s.rotateErr, "the audit file cannot be rotated; writing continues in the same file", err)
 		} else {
 			s.sweepAt = now
 		}
@@ -113,7 +113,7 @@ func (s *FileSink) rotate(now time.Time) error {
 	s.rotateErr.Store(nil)
 	if err := s.open(); err != nil {
 		// The next batch tries again.
-		s.options.Logger.Error("after its rotation the audit file cannot be opened", "error", err)
+		s.options.Logger.Error("the audit file cannot be opened after its rotation", "error", err)
 	}
 	return nil
 }

@@ -263,7 +263,7 @@ func (r *Relay) visit(n *round, member string, count uint64) {
 	cancel()
 	switch {
 	case err != nil:
-		r.config.Logger.Debug("member not asked whether it is sealed", "member", member, "error", err)
+		r.config.Logger.Debug("a member's seal status could not be fetched", "member", member, "error", err)
 	case sealed:
 		r.deliverAll(n, member)
 	}

@@ -146,7 +146,7 @@ func (n *node) proposeFirst(ctx context.Context, c seal.Config, b *seal.Barrier,
 		if now, at, err := n.sealConfig(); err != nil || at != revision {
 			return nil, cmp.Or(err, errAlreadyInitialized(now.Activated))
 		}
-		n.log.DebugContext(ctx, "the first records are proposed again", "refusal", out.Detail)
+		n.log.DebugContext(ctx, "retrying the write of the initial records", "refusal", out.Detail)
 		if !transport.Pause(ctx, initPause) {
 			break
 		}

@@ -48,7 +48,7 @@ func (s *Server) openState(cfg Config, hooks TestHooks) error {
 			n.sealAfterRestore()
 			return
 		}
-		n.log.Error("the cluster went on to keys that this node does not have", "error", err)
+		n.log.Error("the cluster has switched to keys that this node does not have", "error", err)
 		n.sealLocal(context.Background(), "the cluster, whose rekey was finished without this node")
 	})
 	s.closeLater("catalog", func() error { n.closed.Store(true); n.catalog.Seal(); return nil })

@@ -94,6 +94,7 @@ func (n *node) writeRecord(ctx context.Context, rec *audit.Record, err error) er
 // node gets its response either way.
 func (n *node) finishPeerRecord(ctx context.Context, rec *audit.Record, err error) {
 	if blocked := n.finishRecord(ctx, rec, err); kms.CodeOf(blocked) == kms.CodeAuditBlocked {
-		n.log.ErrorContext(ctx, "a call of another node is answered though its audit record could not be written", "call", rec.Name, "from", rec.SourceIP, "error", blocked)
+		n.log.ErrorContext(ctx, "a call from another node was served although its audit record could not be written",
+			"call", rec.Name, "from", rec.SourceIP, "error", blocked)
 	}
 }

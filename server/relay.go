@@ -148,7 +148,7 @@ func (n *node) Ask(ctx context.Context, question []byte) (answers [][]byte, sile
 	return askAll(ctx, n.otherMembers, func(ctx context.Context, name string) ([]byte, error) {
 		answer, err := n.transport.Call(ctx, name, methodAsk, question)
 		if err != nil {
-			n.log.DebugContext(ctx, "a member did not answer a question", "member", name, "error", err)
+			n.log.DebugContext(ctx, "a member did not respond to a query", "member", name, "error", err)
 		}
 		return answer, err
 	})

@@ -94,7 +94,7 @@ func (n *node) renewPeer(ctx context.Context) (notes []warning) {
 	renewed := *use
 	renewed.cert = next.cert
 	n.setPeerCredentials(&renewed)
-	n.log.Info("the port between nodes has a renewed certificate", "ends", next.cert.Leaf.NotAfter)
+	n.log.Info("the renewed peer certificate was loaded", "ends", next.cert.Leaf.NotAfter)
 	return notes
 }
 
@@ -197,7 +197,7 @@ func (n *node) renewAPI(now time.Time) error {
 	}
 	n.files.api.Store(next)
 	n.apiTLS.Store(apiTLS(next, n.cfg.ClientCertificates))
-	n.log.Info("the API has a renewed certificate", "ends", next.cert.Leaf.NotAfter)
+	n.log.Info("the renewed API certificate was loaded", "ends", next.cert.Leaf.NotAfter)
 	return nil
 }
 

@@ -24,7 +24,7 @@ func (n *node) sealAfterRestore() {
 	defer n.lockBarrier()()
 	n.catalog.Seal()
 	n.anchors.Forget()
-	n.log.Warn("the cluster was restored from a backup: the node is sealed, and opens with the backup's key shares")
+	n.log.Warn("the cluster was restored from a backup: the node is sealed; unseal it with the backup's key shares")
 	n.recordEvent(eventSealed, audit.Pair{Key: "reason", Value: "a restore"})
 }
 

@@ -166,7 +166,7 @@ func (s *Server) Run(ctx context.Context) error {
 		s.log.Info("stopping", "api_served_for", s.node.cfg.StopDelay)
 		s.node.recordEvent(eventStopping)
 	case err = <-s.fatal:
-		s.log.Error("the node stops", "error", err)
+		s.log.Error("the node is stopping because of an error", "error", err)
 		s.node.recordEvent(eventStopping, audit.Pair{Key: "reason", Value: err.Error()})
 	case err = <-served:
 		err = fmt.Errorf("serving the API or the metrics: %w", err)

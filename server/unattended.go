@@ -105,7 +105,7 @@ func (n *node) updateHeld(change func(storage.Held) storage.Held) (wait func()) 
 	go func() {
 		defer close(done)
 		if err := write(); err != nil {
-			n.log.Error("whether the node is sealed on purpose could not be written to the disk, and may be forgotten at a restart", "error", err)
+			n.log.Error("could not save whether an operator sealed the node; a restart may lose this", "error", err)
 		}
 	}()
 	return func() {

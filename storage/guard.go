@@ -193,7 +193,7 @@ func (l *LogStore) noteSpace(free uint64, err error) {
 	mark := l.options.LowWater
 	switch {
 	case err != nil:
-		l.options.Logger.Warn("cannot tell the free disk space", "error", err)
+		l.options.Logger.Warn("the free disk space cannot be determined", "error", err)
 	case l.lowSpaceErr == nil && free < mark:
 		l.lowSpaceErr = fmt.Errorf("%w: %d bytes for %s, under the mark of %d", ErrDiskLow, free, l.path, mark)
 		l.signal()
@@ -288,7 +288,7 @@ func (l *LogStore) notify() {
 		switch {
 		case now == told:
 		case now != nil:
-			l.options.Logger.Error("the raft log has trouble", "error", now)
+			l.options.Logger.Error("the raft log has a storage problem", "error", now)
 			if l.options.OnTrouble != nil {
 				l.options.OnTrouble(now)
 			}

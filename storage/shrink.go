@@ -63,7 +63,7 @@ func (l *LogStore) maybeShrink(idle int) {
 			}
 		}
 		if err != nil {
-			l.options.Logger.Warn("the raft log's file could not be made smaller; it is tried again in an hour", "error", err)
+			l.options.Logger.Warn("the raft log's file could not be shrunk; retrying in an hour", "error", err)
 		}
 		l.mu.Lock()
 		l.shrinking = false
@@ -141,7 +141,7 @@ func (l *LogStore) shrink() error {
 	}
 	after, err := os.Stat(l.path)
 	if err == nil {
-		l.options.Logger.Info("the raft log's file is smaller", "bytes", after.Size(), "before", before.Size())
+		l.options.Logger.Info("the raft log's file was shrunk", "bytes", after.Size(), "before", before.Size())
 	}
 	return errors.Join(err, recoverBolt(old.Close))
 }

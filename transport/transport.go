@@ -285,7 +285,7 @@ func (t *Transport) listen() {
 			if t.ctx.Err() != nil {
 				return
 			}
-			t.log.Error("accepting a peer connection", "error", err)
+			t.log.Error("accepting a peer connection failed", "error", err)
 			if !Pause(t.ctx, acceptBackoff) {
 				return
 			}

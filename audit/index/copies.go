@@ -63,7 +63,8 @@ func (x *Index) makeCopies(ctx context.Context) (made bool) {
 			x.lock <- struct{}{}
 			x.copyFailedAt = time.Now()
 			<-x.lock
-			x.log.Warn("the audit trail cannot be searched whole: a compressed file cannot be copied", "file", w.from, "error", err)
+			x.log.Warn("audit searches are incomplete: a compressed file cannot be copied",
+				"file", w.from, "error", err)
 		}
 		made = made || err == nil
 	}

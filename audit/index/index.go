@@ -370,7 +370,7 @@ func (x *Index) resetDamaged(ctx context.Context, damaged *logFile) error {
 	defer func() { <-x.lock }()
 	for _, f := range x.files {
 		if f.hash == damaged.hash && len(f.chunks) > 0 && len(damaged.chunks) > 0 && f.chunks[0] == damaged.chunks[0] {
-			x.log.Warn("the index of an audit file is damaged and made again", "file", f.path)
+			x.log.Warn("the index of an audit file is damaged and will be rebuilt", "file", f.path)
 			f.reset()
 			x.stale = true
 		}

@@ -238,7 +238,8 @@ func (a *Keeper) compare() error {
 		missing = 1 // The record exists but has a different hash.
 	}
 	if missing > 0 && !all {
-		a.node.Log.Warn("audit records that this node had signed are in none of its audit files that could be opened", "records", missing, "up_to", a.start.Seq)
+		a.node.Log.Warn("audit records that this node had signed are missing from its readable audit files",
+			"records", missing, "up_to", a.start.Seq)
 		return nil
 	}
 	if missing > 0 {

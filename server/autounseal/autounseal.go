@@ -200,9 +200,11 @@ func (u *Unsealer) setState(state ceremony.AutoUnseal, err error) {
 	case state == ceremony.AutoUnsealShares:
 		u.Logger.Warn("an operator has sealed the node or the cluster: only key shares unseal it ('lockstep operator unseal')")
 	case state == ceremony.AutoUnsealCycle:
-		u.Logger.Warn("two clusters unseal each other", "provider", u.At, "error", err)
+		u.Logger.Warn("two clusters unseal each other; both stay sealed if both restart",
+			"provider", u.At, "error", err)
 	case err != nil && u.inputs.sealed:
-		u.Logger.Warn("the node did not unseal by itself and tries again; key shares unseal it at any time ('lockstep operator unseal')", "provider", u.At, "error", err)
+		u.Logger.Warn("auto-unseal failed and will be retried; key shares can unseal the node at any time "+
+			"('lockstep operator unseal')", "provider", u.At, "error", err)
 	case err != nil:
 		u.Logger.Warn("the node would not unseal by itself after a restart", "provider", u.At, "error", err)
 	case state == ceremony.AutoUnsealReady && u.inputs.sealed:

@@ -71,7 +71,7 @@ func (k *Keeper) Copies() ceremony.Copies {
 	c := ceremony.Copies{Node: k.Name}
 	var err error
 	if c.Log, c.Snapshots, err = k.Reach(); err != nil {
-		k.Logger.Warn("it cannot be said how far back the log and the snapshots of this node go", "error", err)
+		k.Logger.Warn("the age of this node's oldest log entry and snapshot cannot be determined", "error", err)
 		c.Trouble = true
 	}
 	if c.Previous, err = k.previousStates(); err != nil {
@@ -363,7 +363,8 @@ func (k *Keeper) drop(ctx context.Context, which func(fsm.ID) bool) (index uint6
 		writes = writes[len(some):]
 		out, err := k.write(ctx, "restore.dropped", nil, some...)
 		if err != nil {
-			k.Logger.WarnContext(ctx, "the staged parts of a backup could not be dropped; the next restore does it", "error", err)
+			k.Logger.WarnContext(ctx, "the staged parts of a backup could not be removed; the next restore will "+
+				"remove them", "error", err)
 			return index
 		}
 		index = out.Index

@@ -102,7 +102,7 @@ func (k *Keeper) savePrevious(ctx context.Context, answer *ceremony.RestoreSnaps
 	}
 	p := k.previousState(name)
 	answer.PreviousState, answer.PreviousStateNode, answer.PreviousStateUntil = p.File, k.Name, &p.Until
-	k.Logger.WarnContext(ctx, "the state before a restore is saved", "file", p.File, "until", p.Until)
+	k.Logger.WarnContext(ctx, "the state from before the restore was saved", "file", p.File, "until", p.Until)
 	return nil
 }
 

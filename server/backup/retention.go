@@ -45,7 +45,8 @@ func (s *Schedule) takeInventory(ctx context.Context, own archive.Name, files []
 	slices.SortFunc(st.dated, archive.Name.Compare)
 	var hidden []string
 	if hidden, st.hiddenErr = s.Place.Hidden(ctx); st.hiddenErr != nil && ctx.Err() == nil {
-		s.Logger.WarnContext(ctx, "it is unknown whether removed backups are gone", "error", st.hiddenErr)
+		s.Logger.WarnContext(ctx, "cannot check whether the backup store keeps versions of removed backups",
+			"error", st.hiddenErr)
 	}
 	for _, file := range hidden {
 		add(file, true)
@@ -137,7 +138,8 @@ func (s *Schedule) removeExpired(ctx context.Context, made archive.Name, st *inv
 	old := slices.DeleteFunc(slices.Clone(st.dated), fresh)
 	all := slices.Concat(old, slices.DeleteFunc(slices.Clone(st.hidden), fresh))
 	if len(all) > 0 && s.afterGap(ctx, made, st.dated) {
-		s.Logger.WarnContext(ctx, "old backups stay for a day, because backups were missed or the clocks jumped")
+		s.Logger.WarnContext(ctx, "old backups are kept for another day, because backups were missed or the clocks "+
+			"jumped")
 		all, old = nil, nil
 	}
 	// A future-dated backup expires together with the first backup whose state is at least as recent.

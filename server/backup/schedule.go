@@ -209,7 +209,7 @@ func (s *Schedule) hasCurrent(own archive.Name) bool {
 func (s *Schedule) countOthers(ctx context.Context) {
 	files, err := s.Place.List(ctx)
 	if err != nil && ctx.Err() == nil {
-		s.Logger.WarnContext(ctx, "the place where backups go cannot be read", "error", err)
+		s.Logger.WarnContext(ctx, "the backup store cannot be read", "error", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -321,7 +321,7 @@ func (s *Schedule) save(ctx context.Context, own archive.Name) error {
 		n, ok := archive.ParseName(file)
 		return ok && n.Cluster == own.Cluster && n.Node == own.Node
 	}); err != nil {
-		s.Logger.WarnContext(ctx, "what is left of an unfinished backup could not be removed", "error", err)
+		s.Logger.WarnContext(ctx, "the remains of an unfinished backup could not be removed", "error", err)
 	}
 	var written *archive.Manifest
 	var bytes int64

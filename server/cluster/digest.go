@@ -152,10 +152,11 @@ func (n *Node) judge(g *leadership) {
 func (n *Node) updateSplit(v verdict) {
 	switch {
 	case v.Split && n.split.CompareAndSwap(false, true):
-		n.log.Error("digests have no majority", "checkpoint", v.Index, "consequence", splitReason)
+		n.log.Error("no majority of the nodes agrees on the state digest",
+			"checkpoint", v.Index, "consequence", splitReason)
 		n.emit(Event{Name: EventSplit, Reason: splitReason})
 	case v.Majority != nil && n.split.CompareAndSwap(true, false):
-		n.log.Info("a majority of the digests agrees again", "checkpoint", v.Index)
+		n.log.Info("a majority of the nodes agrees on the state digest again", "checkpoint", v.Index)
 		n.emit(Event{Name: EventSplitEnded})
 	}
 }

@@ -102,7 +102,8 @@ func (n *Node) initEpoch() error {
 // continue after all (see consensus.Recover).
 func (n *Node) leaveBehind(latest uint64, from string) {
 	if err := n.id.cfg.Dir.SetEpochs(0, latest); err != nil {
-		n.log.Error("that this node was left behind could not be noted; it hears of it again after a start", "error",
+		n.log.Error("could not save that the cluster continued without this node; peers will report it again after a "+
+			"restart", "error",
 			err)
 	}
 	n.raft.Release()

@@ -46,13 +46,14 @@ func (n *Node) watchTime(g *leadership) {
 	n.tasks.Go(func() {
 		defer g.notingTime.Store(false)
 		if err := n.putClock(g, v, next); err != nil {
-			n.log.Debug("the time was not noted", "error", err)
+			n.log.Debug("the current time could not be recorded", "error", err)
 			return
 		}
 		g.measured = line
 		if count := len(next.Gaps); count > 0 && next.Gaps[count-1].To == next.Seen {
 			gap := next.Gaps[count-1]
-			n.log.Warn("the clocks jumped, or the cluster was off or sealed: this time counts for no waiting period",
+			n.log.Warn("the clocks jumped, or the cluster was off or sealed: this time does not count towards waiting "+
+				"periods",
 				"from", time.UnixMilli(gap.From).UTC(), "to", time.UnixMilli(gap.To).UTC())
 		}
 	})

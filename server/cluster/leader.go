@@ -144,7 +144,7 @@ func (n *Node) becomeReady(g *leadership) {
 		if err := await(g.ctx, n.raft.Barrier(n.timing.Propose)); err == nil {
 			err = n.verifyLeadership(g)
 			if err == nil && n.stillLeads(g) {
-				n.log.Info("this node leads", "term", g.term)
+				n.log.Info("this node is now the leader", "term", g.term)
 				g.clockStart = cmp.Or(n.LogNow(), n.median(g)) // A new cluster has no log time yet.
 				n.leadership.Store(g)
 				if !n.stillLeads(g) || g.ctx.Err() != nil {

@@ -248,7 +248,7 @@ func (n *Node) maybeRaiseLevel(g *leadership) {
 	n.tasks.Go(func() {
 		defer g.raisingLevel.Store(false)
 		if err := n.takeLevel(g.ctx, g, false); err != nil && g.ctx.Err() == nil {
-			n.log.Warn("the next level was not taken", "error", err)
+			n.log.Warn("the cluster could not move to the next format level", "error", err)
 			transport.Pause(g.ctx, n.timing.Contact)
 		}
 	})
@@ -279,7 +279,7 @@ func (n *Node) takeLevel(ctx context.Context, g *leadership, asked bool) error {
 	case outcome.Status != fsm.Applied && outcome.Status != fsm.Repeated:
 		return rpc.Errorf(rpc.KindNotLeader, "the membership changed meanwhile, or the level was held: %s", outcome.Detail)
 	}
-	n.log.Info("the cluster has taken a level", "level", next)
+	n.log.Info("the cluster has moved to a new format level", "level", next)
 	n.emit(Event{Name: EventLevelTaken, Reason: fmt.Sprintf("level %d", next)})
 	return nil
 }

@@ -60,7 +60,7 @@ func (n *Node) stopServing(why string) {
 	if n.cfg.Opened.Sealed() {
 		n.id.departing.eventEmitted.Store(false)
 	} else if n.id.departing.eventEmitted.CompareAndSwap(false, true) {
-		n.log.Warn("this node was removed from the cluster and is to be sealed", "because", why)
+		n.log.Warn("this node was removed from the cluster and will be sealed", "because", why)
 		n.emit(Event{Name: EventRemoved, Reason: why})
 	}
 }

@@ -53,7 +53,7 @@ func (n *Node) mayRunJobs() bool {
 		return false
 	}
 	if offset, known := n.clockOffset(); !known || offset.Abs() > clockTolerance {
-		n.log.Warn("no scheduled work is done: this node's clock does not agree with the others'", "offset", offset)
+		n.log.Warn("scheduled work is paused: this node's clock differs from the other nodes' clocks", "offset", offset)
 		return false
 	}
 	return true

@@ -117,7 +117,8 @@ func (b *builder) update(state *fsm.View, changes []fsm.Change) error {
 }
 
 func (b *builder) logUnreadable(ref fsm.Ref, err error) {
-	b.log.Error("a record does not open: its object is unavailable on this node", "record", ref.String(), "error", err)
+	b.log.Error("a record cannot be decrypted or decoded: its object is unavailable on this node",
+		"record", ref.String(), "error", err)
 }
 
 // put applies the result of reading one record to the working trees.

@@ -99,7 +99,8 @@ func (c *Catalog) follow(ctx context.Context, s *session, b *builder, feed *fsm.
 		}
 		if err != nil {
 			if ctx.Err() == nil {
-				c.log.Error("the catalog stands still: it no longer follows the state machine", "index", s.view.Load().Index(), "error", err)
+				c.log.Error("the catalog has stopped: it no longer follows the state machine",
+					"index", s.view.Load().Index(), "error", err)
 			}
 			return
 		}

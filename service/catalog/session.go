@@ -211,7 +211,8 @@ func (s *session) openMaterial(state *fsm.View, k *Key, m kms.Material, merged s
 		if one.err = unavailable(cause); kms.CodeOf(one.err) == kms.CodeSealed {
 			return nil, one.err
 		}
-		s.log.Error("key material does not open: the key version is unavailable on this node", "record", ref.String(), "error", cause)
+		s.log.Error("key material cannot be loaded: the key version is unavailable on this node",
+			"record", ref.String(), "error", cause)
 	}
 	k.handles.first.Store(one)
 	if all := s.opened[ref.ID]; !slices.Contains(all, k.handles) {

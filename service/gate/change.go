@@ -120,7 +120,8 @@ func (r *Request) change(ctx context.Context) (any, error) {
 				return nil, err
 			}
 			conflicted = true
-			r.Logger.DebugContext(ctx, "a change is decided again", "operation", r.Op.Name, "conflict", outcome.Detail)
+			r.Logger.DebugContext(ctx, "retrying a change after a conflict",
+				"operation", r.Op.Name, "conflict", outcome.Detail)
 		default:
 			return nil, outcomeError(outcome)
 		}

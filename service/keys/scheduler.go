@@ -44,7 +44,7 @@ func RunDue(ctx context.Context, s *gate.Gate) error {
 			if affectsAllKeys(err) {
 				return err
 			}
-			s.Logger.WarnContext(ctx, "scheduled work on a key failed and is tried again", "key", k.ARN, "error", err)
+			s.Logger.WarnContext(ctx, "scheduled work on a key failed and will be retried", "key", k.ARN, "error", err)
 			if first == nil {
 				first = err
 			}

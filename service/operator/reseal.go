@@ -62,7 +62,7 @@ func Reseal(ctx context.Context, s *gate.Gate) error {
 		return nil
 	}
 	_, left := v.SealedRecords()
-	s.Logger.InfoContext(ctx, "records were sealed anew, after a rekey", "records", done, "left", left)
+	s.Logger.InfoContext(ctx, "records were re-encrypted after a rekey", "records", done, "left", left)
 	return errUndecryptableRecords(broken)
 }
 
@@ -115,7 +115,7 @@ func retireTerms(ctx context.Context, s *gate.Gate) error {
 	if err != nil || !done {
 		return err
 	}
-	s.Logger.InfoContext(ctx, "the keys that a rekey has replaced are gone: nothing was sealed under them any more")
+	s.Logger.InfoContext(ctx, "the keys that a rekey replaced were removed, because no record needs them any more")
 	return s.Audit.Event("OldKeysRetired")
 }
 

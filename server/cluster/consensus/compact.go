@@ -134,7 +134,7 @@ func (s *ownSnapshot) Release() {
 		err = s.n.trim(kept, s.sizes)
 	}
 	if err != nil {
-		s.n.log.Warn("old log entries could not be deleted; it is tried again after the next snapshot", "error", err)
+		s.n.log.Warn("old log entries could not be deleted; retrying after the next snapshot", "error", err)
 	}
 }
 

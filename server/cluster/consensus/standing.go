@@ -103,7 +103,8 @@ func (n *Node) recall(ctx context.Context, s raft.Server) (recallAnswer, error) 
 	}
 	// Introduce saves the objection. If the node stops first, it hears the objection again at its next start.
 	if n.memory.recordObjection(q, answer.Starts, n.cfg.Boot()) {
-		n.log.Error("this node has forgotten what it acknowledged", "says", s.Address, "consequence", Forgot.String())
+		n.log.Error("this node has lost data that it had acknowledged",
+			"says", s.Address, "consequence", Forgot.String())
 		n.cfg.Forgot(string(s.Address), Forgot.String())
 	}
 	return recallAnswer{}, rpc.Errorf(rpc.KindRefused, "%s", Forgot)
@@ -150,7 +151,7 @@ func (n *Node) Introduce() {
 		if n.memory.doubt() == Copied && n.Has(n.id) {
 			ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Ask)
 			if _, err := n.askVoters(ctx); err != nil {
-				n.log.Debug("not all voters say yet what they remember", "error", err)
+				n.log.Debug("not all voters have reported the progress that they recorded", "error", err)
 			}
 			cancel()
 		}
@@ -295,7 +296,7 @@ func (n *Node) CatchUp(ctx context.Context, last uint64, asked time.Duration) {
 		}
 	}
 	if err := n.memory.clearDoubt(); err != nil {
-		n.log.Warn("this node has caught up but could not note it", "error", err)
+		n.log.Warn("this node has caught up but could not save that to disk", "error", err)
 		return
 	}
 	n.log.Info("this node has caught up with the leader and votes again")

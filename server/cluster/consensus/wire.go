@@ -169,7 +169,7 @@ func (w raftTransport) sender(h raft.RPCHeader) raft.Server {
 // grants no vote.
 func (w raftTransport) screenVote(asked raft.RPC, candidate raft.Server, log logEnd, denial any) {
 	if err := w.n.mayVote(candidate, log); err != nil {
-		w.n.log.Info("no vote is given", "candidate", candidate.Address, "because", err)
+		w.n.log.Info("a request for a vote was refused", "candidate", candidate.Address, "because", err)
 		asked.Respond(denial, nil)
 		return
 	}

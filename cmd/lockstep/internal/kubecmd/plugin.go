@@ -151,6 +151,6 @@ func (p *plugin) failure(call string, err error) error {
 	if isFinalRefusal(err) {
 		code = refusals[kms.CodeOf(err).Class()]
 	}
-	p.log.Error("failed", "call", call, "error", message)
+	p.log.Error("a call failed", "call", call, "error", message)
 	return status.Error(code, message)
 }
