@@ -308,7 +308,7 @@ func (n *node) completeUnseal(ctx context.Context, c seal.Config, b *seal.Barrie
 		b.Wipe()
 		return nil
 	}
-	unsealCtx := n.sealHistory.untilNextSeal(ctx) // The unseal continues even if the caller stops waiting.
+	unsealCtx := n.sealHistory.untilNextSeal(ctx) // Decrypting the records continues even if the caller stops waiting.
 	err := n.activate(ctx, c, b)
 	if err == nil && !n.sealHistory.notSealedSince(seals) {
 		err = errSealedSince()

@@ -3,6 +3,7 @@ package oidc
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 
 	jsonv2 "github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -18,7 +19,7 @@ var errJSON = errors.New("oidc: not a JSON object that all readers read alike")
 func parseObject(data []byte) (map[string]any, error) {
 	var object map[string]any
 	if err := jsonv2.Unmarshal(data, &object, valueOptions); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("invalid JSON: %w", err)
 	}
 	if object == nil {
 		return nil, errJSON

@@ -200,7 +200,7 @@ func (a commands) replace(ctx context.Context, old, next string) error {
 			return explainLostResponse(err, old)
 		}
 	}
-	return a.Print(kms.Empty{}, func(w io.Writer) { fmt.Fprintf(w, "%s has replaced %s.\n", next, old) })
+	return a.Print(kms.Empty{}, func(w io.Writer) { fmt.Fprintf(w, "%s has the place of %s.\n", next, old) })
 }
 
 // explainLostResponse adds to an error that the change may have been made anyway, if the response was lost. It returns

@@ -18,7 +18,8 @@ import (
 // allFamilies returns every metric of the product, each with all of its labels.
 func allFamilies(t *testing.T) map[string]*dto.MetricFamily {
 	now := time.Now()
-	m := node(State{Queues: []Queue{{"q", 1, 2, 3}}, Scheduler: []Due{{"RotateKey", 1, time.Hour}}, Keys: []KeyCount{{"RSA_2048", "Enabled", 2}},
+	m := node(State{AutoUnseal: ceremony.AutoUnsealReady, Queues: []Queue{{"q", 1, 2, 3}},
+		Scheduler: []Due{{"RotateKey", 1, time.Hour}}, Keys: []KeyCount{{"RSA_2048", "Enabled", 2}},
 		Audit: Audit{Sinks: []Sink{{"stdout", true, 1, 2, 3, true}}, Head: now, Anchor: now}, Certificates: []Certificate{{"api", now}}, Disks: []Disk{{"data", 1, 2, 3}}, Backup: &ceremony.BackupAnswer{}, Raft: Raft{State: "Leader"}})
 	m.Request(kms.OpEncrypt, "rest", "", time.Millisecond)
 	m.Used(kms.OpEncrypt, kms.SymmetricDefault, "key")

@@ -228,11 +228,12 @@ func TestRekeyRefusedByAMember(t *testing.T) {
 	made := c.begin(t, false)
 	_, err := c.Do(c.Root, kms.OpRekeyFinish, finishWith(made.Shares...))
 	servicetest.Want(t, "a member is behind", err, kms.CodeUnavailable)
-	if !strings.Contains(err.Error(), behind.Name+" did not take the keys") {
+	if !strings.Contains(err.Error(), behind.Name+" did not load the new keys") {
 		t.Fatal(err)
 	}
 	lines := strings.Join(log.All(), "\n")
-	if !strings.Contains(lines, "did not take the keys") || !strings.Contains(lines, made.RekeyID) || !strings.Contains(lines, "does not have the record of the rekey yet") {
+	if !strings.Contains(lines, "could not load the new keys") || !strings.Contains(lines, made.RekeyID) ||
+		!strings.Contains(lines, "does not have the record of the rekey yet") {
 		t.Errorf("%q", lines)
 	}
 	for _, s := range made.Shares {
