@@ -179,6 +179,8 @@ func (c *logCopy) advance() (all bool, err error) {
 	l := c.log
 	l.mu.Lock()
 	tail := l.tail
+	// This step copies the entries that were written since the last step. Only later writes make its copies outdated.
+	c.next, l.lowestWritten = min(c.next, l.lowestWritten), math.MaxUint64
 	l.mu.Unlock()
 	if err := c.dropStale(tail); err != nil {
 		return false, err

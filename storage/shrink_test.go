@@ -337,3 +337,23 @@ func TestShrinkingBegins(t *testing.T) {
 	wait.Until(t, "the file is smaller", func() bool { return settled() && g.size() < before/3 })
 	must(t, g.compare(g.LogStore))
 }
+
+// Entries that Raft appends between two steps of the copy are copied by the next step. They must not also count as
+// changed during that step, or a log that is written steadily would be copied forever.
+func TestShrinkingEndsUnderSteadyWrites(t *testing.T) {
+	g := grow(t, nil)
+	c := &logCopy{log: g.LogStore, path: filepath.Join(t.TempDir(), "copy")}
+	var err error
+	c.to, c.bolt, err = openStore(c.path, g.options)
+	must(t, err)
+	defer c.bolt.Close()
+	for range 20 {
+		g.append(5)
+		all, err := c.advance()
+		must(t, err)
+		if all {
+			return
+		}
+	}
+	t.Fatalf("after 20 steps the copy continues at entry %d, and the log ends at %d", c.next, g.next-1)
+}
