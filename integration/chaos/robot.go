@@ -234,7 +234,7 @@ func (r *run) checkRecovered(ctx context.Context) error {
 		return errors.New("the operator still waits for an answer")
 	}
 	if err := r.allServe(ctx); err != nil {
-		return err
+		return errors.Join(r.checkRootKey(ctx), err)
 	}
 	if err := r.allVote(ctx); err != nil {
 		return err

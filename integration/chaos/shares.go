@@ -147,6 +147,19 @@ func (r *run) asRoot(f func(context.Context) error) func(context.Context) error 
 			return err
 		}
 		r.count("advice root-access-key")
-		return errors.Join(err, r.newRootKey(ctx, r.seats[0], r.rightShares))
+		return errors.Join(err, r.newRootKey(ctx, r.pickHealthyNode(fork(r.rng)), r.rightShares))
 	}
+}
+
+// checkRootKey returns the cluster's refusal if the root's access key is invalid, as after a restore of a backup that
+// is older than the key. The operator needs a valid key to follow advice such as 'operator allow'.
+func (r *run) checkRootKey(ctx context.Context) error {
+	if !r.rootReplaced {
+		return nil
+	}
+	_, err := r.users.root.at(r.pickHealthyNode(fork(r.rng))).Members(ctx)
+	if codeOf(err) != kms.CodeUnauthenticated {
+		return nil
+	}
+	return err
 }
