@@ -22,7 +22,7 @@ import (
 //
 //	lock        flock(2) held by the process that uses the directory; its text names that process
 //	node.json   the node's identity; see nodeIdentity
-//	epoch.json  the epoch to which the log belongs; see epochs
+//	epoch.json  which history (epoch) of the cluster the log belongs to; see epochs
 //	held.json   whether an operator has sealed the node or the cluster; see Held
 //	raft/       raft.db (OpenLog) and snapshots/ (OpenSnapshots)
 //
@@ -54,13 +54,13 @@ type Dir struct {
 	node   nodeIdentity // guarded by mu
 	epochs epochs       // guarded by mu
 
-	held       atomic.Pointer[Held] // see held.go
+	held       atomic.Pointer[Held] // what operators have sealed; the content of held.json
 	heldFileMu sync.Mutex           // locked while held.json is written
 }
 
 // Open opens the data directory dir and locks it against other processes. It creates a missing directory with mode
 // 0700, and removes group and other permissions from an existing directory. A new directory gets a random node ID,
-// which permanently identifies this incarnation of the node.
+// which never changes. A node that starts again with an empty directory therefore has a new ID.
 func Open(dir string) (*Dir, error) {
 	path, err := filepath.Abs(dir)
 	if err != nil {
@@ -98,7 +98,7 @@ func (d *Dir) Path() string { return d.path }
 // RaftDir returns the directory for OpenLog and OpenSnapshots.
 func (d *Dir) RaftDir() string { return filepath.Join(d.path, raftDir) }
 
-// NodeID returns the random ID of this incarnation of the node, as 32 hex digits.
+// NodeID returns the random ID that was generated when the directory was created, as 32 hex digits.
 func (d *Dir) NodeID() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -3,11 +3,12 @@
 // which the state machine is built.
 //
 // A read returns either the stored data or an error that names the damage. After the first failed write, nothing more
-// is written. A write that hangs or fails is reported to the node within seconds. The process keeps running, because
-// exiting would seal the node.
+// is written. A write that hangs or fails is reported to the node within seconds. The process keeps running, because a
+// restarted node would be sealed.
 //
 // The package provides no confidentiality, because all data that it receives is already encrypted or public. Its
-// checksums detect accidents, not attacks. It does not repair damage: a damaged node is re-seeded from the other nodes.
+// checksums detect accidents, not attacks. It does not repair damage: a damaged node starts with an empty directory and
+// copies the state from the other nodes.
 //
 // The most important invariant is that a log entry with a wrong checksum never reaches the state machine, and that a
 // vote or term is never sent to another node unless it is known to be on disk.
@@ -35,10 +36,10 @@
 // An entry's checksum is stored in its Extensions, so that its data need not be copied. Every entry is verified when
 // the log is opened, because Raft panics on an entry that it cannot read.
 //
-// The same pass checks the pages of the bolt file without using bbolt (see scan). There are two reasons: bbolt looks
-// for free pages in a goroutine whose panic or memory fault cannot be recovered, and it silently falls back to the
-// previous transaction if the newest meta page is damaged. After a failed write, bbolt walks the file in the same way
-// again, so a disk that also fails reads at that point can still crash the process.
+// When the log is opened, the pages of the bolt file are also checked, without using bbolt (see scan). There are two
+// reasons. First, bbolt looks for free pages in its own goroutine, where a panic or memory fault cannot be recovered.
+// Second, bbolt silently falls back to the previous transaction if the newest meta page is damaged. One risk remains:
+// bbolt looks for free pages again after a failed write, so a disk that then also fails reads can crash the process.
 //
 // The bbolt library never shrinks its file, so the store does that itself while Raft is running. See shrink.go.
 //

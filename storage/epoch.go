@@ -11,16 +11,17 @@ import (
 
 const epochFile = "epoch.json"
 
-// epochs is the content of epoch.json. It is a separate file because release 1 rejects unknown fields in node.json.
+// epochs is the content of epoch.json. An epoch numbers one history of the cluster, and a restore or a recovery begins
+// a new epoch. The values are not in node.json, because release 1 rejects unknown fields there.
 type epochs struct {
 	Began  uint64 `json:"began"`            // the epoch in which this directory's log began; 0 if unknown
 	Newest uint64 `json:"newest,omitempty"` // the latest epoch heard of, if it is later than Began
 
-	// an operator's recovery began the epoch, and the node has not yet started in it
+	// Recovered is set from an operator's recovery of this directory until the node starts in the new epoch.
 	Recovered bool `json:"recovered,omitempty"`
 
-	// The file has a checksum, because one flipped bit in an epoch would make all other nodes look outdated. It repeats
-	// the IDs from node.json, which cannot have a checksum, so that they are verified too.
+	// NodeID and ClusterID repeat the IDs in node.json, which has no checksum, so that damage to that file is detected.
+	// The epochs need the checksum too: one flipped bit could make all other nodes look outdated.
 	NodeID    string `json:"node_id,omitempty"`
 	ClusterID string `json:"cluster_id,omitempty"`
 	Sum       uint32 `json:"sum,omitempty"` // CRC-32C of the other values
@@ -53,8 +54,8 @@ func (d *Dir) Recovered() bool {
 	return d.epochs.Recovered
 }
 
-// SetRecovered durably records whether an operator has recovered this directory into a cluster of its own, in whose
-// epoch the node has yet to start.
+// SetRecovered durably sets or clears the recovered flag. The flag means that an operator has made this directory the
+// only member of a new cluster history (epoch), and that the node has not yet started in that epoch.
 func (d *Dir) SetRecovered(recovered bool) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -21,8 +21,8 @@ type pendingWrite struct {
 	hung  bool
 }
 
-// write runs f under the hang watchdog, serialized with all other writes. The first failure is recorded permanently and
-// stops all later writes.
+// write runs f, which writes to the store. Writes run one at a time, and the watchdog reports a write that hangs. The
+// first failure is recorded permanently and stops all later writes.
 func (l *LogStore) write(what string, f func() error) error {
 	w := &pendingWrite{what: what}
 	l.mu.Lock()
@@ -96,10 +96,10 @@ func (l *LogStore) noteReadError(err error) error {
 	return err
 }
 
-// Arm must be called once raft.NewRaft has returned. Raft panics if it cannot store a term or read a committed entry,
-// and a panic would end the process and so seal the node. After Arm, such a failing call does not return. Its goroutine
-// blocks until Release and then exits (runtime.Goexit). The node learns of the failure through OnTrouble, and keeps
-// serving cryptography until its lease ends.
+// Arm makes GetLog, Set and SetUint64 block when they fail, instead of returning the error. Call it once raft.NewRaft
+// has returned. Raft would panic on such an error, and the node would restart sealed. The blocked goroutine waits for
+// Release and then exits (runtime.Goexit). The node learns of the failure through OnTrouble, and keeps serving
+// cryptographic requests until its lease ends.
 //
 // After Arm, only Raft's goroutines may call GetLog, Set and SetUint64. Other goroutines use Peek.
 func (l *LogStore) Arm() { l.armed.Store(true) }
@@ -170,8 +170,9 @@ func recoverBolt(f func() error) (err error) {
 	return f()
 }
 
-// checkSpace refuses commands while disk space is low. It allows rewriting entries that were just truncated, because
-// Raft loses track of the end of its log if that write is refused, and recovers only with a restart.
+// checkSpace returns ErrDiskLow if logs contains a command and disk space is low. It makes an exception for the write
+// that follows a truncation of the log's end. If that write were refused, Raft would lose track of the end of its log
+// until the next restart.
 func (l *LogStore) checkSpace(logs []*raft.Log) error {
 	isCommand := func(log *raft.Log) bool { return log.Type == raft.LogCommand }
 	if !slices.ContainsFunc(logs, isCommand) {
@@ -203,7 +204,7 @@ func (l *LogStore) noteSpace(free uint64, err error) {
 	}
 }
 
-// watch runs the watchdog, which counts ticks while writes are in progress.
+// watch runs the watchdog, which detects hung writes and periodically checks the free space.
 func (l *LogStore) watch() {
 	for {
 		ticks := l.options.Ticks
@@ -219,8 +220,8 @@ func (l *LogStore) watch() {
 	}
 }
 
-// nextTick sets the watchdog's own timer. While no write is in progress, the watchdog sleeps until the next check of
-// the free space.
+// nextTick resets the watchdog's timer and returns its channel. If no write is in progress, the timer is set for the
+// next check of the free space, which skips the ticks in between.
 func (l *LogStore) nextTick() <-chan time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -253,6 +254,8 @@ func (l *LogStore) tick() {
 	}
 }
 
+// probe measures the free disk space and the unused bytes in the bolt file. hour is true once an hour, and then probe
+// also shrinks the file if much of it has stayed unused.
 func (l *LogStore) probe(hour bool) {
 	free, err := l.options.Free(l.path)
 	idle := l.Stats().FreeAlloc

@@ -12,20 +12,23 @@ import (
 // heldFile is the name of the file that records deliberate sealing by operators.
 const heldFile = "held.json"
 
-// Held records what operators have sealed deliberately. Such a node can be unsealed only with key shares.
+// Held records what operators have sealed deliberately. A node that an operator has sealed does not unseal
+// automatically; it needs key shares.
 type Held struct {
 	Node bool `json:"node"` // this node was sealed
-	// All nodes were sealed. Unsealing one node with key shares lifts this for the nodes that were not also sealed
-	// individually.
+	// Cluster means that an operator sealed all nodes. Unsealing any one node with key shares clears it. The other
+	// nodes can then unseal automatically, unless their Node field is set.
 	Cluster bool `json:"cluster"`
-	// Log time in ms at which Cluster got its value. If two nodes disagree, the later value wins.
+	// At is the log time, in ms, at which Cluster was last changed. If two nodes disagree about Cluster, the value with
+	// the later time wins.
 	At int64 `json:"at"`
 }
 
-// Held returns the record of deliberate sealing.
+// Held reports whether an operator has sealed this node or the whole cluster.
 func (d *Dir) Held() Held { return *d.held.Load() }
 
-// Hold updates the record of deliberate sealing. The change applies immediately, and survives a restart once write has succeeded.
+// Hold applies change to the value that Held returns. The new value takes effect immediately. It survives a restart
+// only after the caller has called the returned write function successfully.
 func (d *Dir) Hold(change func(Held) Held) (write func() error) {
 	for {
 		was := d.held.Load()
@@ -42,8 +45,8 @@ func (d *Dir) writeHeld() error {
 	return saveFile(filepath.Join(d.path, heldFile), d.Held().withChecksum())
 }
 
-// checksummedHeld is the content of heldFile. It has a checksum because a corrupt timestamp could spread to other
-// nodes, since the later timestamp wins.
+// checksummedHeld is the content of heldFile. It has a checksum because nodes adopt the value with the latest Held.At.
+// A corrupted time could otherwise spread to the whole cluster.
 type checksummedHeld struct {
 	Held
 	Sum uint32 `json:"sum"` // CRC-32C of the other fields

@@ -94,7 +94,8 @@ type LogStore struct {
 	path    string     // path of the bolt file
 	options LogOptions // with defaults filled in
 
-	// read-locked for each read, and locked while shrink (which counts as a write) swaps the file
+	// swapping is read-locked during each read of the store. shrink locks it while replacing the bolt file. Writes do
+	// not need it, because shrink also holds the writing lock.
 	swapping sync.RWMutex
 	store    Store                 // the bolt store, or its wrapper from LogOptions.Wrap; replaced under swapping
 	bolt     *raftboltdb.BoltStore // replaced under swapping
@@ -106,22 +107,23 @@ type LogStore struct {
 
 	writing chanLock // held by the write in progress; acquired before mu
 
-	mu            sync.Mutex
-	inflight      []*pendingWrite // guarded by mu; writes that are running or waiting for the writing lock
-	failed        error           // guarded by mu; the first failure or corruption, never cleared
-	lowSpaceErr   error           // guarded by mu; set while commands are refused for lack of space
-	hung          error           // guarded by mu; set while a write hangs
-	probing       bool            // guarded by mu; a check of the free space is running
-	ticks         int             // guarded by mu
-	timer         *time.Timer     // the watchdog's timer; reset under mu
-	resting       bool            // guarded by mu; the watchdog is skipping ticks because nothing is being written
-	tail          span            // guarded by mu
-	truncated     bool            // guarded by mu; the end of the log was truncated and is about to be rewritten
-	lowestWritten uint64          // guarded by mu; lowest index written since a running logCopy last checked
-	minFreeBytes  int             // guarded by mu; minimum bytes in free pages during the current hour
-	shrinking     bool            // guarded by mu
-	closed        bool            // guarded by mu
-	isReleased    bool            // guarded by mu
+	mu          sync.Mutex
+	inflight    []*pendingWrite // guarded by mu; writes that are running or waiting for the writing lock
+	failed      error           // guarded by mu; the first failure or corruption, never cleared
+	lowSpaceErr error           // guarded by mu; set while commands are refused for lack of space
+	hung        error           // guarded by mu; set while a write hangs
+	probing     bool            // guarded by mu; a check of the free space is running
+	ticks       int             // guarded by mu
+	timer       *time.Timer     // the watchdog's timer; reset under mu
+	resting     bool            // guarded by mu; the watchdog is skipping ticks because nothing is being written
+	// tail is the contiguous range of indexes that ends at the log's last entry. It is guarded by mu.
+	tail          span
+	truncated     bool   // guarded by mu; the end of the log was truncated and is about to be rewritten
+	lowestWritten uint64 // guarded by mu; lowest index written since a running logCopy last checked
+	minFreeBytes  int    // guarded by mu; minimum bytes in free pages during the current hour
+	shrinking     bool   // guarded by mu
+	closed        bool   // guarded by mu
+	isReleased    bool   // guarded by mu
 }
 
 // OpenLog opens or creates the store in dir (Dir.RaftDir). It verifies every entry, so that a damaged log is reported
@@ -295,8 +297,8 @@ func (l *LogStore) Peek(index uint64, log *raft.Log) error {
 	return l.noteReadError(err)
 }
 
-// confirmMissing distinguishes an entry that is legitimately absent from an entry that must exist. A concurrent write
-// can cause a false alarm, so it repeats the read while holding the write lock.
+// confirmMissing is called when an entry was not found. It returns a *CorruptError if the log should contain the entry.
+// A concurrent write can make an entry seem lost, so it repeats the read while holding the write lock.
 func (l *LogStore) confirmMissing(index uint64, log *raft.Log, notFound error) error {
 	if !l.expects(index) {
 		return notFound
@@ -320,8 +322,8 @@ func (l *LogStore) expects(index uint64) bool {
 func (l *LogStore) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
 // StoreLogs implements raft.LogStore. It returns nil once all logs are durable. While disk space is low, it refuses a
-// batch that contains a command, before writing anything. The entries that elections write are still accepted, so that
-// leases survive the shortage.
+// batch that contains a command, before writing anything. It still accepts the entries that elections write, so that a
+// leader can be elected and the nodes can renew their leases.
 func (l *LogStore) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
@@ -349,8 +351,9 @@ func (l *LogStore) StoreLogs(logs []*raft.Log) error {
 	})
 }
 
-// DeleteRange implements raft.LogStore. It deletes in chunks, so that appends can run in between. It starts at the
-// outer end of the range, so that the remaining log has no gap if the process dies midway.
+// DeleteRange implements raft.LogStore. It deletes in chunks, so that appends can run in between. It deletes a prefix
+// of the log from the front and a suffix from the back, so that the remaining log has no gap if the process dies
+// midway.
 func (l *LogStore) DeleteRange(from, to uint64) error {
 	first, err := l.FirstIndex()
 	if err != nil {
@@ -360,7 +363,8 @@ func (l *LogStore) DeleteRange(from, to uint64) error {
 	if err != nil {
 		return err
 	}
-	// This includes deleting the whole log, which may consist only of the entries after a snapshot.
+	// suffix reports whether the end of the log is being deleted. Deleting the whole log counts too, because the log
+	// may hold only the entries after a snapshot.
 	suffix := from >= first && to >= last
 	from, to = max(from, first), min(to, last)
 	for err == nil && from <= to && to != 0 {

@@ -10,8 +10,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
-// SetNote stores a value in the stable store, under a key that Raft does not use. Unlike Set, it returns its error even
-// after Arm.
+// SetNote stores a value in the stable store, under a key that Raft does not use. Unlike Set, it never blocks on a
+// failure (see Arm), and returns the error.
 func (l *LogStore) SetNote(key string, value []byte) error {
 	return l.write("storing "+key, func() error {
 		return l.store.Set([]byte(key), checksumValue([]byte(key), value))

@@ -71,8 +71,9 @@ func (m *boltMeta) checksumOK() bool {
 	return h.Sum64() == nativeEndian.Uint64(m.raw[56:])
 }
 
-// isBefore reports whether the damaged meta page m certainly belongs to the transaction before the intact page, in
-// which case no data is lost. The damage may be in the transaction number itself.
+// isBefore reports whether the damaged meta page m is certainly one transaction older than the intact meta page. If so,
+// ignoring m loses no data. The damage may be in m's transaction number, so isBefore also tests which number would make
+// m's checksum match.
 func (m boltMeta) isBefore(intact boltMeta) bool {
 	fitsAs := func(txid uint64) bool {
 		other := m
@@ -84,7 +85,8 @@ func (m boltMeta) isBefore(intact boltMeta) bool {
 
 // newestMeta returns the meta page of the latest transaction. If the newer page is damaged, bbolt falls back to the
 // older page and so forgets the last transaction, which may be an acknowledged vote or entry. newestMeta returns an
-// error instead. A crash cannot cause such damage, because the relevant part of the page lies in one sector.
+// error instead. A crash cannot cause such damage, because the fields of a meta page lie in one disk sector, which is
+// written atomically.
 func newestMeta(r io.ReaderAt) (boltMeta, error) {
 	first, firstErr := readMeta(r, 0)
 	second, secondErr := boltMeta{}, errors.New("it is not found")
@@ -209,8 +211,9 @@ type element struct {
 
 func (e element) value() ([]byte, error) { return e.page.bytes(e.at, e.n) }
 
-// forEachElement calls do for each element of a branch or leaf, in order. bbolt writes keys and values without gaps, so
-// a corrupt count or length is detected. Keys must be at least low and less than high. A nil bound is ignored.
+// forEachElement calls do for each element of a branch or leaf, in order. It checks that the keys and values follow
+// each other without gaps, as bbolt writes them, which detects a corrupt count or length. Keys must be at least low and
+// less than high. A nil bound is ignored.
 func (p *page) forEachElement(low, high []byte, do func(element) error) error {
 	end := int64(pageHeaderSize) * int64(1+p.count)
 	for i := range p.count {

@@ -52,7 +52,8 @@ type SnapshotStore struct {
 	lowWater uint64
 	free     func(path string) (uint64, error)
 
-	// id of the snapshot that CheckStart verified; valid until the next Open, which Raft calls at startup
+	// checked is the id of the snapshot that CheckStart has verified. Raft opens that snapshot at startup, and Open
+	// then skips a second verification. The next Open clears the id.
 	checked atomic.Pointer[string]
 	damaged sync.Map // ids of snapshots found to be damaged, which List omits
 }
@@ -82,8 +83,8 @@ func OpenSnapshots(dir string, retain int, logger *slog.Logger) (*SnapshotStore,
 	return s, nil
 }
 
-// LeaveRoomFor makes the store use the same low-water mark and free-space check as l. It must be called before the
-// store is used.
+// LeaveRoomFor makes s stop writing a snapshot before the free disk space falls below the amount that l requires
+// (LogOptions.LowWater). It must be called before s is used.
 func (s *SnapshotStore) LeaveRoomFor(l *LogStore) {
 	s.lowWater, s.free = l.options.LowWater, l.options.Free
 }
@@ -232,7 +233,7 @@ func (s *SnapshotStore) Peek(visit func(state io.Reader) error) error {
 	}
 	for _, id := range ids {
 		meta, f, err := s.open(id)
-		if errors.Is(err, fs.ErrNotExist) { // A newer snapshot has replaced it.
+		if errors.Is(err, fs.ErrNotExist) { // The file was removed after a newer snapshot was written.
 			continue
 		}
 		if err != nil {

@@ -56,6 +56,7 @@ func NewTreeOfStrings[K ~string, V any]() *Tree[K, V] {
 	return t
 }
 
+// pivot returns a pair without a value, with which to search the tree for key.
 func (t *Tree[K, V]) pivot(key K) pair[K, V] {
 	p := pair[K, V]{key: key}
 	if t.rank != nil {

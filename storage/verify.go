@@ -5,8 +5,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// entryVerifier returns what checks entries against their checksums while scan passes them. It goes past raft-boltdb, which sets up a
-// transaction and a codec for each entry: for the many small ones of an old cluster that would be most of a start.
+// entryVerifier returns a callback for scan that verifies the checksum of each log entry. The callback decodes the
+// entries itself, because raft-boltdb sets up a transaction and a decoder for each entry. With many small entries, that
+// would take most of the node's startup time.
 func entryVerifier() func(index uint64, e element) error {
 	var log raft.Log
 	var value []byte

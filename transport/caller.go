@@ -20,8 +20,9 @@ func (t *Transport) Call(ctx context.Context, name, method string, payload []byt
 	return t.CallPeer(ctx, name, method, payload, nil)
 }
 
-// CallPeer is like Call, for a payload that not every holder of a certificate for that name may see. Before sending
-// anything, it calls accept with the peer at the other end. An error from accept is returned inside a CallError.
+// CallPeer is like Call, but lets the caller check the peer before anything is sent. Use it for a payload so sensitive
+// that a valid certificate for the name is not enough. CallPeer calls accept with the connected peer, and returns an
+// error from accept inside a CallError.
 func (t *Transport) CallPeer(ctx context.Context, name, method string, payload []byte, accept func(Peer) error) ([]byte, error) {
 	answer, err := t.call(ctx, name, method, payload, accept)
 	var failed *CallError
@@ -67,7 +68,7 @@ func (t *Transport) call(ctx context.Context, name, method string, payload []byt
 	}
 }
 
-// caller holds the call connection to one node.
+// caller holds the connection on which this node sends calls to one other node.
 type caller struct {
 	owner *Transport
 	name  string
@@ -157,7 +158,7 @@ func (c *call) finish(answer []byte, err error) {
 	close(c.done)
 }
 
-// callLink is the dialer's end of a link.
+// callLink is the end of an RPC connection that sends calls and reads their responses.
 type callLink struct {
 	*link
 	owner   *Transport

@@ -326,8 +326,8 @@ func (p *Pair) Save(certFile, keyFile string) error {
 	return nil
 }
 
-// errExists returns the error for an existing file. Its advice also helps a user who was interrupted and has only half
-// of a pair.
+// errExists returns the error for an existing file. Its advice also applies if an interrupted run left a key without
+// its certificate.
 func errExists(file string) error {
 	return fmt.Errorf("%s exists already: move it away, or write to another folder", file)
 }

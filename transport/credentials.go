@@ -46,5 +46,5 @@ func parseChain(chain [][]byte) ([]*x509.Certificate, error) {
 	return certs, nil
 }
 
-// ValidText reports whether text may be sent in a hello, for example as an address.
+// ValidText reports whether text may be sent in a Hello message, for example as an address.
 func ValidText(text string) bool { return len(text) <= maxHelloText && printable(text) }

@@ -11,13 +11,14 @@
 //   - Frames, calls in flight, queued bytes, handshakes and waiting times are all limited.
 //
 // It does not guarantee that a message is delivered, that calls are ordered, or that gossip is true. Gossip only
-// suggests where a node may be, and the certificate proves whether it is there. The package wipes nothing, so a payload
-// stays for a while in its buffers and in those of crypto/tls. A [Hello] reflects the time at which the connection was
-// made. After a membership change, [Transport.Recheck] runs Check again on all open connections.
+// suggests where a node may be, and the certificate proves whether it is there. The package does not wipe memory, so a
+// payload stays for a while in the package's buffers and in those of crypto/tls. A [Hello] describes the peer as it was
+// when the connection was made. After a membership change, [Transport.Recheck] runs Check again on all open
+// connections.
 //
-// [Transport.Renew] replaces this node's certificate and trusted CAs at run time. Peers that identify the node by its
-// key must learn the next key first. [Transport.Try] asks a peer whether it accepts a certificate, and
-// [Transport.Untrusted] reports which peers would be cut off by a different set of CAs.
+// [Transport.Renew] replaces this node's certificate and trusted CAs at run time. If peers recognize the node by its
+// certificate's public key, they must be told of a new key before it is used. [Transport.Try] asks a peer whether it
+// accepts a certificate, and [Transport.Untrusted] reports which peers would be cut off by a different set of CAs.
 //
 // The most important invariant is that no byte of a channel reaches Raft, a handler or gossip until TLS, the name in
 // the certificate and the hello have all been checked. Only (*Transport).accept and (*Transport).dial create streams.

@@ -5,7 +5,8 @@ import (
 	"fmt"
 )
 
-// The RemoteError codes that this package produces. A handler's own codes come from its errors.
+// The RemoteError codes that this package produces. A handler can send other codes by returning an error with an
+// RPCCode method. "Rejected" means that the handler did not run.
 const (
 	CodeUnknownMethod = "unknown_method"   // no handler (rejected)
 	CodeStarting      = "starting"         // no handler yet, because the node is starting (rejected)

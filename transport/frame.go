@@ -134,7 +134,7 @@ func appendRequest(b []byte, id uint64, q request) []byte {
 	return append(b, q.payload...)
 }
 
-// milliseconds converts d, rounding up so that a short timeout does not become 0, which means none.
+// milliseconds converts d to milliseconds. It rounds up, because a timeout of 0 would mean no timeout.
 func milliseconds(d time.Duration) uint32 {
 	if d <= 0 {
 		return 0

@@ -43,7 +43,8 @@ type Member struct {
 	Meta []byte
 }
 
-// Gossip spreads the nodes' addresses. Its information is only a hint; see the package comment.
+// Gossip spreads the nodes' addresses. An address is only a hint: the certificate of the node that answers there proves
+// which node it is.
 //
 // Inside memberlist, a node is identified by its name alone. All nodes have the same placeholder address there, and the
 // real address is sent in the node's metadata. A node that returns at a new address is therefore an update, not a
@@ -236,7 +237,8 @@ func (g *Gossip) join(name, addr string) error {
 }
 
 // gossipDelegate implements memberlist's delegate interfaces. It supplies this node's metadata and maintains Gossip.up.
-// memberlist calls it while holding its own lock, so it takes only Gossip.mu and calls nothing else while holding that.
+// memberlist holds its own lock when it calls these methods. To avoid a deadlock, they lock only Gossip.mu and do not
+// call memberlist.
 type gossipDelegate struct {
 	g    *Gossip
 	meta []byte

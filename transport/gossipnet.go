@@ -30,7 +30,8 @@ const (
 	packetQueue     = 64               // packets queued for one node; more are dropped
 	packetsReceived = 256              // packets queued for memberlist; more are dropped
 	packetIdle      = 30 * time.Second // idle time after which a node's sender goroutine exits
-	// Connections are replaced this often, so that a recovered network path is used promptly.
+	// packetConnLife is how long a packet connection is used before it is replaced. A connection that stalled during a
+	// network failure therefore cannot delay packets for long.
 	packetConnLife = time.Minute
 )
 
@@ -62,7 +63,8 @@ func newGossipNet(t *Transport, where func(string) string) *gossipNet {
 	return n
 }
 
-// FinalAdvertiseAddr returns the placeholder address, because nodes are identified by name.
+// FinalAdvertiseAddr returns a placeholder address, which is the same for all nodes. memberlist needs an address, but
+// this transport finds nodes by name.
 func (n *gossipNet) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return net.ParseIP(placeholderIP).To4(), placeholderPort, nil
 }

@@ -169,9 +169,7 @@ func readHandshake(r io.Reader) (kind byte, body []byte, err error) {
 	return header[0], body, nil
 }
 
-// sendHello writes a hello. Both sides of the handshake are built from it and from receiveHello, sendRefusal and
-// receiveAccept.
-
+// sendHello writes h as a handshake message.
 func sendHello(w io.Writer, h Hello) error {
 	body, err := encodeHello(h)
 	if err != nil {
@@ -222,7 +220,8 @@ func sendRefusal(w io.Writer, refusal error) error {
 }
 
 // checkPeer checks a peer's identity. The hello must have this protocol version and the same name as the certificate,
-// and that name must not be this node's own. All other checks are left to check.
+// and that name must not be this node's own. If these checks pass, checkPeer calls check (Config.Check), unless it is
+// nil.
 func checkPeer(p Peer, certName, ownName string, check func(Peer) error) error {
 	refuse := func(format string, args ...any) error {
 		return &RefusedError{Message: fmt.Sprintf(format, args...)}

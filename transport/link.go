@@ -29,12 +29,12 @@ var errSilent = errors.New("the peer is silent")
 // pings that detect a dead peer when TCP does not.
 //
 // A link fails only once, as soon as the reader or the writer notices an error. The writer goroutine then cleans up the
-// queue, because only then is it certain which frames were never written completely.
+// queue, because only the writer knows which frames were not written completely.
 type link struct {
 	stream     *stream
 	limit      int // maximum size of a received body
 	queueSpace *semaphore.Weighted
-	bytesRead  atomic.Uint64 // bytes read
+	bytesRead  atomic.Uint64 // total bytes received; shows that the peer is alive
 	wake       chan struct{} // capacity 1; signals that the queue is not empty
 	down       chan struct{} // closed when the link has failed
 
@@ -118,8 +118,8 @@ func (l *link) sendPong() {
 	l.signal()
 }
 
-// read passes each frame to use until the connection or use returns an error, which fails the link. An oversized frame
-// is passed without a body and with tooLong set.
+// read reads frames and calls use for each. If reading fails or use returns an error, read fails the link and returns.
+// An oversized frame is passed without a body and with tooLong set.
 func (l *link) read(use func(h header, body []byte, tooLong bool) error) {
 	in := bufio.NewReaderSize(countingReader{l.stream, &l.bytesRead}, readBuffer)
 	for {

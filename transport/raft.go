@@ -38,7 +38,8 @@ func (t *Transport) CutRaft(cut bool) {
 	}
 }
 
-// closeRaft closes the open Raft streams. The caller has already blocked new streams, so none is missed.
+// closeRaft closes the open Raft streams. The caller must first make the transport refuse new Raft streams, or a stream
+// that opens concurrently could be missed.
 func (t *Transport) closeRaft() {
 	t.mu.Lock()
 	open := t.openStreams(func(s *stream) bool { return s.peer.Channel == ChannelRaft })
@@ -94,8 +95,9 @@ func (l *raftLayer) isClosed() bool {
 // Addr returns this node's Raft address, which is its name.
 func (l *raftLayer) Addr() net.Addr { return nodeAddr(l.owner.cfg.Name) }
 
-// Incarnation returns the Raft address of the node with the given name and node id. Dialing that address fails for any
-// other incarnation, so that Raft's messages for a voter never reach another node that has taken over the name.
+// Incarnation returns the Raft address of the node with the given name and node id. Dialing that address fails if the
+// peer has the same name but another node id, as it does after starting with an empty data directory. Raft's messages
+// for a voter therefore never reach a node that has taken over the voter's name.
 func Incarnation(name, nodeID string) raft.ServerAddress {
 	return raft.ServerAddress(name + "@" + nodeID)
 }

@@ -86,7 +86,7 @@ func sameChain(a, b tls.Certificate) bool {
 }
 
 // Try tests whether the named node accepts cert, using a temporary stream. It returns the node's reason for refusing,
-// or ErrUnreachable if the node gave no verdict.
+// or ErrUnreachable if the node neither accepted nor refused the certificate.
 func (t *Transport) Try(ctx context.Context, name string, cert tls.Certificate) error {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -119,7 +119,8 @@ func (t *Transport) Try(ctx context.Context, name string, cert tls.Certificate) 
 	return fmt.Errorf("node %s: %w", name, err)
 }
 
-// Untrusted returns the names of the nodes that have not presented a certificate that chains to one of cas.
+// Untrusted returns the nodes in names that might be cut off if this node trusted only cas. A node is included if it
+// has no open stream, or if its certificate on any open stream does not chain to one of cas.
 func (t *Transport) Untrusted(cas *x509.CertPool, names []string) (all []string) {
 	t.mu.Lock()
 	open := t.openStreams(func(*stream) bool { return true })

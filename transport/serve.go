@@ -38,7 +38,7 @@ func (t *Transport) handler(method string) Handler {
 	return t.handlers[method]
 }
 
-// server is the acceptor's end of a link.
+// server is the end of an RPC connection that receives calls and runs their handlers.
 type server struct {
 	*link
 	owner *Transport

@@ -78,8 +78,8 @@ func (t *Transport) local() Hello {
 	return h
 }
 
-// errProbe reports a connection that ended before TLS began, as the TCP health checks of Kubernetes and load balancers
-// do.
+// errProbe is the error for a connection that was closed before TLS began. The TCP health checks of Kubernetes and of
+// load balancers make such connections.
 var errProbe = errors.New("the connection was closed before it said anything")
 
 // hungUp reports whether err says that the other side closed or reset the connection.

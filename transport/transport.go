@@ -45,7 +45,7 @@ type Hello struct {
 	Protocol     uint32 // filled in by the transport
 	FeatureLevel uint32
 	ClusterID    string // hex; "" before init
-	NodeID       string // identifies the node's incarnation
+	NodeID       string // random ID of the node's data directory
 	Name         string // filled in by the transport; equals the name in the certificate
 	APIAddr      string
 	PeerAddr     string
@@ -73,13 +73,14 @@ type Config struct {
 
 	// Local returns this node's hello. It is called for each stream.
 	Local func() Hello
-	// Check decides whether to accept a peer whose certificate and name are valid. It can refuse, for example, removed
-	// or replaced incarnations and nodes of another cluster. The peer receives the error's text, truncated to 512
+	// Check decides whether to accept a peer whose certificate and name are valid. It can refuse, for example, a node
+	// that was removed or replaced, or a node of another cluster. The peer receives the error's text, truncated to 512
 	// bytes, and its code if the error has a method RPCCode() string. Check is called concurrently for each stream and
 	// must not block. If Check is nil, every node certified by the CA is accepted.
 	Check func(Peer) error
-	// Ready reports whether all handlers have been registered. A nil Ready means always. It exists because a peer that
-	// is told that a method is unknown may mistake this node for an earlier release.
+	// Ready reports whether all handlers have been registered. Until then, a call without a handler fails with
+	// CodeStarting, because CodeUnknownMethod could make the peer think that this node runs an earlier release. If
+	// Ready is nil, the node is always ready.
 	Ready func() bool
 	// Resolve returns the host:port of a node. It is called for each dial. If Resolve is nil, no name can be resolved.
 	Resolve func(name string) (addr string, err error)

@@ -10,9 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/secret"
 )
 
-// pkcs8 is a PKCS#8 private key (RFC 5208, 5958). This file defines it, SubjectPublicKeyInfo (RFC 5280) and
-// ECPrivateKey (RFC 5915), because crypto/x509 does not write them for secp256k1, ML-DSA and ML-KEM.
-
+// pkcs8 is a PKCS#8 private key (RFC 5208, 5958). This file defines its own ASN.1 structures for keys, because
+// crypto/x509 cannot encode secp256k1, ML-DSA and ML-KEM keys.
 type pkcs8 struct {
 	Version    int
 	Algorithm  pkix.AlgorithmIdentifier
@@ -20,11 +19,13 @@ type pkcs8 struct {
 	// Attributes and a public key may follow; they are not read.
 }
 
+// subjectPublicKeyInfo is the public key structure of RFC 5280.
 type subjectPublicKeyInfo struct {
 	Algorithm pkix.AlgorithmIdentifier
 	PublicKey asn1.BitString
 }
 
+// ecPrivateKey is the ECPrivateKey structure of RFC 5915.
 type ecPrivateKey struct {
 	Version    int
 	PrivateKey []byte
@@ -111,7 +112,7 @@ func parseEC(der []byte, curve asn1.ObjectIdentifier, size int) (ecRaw, error) {
 	}
 	scalar := make(secret.Bytes, size)
 	copy(scalar[size-len(digits):], digits)
-	// The public key is cloned, because it points into a buffer that is wiped.
+	// The public key is cloned, because it may point into a buffer that is wiped when this function returns.
 	return ecRaw{scalar, bytes.Clone(inner.PublicKey.RightAlign())}, nil
 }
 

@@ -46,9 +46,9 @@ func (k *edKey) spki() ([]byte, error) { return x509.MarshalPKIXPublicKey(k.key.
 func (k *edKey) wipe() { clear(k.key) }
 
 // options checks the message type and returns the options for one of the two algorithms of RFC 8032. Ed25519 needs the
-// raw message, because it hashes the message twice. Ed25519ph takes the SHA-512 digest of the message and hashes that
-// digest once more, as AWS KMS documents (FIPS 186-5, 7.8.1). An external verifier must therefore pass the digest to
-// Ed25519ph as the message.
+// raw message, because it hashes the message twice. For Ed25519ph (FIPS 186-5, 7.8.1), the caller passes the SHA-512
+// digest of the message, and that digest is hashed once more, as AWS KMS documents. An external verifier must therefore
+// pass the digest to Ed25519ph as the message.
 func (k *edKey) options(a kms.SigningAlgorithm, t kms.MessageType, message []byte) (*ed25519.Options, error) {
 	switch {
 	case a == kms.Ed25519SHA512 && (t == kms.MessageRaw || t == ""):

@@ -7,7 +7,7 @@ import (
 )
 
 // FIPS reports whether the process runs in FIPS 140-3 mode (GODEBUG=fips140=on or only). The mode is fixed when the
-// process starts, so a Key that was opened stays allowed.
+// process starts, so Open checks a key's spec once and later operations need not check it again.
 func FIPS() bool { return fips140.Enabled() }
 
 // AllowedFIPS reports whether keys of a spec may be created and used in FIPS mode. It returns false for the specs that

@@ -24,7 +24,8 @@ func ecdsaScalarSize(spec kms.KeySpec) int {
 	return 0
 }
 
-// RawSignature converts a signature made by a key of the spec to the format kms.SignatureRaw.
+// RawSignature converts a DER-encoded ECDSA signature to the format kms.SignatureRaw, which is r followed by s. If spec
+// does not use ECDSA, the signature is returned unchanged.
 func RawSignature(spec kms.KeySpec, signature []byte) ([]byte, error) {
 	size := ecdsaScalarSize(spec)
 	if size == 0 {

@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// kekSize is the length of the AES key in RSA_AES_KEY_WRAP.
+// kekSize is the length in bytes of the AES key (the key encryption key) in RSA_AES_KEY_WRAP.
 const kekSize = 32
 
 // GenerateWrappingKey returns a new RSA key pair for encrypting key material that is to be imported. The private key is
@@ -46,8 +46,8 @@ func CheckWrappingAlgorithm(a kms.WrappingAlgorithm) error {
 //	RSAES_OAEP_*:       OAEP(material), as long as the modulus
 //	RSA_AES_KEY_WRAP_*: OAEP(AES-256 key), as long as the modulus | AES-KWP (RFC 5649) of the material
 //
-// The caller must wipe the result. The caller also enforces that RSA private keys are imported only with
-// RSA_AES_KEY_WRAP, although they do not fit into OAEP anyway.
+// The caller must wipe the result. Unwrap does not check that an RSA private key was wrapped with RSA_AES_KEY_WRAP. The
+// caller checks that, although such a key is too long for plain OAEP anyway.
 //
 // Every input that fails to decrypt gives the same CodeInvalidCiphertext. The other errors are CodeValidation for an
 // unknown algorithm, CodeUnsupported for SHA-1 in FIPS mode, and CodeUnavailable for a private key that did not come
@@ -169,8 +169,8 @@ func errImport(spec kms.KeySpec, cause error) error {
 }
 
 // Fingerprint returns 64 hexadecimal digits that identify the material, whoever imports it and however it was encoded.
-// Without secretKey they reveal nothing about the material. The fingerprint is an HMAC-SHA256 over the spec and the
-// material, or over the spec and the public key for asymmetric specs. plain is the stored encoding.
+// Without secretKey, the digits reveal nothing about the material. The fingerprint is an HMAC-SHA256 over the spec and
+// the material, or over the spec and the public key for asymmetric specs. plain is the stored encoding.
 func Fingerprint(secretKey []byte, spec kms.KeySpec, plain []byte) (string, error) {
 	k, err := Open(spec, plain)
 	if err != nil {

@@ -23,9 +23,9 @@ type Key struct {
 	private privateKey   // guarded by mu; the asymmetric specs only
 }
 
-// privateKey is the parsed private key of an asymmetric spec. Further abilities are in the interface signer and in the
-// concrete key types. Every operation first checks in kms.KeySpec.Spec that the spec supports it, and so knows the
-// key's type.
+// privateKey is the parsed private key of an asymmetric key spec. To sign, decrypt or agree on a secret, a method of
+// Key converts it to a signer or to a concrete key type. That type assertion is safe, because the method first checks
+// that the key spec supports the operation.
 type privateKey interface {
 	encode() (secret.Bytes, error) // the stored encoding
 	spki() ([]byte, error)         // the public key, DER SubjectPublicKeyInfo
@@ -153,7 +153,8 @@ func (k *Key) Wipe() {
 	}
 }
 
-// pin takes the read lock, which the caller must release. After Wipe, it returns CodeSealed and does not hold the lock.
+// pin read-locks k.mu, so that the material cannot be wiped while it is in use. The caller must release the lock. If
+// the key is already wiped, pin returns CodeSealed and does not hold the lock.
 func (k *Key) pin() error {
 	k.mu.RLock()
 	if !k.open {

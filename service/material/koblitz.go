@@ -57,7 +57,8 @@ func (k *koblitzKey) spki() ([]byte, error) {
 
 func (k *koblitzKey) wipe() { k.key.Zero() }
 
-// sign is deterministic (RFC 6979) and yields the lower of the two values of s.
+// sign is deterministic (RFC 6979) and produces a "low-s" signature: of the two valid values s and n-s, it uses the
+// lower.
 func (k *koblitzKey) sign(a kms.SigningAlgorithm, t kms.MessageType, message []byte) ([]byte, error) {
 	_, sum, err := digest(a, t, message)
 	if err != nil {
@@ -66,7 +67,7 @@ func (k *koblitzKey) sign(a kms.SigningAlgorithm, t kms.MessageType, message []b
 	return ecdsa.Sign(k.key, sum).Serialize(), nil
 }
 
-// verify accepts both the high and the low value of s, because other implementations produce both.
+// verify accepts both low-s and high-s ECDSA signatures, because other implementations produce both.
 func (k *koblitzKey) verify(a kms.SigningAlgorithm, t kms.MessageType, message, signature []byte) error {
 	_, sum, err := digest(a, t, message)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"hash"
 	"slices"
 
-	// The hashes that crypto.Hash.New finds.
+	// These imports register the hashes for crypto.Hash.New.
 	_ "crypto/sha256"
 	_ "crypto/sha512"
 

@@ -53,7 +53,7 @@ func (k *mldsaKey) spki() ([]byte, error) {
 // struct is enough.
 func (k *mldsaKey) wipe() { *k.key = mldsa.PrivateKey{} }
 
-// sign is randomized ("hedged"), with an empty context.
+// sign makes a randomized ("hedged") ML-DSA signature with an empty context string.
 func (k *mldsaKey) sign(a kms.SigningAlgorithm, t kms.MessageType, message []byte) ([]byte, error) {
 	switch t {
 	case kms.MessageRaw, "":
@@ -68,8 +68,9 @@ func (k *mldsaKey) sign(a kms.SigningAlgorithm, t kms.MessageType, message []byt
 	}
 }
 
-// verify refuses an external mu, because no library can verify against a mu. A signature that was made from a mu can be
-// verified against the message itself.
+// verify checks an ML-DSA signature of a raw message. It refuses the message type EXTERNAL_MU (mu is a hash of the
+// public key and the message, computed by the client), because the library cannot verify against a mu. A signature that
+// was made from a mu can be verified against the original message.
 func (k *mldsaKey) verify(a kms.SigningAlgorithm, t kms.MessageType, message, signature []byte) error {
 	switch t {
 	case kms.MessageRaw, "":

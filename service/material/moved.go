@@ -89,7 +89,7 @@ func deriveVault(kdf string, key, context []byte) ([]byte, error) {
 		return hkdf.Key(sha256.New, key, nil, string(context), len(key))
 	case kms.VaultCounterKDF:
 		h := hmac.New(sha256.New, key)
-		// counter 0, the context, then the output length of 256 bits
+		// The input is a 32-bit counter of 0, the context, and the output length in bits (256).
 		h.Write(slices.Concat([]byte{0, 0, 0, 0}, context, []byte{0, 0, 1, 0}))
 		return h.Sum(nil), nil
 	}
@@ -107,6 +107,6 @@ func vaultAEAD(name string, key []byte) (cipher.AEAD, error) {
 	if err != nil {
 		return nil, err
 	}
-	// This AEAD reads the nonce from the ciphertext, and is allowed in FIPS mode.
+	// NewGCMWithRandomNonce is allowed in FIPS mode. Its Open reads the nonce from the start of the ciphertext.
 	return cipher.NewGCMWithRandomNonce(block)
 }

@@ -10,7 +10,7 @@ import (
 	"math/big"
 	"slices"
 
-	_ "crypto/sha1" // OAEP with SHA-1 only: interoperable, and not broken by collisions
+	_ "crypto/sha1" // used only for OAEP, which SHA-1 collisions do not weaken
 
 	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"

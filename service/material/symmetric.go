@@ -17,7 +17,7 @@ const (
 
 const (
 	version1      = 1
-	algorithmAEAD = 1 // AES-256-GCM under a derived, committed key (see package aead)
+	algorithmAEAD = 1 // AES-256-GCM with a derived key and key commitment (see package aead)
 
 	// ciphertextLabel separates the keys derived for ciphertexts from all other uses of package aead.
 	ciphertextLabel = "lockstep/ciphertext/v1"

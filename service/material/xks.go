@@ -84,9 +84,9 @@ func (k *Key) checkXKS(data []byte) error {
 	return nil
 }
 
-// bindXKS returns the key derivation info, which is key id | key version, and the associated data. The associated data
-// is the length and bytes of data, then the length and bytes of the ciphertextMetadata. Package aead appends the last
-// part of that metadata, the key commitment.
+// bindXKS returns the two inputs that bind an XKS ciphertext to its key and data. info is for key derivation, and is
+// key id | key version. aad is the associated data: the length and bytes of data, then the length and bytes of the
+// ciphertextMetadata. The metadata ends with the key commitment, which package aead appends to aad.
 func bindXKS(keyID [16]byte, version uint32, data []byte) (info, aad []byte) {
 	info = binary.BigEndian.AppendUint32(append(make([]byte, 0, 20), keyID[:]...), version)
 	aad = binary.BigEndian.AppendUint16(make([]byte, 0, 2+len(data)+1+XKSMetadataSize), uint16(len(data)))

@@ -35,8 +35,8 @@ func (m *merger) keySteps(now *catalog.View) (steps []step, accounts []string) {
 	return steps, slices.Sorted(maps.Keys(owners))
 }
 
-// keysOf decrypts the keys with the given name that v holds in the given regions, along with their related keys in
-// other regions.
+// keysOf returns the decrypted records of the named key in the given regions of v. For a multi-Region key, it also
+// returns the related keys in all other regions.
 func keysOf(v *catalog.View, name keyName, regions []string) (all []*kms.Key, err error) {
 	regions = slices.Clone(regions)
 	for i := 0; i < len(regions); i++ {
@@ -58,7 +58,8 @@ func keysOf(v *catalog.View, name keyName, regions []string) (all []*kms.Key, er
 }
 
 // planKey plans the merge of a key that the backup holds in the given regions. Related multi-Region keys are planned
-// together, because they are always changed together.
+// together, because they are always changed together. In the code, "theirs" are the backup's keys and "ours" are the
+// cluster's.
 func (m *merger) planKey(r *gate.Request, name keyName, regions []string) (*plan, error) {
 	p, ids := &plan{Change: gate.Change{Event: "key.merged"}}, r.View.IDs()
 	theirs, err := keysOf(m.backup, name, regions)
@@ -136,7 +137,7 @@ func (m *merger) canRestoreKey(now *catalog.View, p *plan, k *kms.Key, ours []*k
 // restoreKey adapts a key from the backup so that the cluster can store it, and plans the writes of its policy and
 // aliases.
 func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Key, offer *backupMaterial) error {
-	if len(ours) > 0 { // Related keys have the same materials.
+	if len(ours) > 0 { // The regions of a multi-Region key share their material, so copy the cluster's list.
 		own := *k
 		k.Materials, k.Merged, k.Announced = slices.Clone(ours[0].Materials), slices.Clone(ours[0].Merged), nil
 		if ours[0].Announced != nil {
@@ -149,7 +150,7 @@ func (m *merger) restoreKey(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Ke
 	}
 	k.Deletion, k.Window, k.Destroying = 0, 0, false
 	if k.State = k.AfterCancel(); k.Managed != "" {
-		k.State = kms.StateEnabled // Callers cannot enable a managed key themselves.
+		k.State = kms.StateEnabled // Callers cannot enable a managed key (alias/aws/...) themselves.
 	}
 	p.keys = append(p.keys, k)
 	p.add("key", m.keyARN(k), "comes back, %s", k.State)
@@ -200,8 +201,8 @@ func linkRegions(group []*kms.Key) {
 	}
 }
 
-// writeKeys plans the writes of the plan's keys and of their material that the cluster lacks. If the material does not
-// fit into one transaction, the plan becomes partial and writes only some of the material.
+// writeKeys adds writes to p for the keys in p.keys, and for their material that the cluster lacks. If the material
+// does not fit into one transaction, p writes only some of the material and is marked as partial.
 func (m *merger) writeKeys(r *gate.Request, p *plan, offer *backupMaterial) error {
 	materials := &gate.Change{Event: p.Event, Guards: p.Guards}
 	more, err := offer.write(r, materials, p.keys)

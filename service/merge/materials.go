@@ -62,16 +62,18 @@ func (o *backupMaterial) wipe() {
 	}
 }
 
-// forKey returns the same material as seen by k, the backup's key in one region.
+// forKey returns a copy of o whose key is k, the backup's key in one region. The copy shares o's material records.
 func (o *backupMaterial) forKey(k *kms.Key) *backupMaterial {
 	return &backupMaterial{key: k, records: o.records, ids: o.ids, now: o.now}
 }
 
+// has reports whether the backup can supply the material m. Missing and expired material does not count.
 func (o *backupMaterial) has(m kms.Material) bool {
 	return o.records[m.ID] != nil && !m.Missing && (m.Expires == 0 || m.Expires > o.now)
 }
 
-// keepImports restricts a restored replica key k to the imported material that this same key had in the backup.
+// keepImports marks imported material in k as missing unless the backup has it for k's region. k is a replica key that
+// is being restored, and had is the same key as the backup stores it.
 func (o *backupMaterial) keepImports(k, had *kms.Key) {
 	if k.Origin != kms.OriginExternal {
 		return
@@ -93,8 +95,9 @@ func (o *backupMaterial) keepImports(k, had *kms.Key) {
 	}
 }
 
-// asMerged converts one of the key's own materials to an entry of Key.Merged. Imported material gets a new ID, because
-// its original ID is a fingerprint and the same material may be imported again as another version.
+// asMerged returns m, an element of Key.Materials, in the form in which Key.Merged stores it. Imported material gets a
+// new ID. Its original ID is a fingerprint, which would collide if the same material were imported again as another
+// version.
 func (o *backupMaterial) asMerged(m kms.Material) kms.Material {
 	if o.key.Origin == kms.OriginExternal {
 		id := o.ids.Hash("merged material", m.ID, strconv.Itoa(int(m.Version)))
@@ -103,8 +106,8 @@ func (o *backupMaterial) asMerged(m kms.Material) kms.Material {
 	return m
 }
 
-// trimUnavailable marks material that the backup cannot supply as missing in the restored key k, or removes it if it
-// was not imported.
+// trimUnavailable updates the restored key k for material that the backup cannot supply. Imported material is marked as
+// missing, and any other material is removed from k.
 func (o *backupMaterial) trimUnavailable(k *kms.Key) {
 	for _, list := range []*[]kms.Material{&k.Materials, &k.Merged} {
 		for i := range *list {
@@ -146,7 +149,7 @@ func (o *backupMaterial) continues(k *kms.Key) bool {
 		})
 }
 
-// extend adds to an existing key the material that only the backup has.
+// extend adds to the cluster's key k the material that only the backup has, and records the changes in p.
 func (m *merger) extend(r *gate.Request, p *plan, k *kms.Key, o *backupMaterial) error {
 	if k.Destroying {
 		p.skip("key", m.keyARN(k), "is being destroyed; afterwards name it (--key) to bring it back")

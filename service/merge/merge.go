@@ -1,9 +1,10 @@
-// Package merge copies keys and secrets from a diverged history of the cluster into the current state. The source can
-// be a backup, the state that a restore replaced, or the data directory of a node whose state a recovery discarded.
+// Package merge copies keys and secrets into the current state from another history of the cluster, that is, from an
+// earlier state that the cluster did not continue. The source can be a backup, the state that a restore replaced, or
+// the data directory of a node whose state a recovery discarded.
 //
 // A merge only adds. It never replaces key material or a secret's value, and it restores a deliberately destroyed
-// object only if the request names that object. Each key and each secret is merged in its own guarded transaction,
-// planned against the latest state, so an interrupted merge can be run again. DESIGN.md explains the rules.
+// object only if the request names that object. Each key and each secret is merged in its own transaction, which is
+// planned against the latest state. An interrupted merge can therefore be run again. DESIGN.md explains the rules.
 package merge
 
 import (
@@ -50,7 +51,7 @@ func mergeSnapshot(ctx context.Context, r *gate.Request, q *ceremony.MergeSnapsh
 		if answer, err = m.run(ctx, q); err != nil {
 			return false, err
 		}
-		// Keep the staged backup, because the caller may still confirm the merge.
+		// After a preview, keep the uploaded backup, because the caller may still confirm the merge.
 		return !answer.Merged && !q.DryRun, nil
 	})
 	if err != nil {
@@ -65,8 +66,8 @@ type merger struct {
 	backup *catalog.View // the decrypted backup
 	named  selection
 
-	// previewedKeys holds the ARNs of the keys that the preview would add or extend, so that secrets encrypted under
-	// them can be previewed too.
+	// previewedKeys holds the ARNs of the keys that the merge would restore or add material to. The preview of a secret
+	// assumes that these keys are usable. The map is nil except during the preview.
 	previewedKeys map[string]bool
 }
 
@@ -74,7 +75,7 @@ type merger struct {
 // transaction.
 func (m *merger) previewing() bool { return m.previewedKeys != nil }
 
-// A step plans the merge of one account, key or secret against the request's view.
+// A step plans the merge of one account, key or secret, based on the cluster's state in the request's View.
 type step func(*gate.Request) (*plan, error)
 
 // plan holds the writes of a step and their description for the response. A plan without writes has nothing to commit.
@@ -152,8 +153,10 @@ func (m *merger) steps(ctx context.Context, q *ceremony.MergeSnapshotRequest) ([
 	return [][]step{m.accountSteps(accounts), keys, m.secretSteps(r.View)}, nil
 }
 
-// checkOrigin rejects a backup that does not have this cluster's index key. Anyone can forge a backup that carries the
-// cluster's ID and is encrypted under their own shares, and merging it would plant key material that the forger knows.
+// checkOrigin rejects a backup that comes from another cluster or has a level that this cluster has not taken. It
+// compares a record ID, which is derived from the cluster's secret index key. Comparing cluster IDs would not be
+// enough: anyone can forge a backup with this cluster's ID, and merging it would add key material that the forger
+// knows.
 func (m *merger) checkOrigin(now *catalog.View) error {
 	if m.backup.IDs().Rekey() != now.IDs().Rekey() {
 		return kms.Errorf(kms.CodeConflict, "This backup is of another cluster, and cannot be merged into this one.")

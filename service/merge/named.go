@@ -73,8 +73,9 @@ const (
 	// minDeletionWait is the shortest time, in ms, between a request to delete a key and its destruction.
 	minDeletionWait = int64(7 * 24 * time.Hour / time.Millisecond)
 
-	// epochStartSlack is a tolerance, in ms. A backup made at most this long before an epoch began counts as the state
-	// at the start of that epoch.
+	// epochStartSlack is a tolerance, in ms, for comparing the time of a backup with the start of an epoch (a new
+	// history of the cluster, as a restore begins). A backup made at most this long before the start counts as the
+	// final state of the previous epoch.
 	epochStartSlack = int64(time.Hour / time.Millisecond)
 )
 
@@ -82,14 +83,14 @@ const (
 // kind.
 func deletionsKnownSince(state *fsm.View, kind fsm.Kind) int64 {
 	known := state.DeletionsKnownSince(kind)
-	if state.Began() != state.Epoch() { // A restore has replaced the tombstones from before it.
+	if state.Began() != state.Epoch() { // A restore has discarded the tombstones of earlier deletions.
 		known = max(known, state.RestoredAt())
 	}
 	return known
 }
 
 // destroyedKey returns the reason to suspect that a key missing from the cluster was destroyed on purpose, or "" if the
-// key was merely lost. Tombstones last only a week, so the cluster cannot be sure if the backup is old.
+// key was merely lost. The cluster remembers a deletion for only a week, so any key in an old backup is suspect.
 func (m *merger) destroyedKey(now *catalog.View, k *kms.Key) string {
 	earliest := m.backup.LogTime() + minDeletionWait
 	if k.Deletion > 0 {
@@ -106,9 +107,9 @@ func (m *merger) destroyedKey(now *catalog.View, k *kms.Key) string {
 	return ""
 }
 
-// reusedName reports whether the cluster's secret may be a new secret that reuses the name of the backup's secret after
-// its destruction. It returns false if the backup is the final state of the previous history, because then each history
-// created its own secret independently.
+// reusedName reports whether the backup's secret (theirs) may have been destroyed, and the cluster's secret (ours) then
+// created under the same name. That cannot have happened if the backup is the final state before a restore or recovery.
+// In that case the two secrets were created independently.
 func (m *merger) reusedName(now *fsm.View, ours, theirs *kms.Secret) bool {
 	ended := m.backup.Epoch() < now.Epoch() && m.backup.LogTime()+epochStartSlack >= fsm.EpochTime(now.Epoch())*1000
 	return ours.Created != theirs.Created && ours.Created > m.backup.LogTime() && !ended

@@ -10,7 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// A record has the same ID and scopes in every history of a cluster, because both are derived from the index key.
+// A record has the same ID and scopes in a backup as in the cluster, because both derive them from the same secret key
+// (the index key). One fsm.Ref can therefore be used to look up a record in either.
 
 // openLive decrypts a record in v. It returns nil if the record does not exist or is a tombstone.
 func openLive[T any](v *catalog.View, ref fsm.Ref) (*T, error) {
@@ -30,8 +31,8 @@ func isDeleted(v *catalog.View, ref fsm.Ref) bool {
 	return revision > 0 && !live
 }
 
-// forEachRecord calls visit for each of the backup's records of the given kind that can be decrypted. If unless is not
-// nil, records that are identical in that view are skipped.
+// forEachRecord calls visit for each record of the given kind in from. It skips records that cannot be decrypted. If
+// the view unless is not nil, it also skips records that are identical there.
 func forEachRecord[T any](from *catalog.View, kind fsm.Kind, unless *catalog.View, visit func(*T)) {
 	from.State().Ascend(kind, "", func(id fsm.ID, theirs fsm.Record) bool {
 		if unless != nil {
@@ -46,7 +47,8 @@ func forEachRecord[T any](from *catalog.View, kind fsm.Kind, unless *catalog.Vie
 	})
 }
 
-// copyRecord plans to write a record from the backup, with a guard that no existing record is replaced.
+// copyRecord adds to p a write that copies a record from the backup. The transaction fails if the cluster already has
+// the record.
 func (m *merger) copyRecord(r *gate.Request, p *plan, ref fsm.Ref) error {
 	body, err := m.backup.Open(ref)
 	if err != nil {
@@ -68,8 +70,8 @@ func (m *merger) accountSteps(accounts []string) (all []step) {
 	return all
 }
 
-// planAccount plans to restore an account that was created in the other history. The root user and its access keys are
-// restored too, because nobody else could enable the account's keys.
+// planAccount plans to restore an account that the backup has and the cluster lacks. The root user and its access keys
+// are restored too, because nobody else could enable the account's keys.
 func (m *merger) planAccount(r *gate.Request, account string) (*plan, error) {
 	p, ids := &plan{Change: gate.Change{Event: "account.merged"}}, r.View.IDs()
 	if r.View.Has(ids.Account(account)) {

@@ -39,16 +39,17 @@ func (m *merger) underNamedKey(s *kms.Secret) func(kms.SecretVersion) bool {
 // secretMerge holds the state for merging one secret.
 type secretMerge struct {
 	*merger
-	r            *gate.Request
-	p            *plan
+	r *gate.Request
+	p *plan
+	// ours is the secret in the cluster, and theirs is the secret in the backup.
 	ours, theirs *kms.Secret
 	arn          string
 	size         int // total bytes of the values that the plan writes
 }
 
-// planSecret plans to add the versions of a secret that the cluster lacks. If both histories wrote to the secret, the
-// backup's versions get new numbers, and the current value is then written again as the newest version, so that readers
-// still get the same value.
+// planSecret plans to add the versions of a secret that the cluster lacks. If the cluster and the backup each have
+// versions that the other lacks, the backup's versions get new, higher numbers. The cluster's current value is then
+// written again as the newest version, so that readers still get the same value.
 func (m *merger) planSecret(r *gate.Request, theirs *kms.Secret) (*plan, error) {
 	p, ids := &plan{Change: gate.Change{Event: "secret.merged"}}, r.View.IDs()
 	s := &secretMerge{merger: m, r: r, p: p, theirs: theirs, arn: m.secretARN(theirs)}
@@ -231,8 +232,9 @@ func (s *secretMerge) open(in *catalog.View, v kms.SecretVersion) (opened decryp
 	return opened, err
 }
 
-// write plans to store version v from the view in under the given number. If that is impossible, it returns the reason.
-// The value is re-encrypted, because the version number is part of its encryption context.
+// write reads version v of the secret from the given view, and plans to store it in the cluster as version number. If
+// that is impossible, it returns the reason. The value is re-encrypted, because the version number is part of its
+// encryption context.
 func (s *secretMerge) write(in *catalog.View, v kms.SecretVersion, number int) (why string) {
 	opened, err := s.open(in, v)
 	if err != nil {

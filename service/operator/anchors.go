@@ -10,15 +10,15 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// anchorHandlers registers the operations on audit anchors. Each node signs the head of its audit trail and stores it
-// in the replicated state, in one record that the next head overwrites. An attacker who has only the audit files
-// therefore cannot change the records up to that head without being detected.
-
+// anchorHandlers registers the operations on audit anchors. An anchor is a replicated record that holds the latest head
+// (sequence number and hash) of one node's audit trail. An attacker who can change only the audit files cannot alter
+// the audit records up to that head without being detected.
 func anchorHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetAuditCheckpoint] = gate.Read(nil, auditCheckpoint)
 }
 
-// auditCheckpoint returns the latest head of every node that has ever anchored its trail.
+// auditCheckpoint returns, for each node, the latest head (sequence number and hash) of its audit trail that the node
+// has stored in the replicated state.
 func auditCheckpoint(r *gate.Request, _ *kms.Empty) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
@@ -37,8 +37,8 @@ func auditCheckpoint(r *gate.Request, _ *kms.Empty) (any, error) {
 	return answer, err
 }
 
-// AuditAnchor returns the cluster's anchor for this node's audit trail. The first call creates the node's audit key.
-// The caller must wipe the seed.
+// AuditAnchor returns this node's anchor: the replicated record that holds the node's audit signing key and the latest
+// head of its trail. The first call creates the record and the key. The caller must wipe the result's Seed.
 func AuditAnchor(ctx context.Context, s *gate.Gate) (*kms.AuditAnchor, error) {
 	r, err := s.Background(ctx)
 	if err != nil {
@@ -68,7 +68,7 @@ func AuditAnchor(ctx context.Context, s *gate.Gate) (*kms.AuditAnchor, error) {
 	return a, err
 }
 
-// AnchorAudit replaces the head in this node's anchor with a later head of its trail.
+// AnchorAudit stores head, the latest position and hash of this node's audit trail, in the replicated state.
 func AnchorAudit(ctx context.Context, s *gate.Gate, head chain.Head) error {
 	r, err := s.Background(ctx)
 	if err != nil {

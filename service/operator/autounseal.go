@@ -13,9 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// unsealHandlers registers the auto-unseal operations. The providers' auto-unseal keys are part of the seal
-// configuration and are covered by its MAC. A rekey replaces the whole configuration, so it removes all of them.
-
+// unsealHandlers registers the auto-unseal operations. The auto-unseal keys are stored in the seal configuration and
+// are covered by its MAC. A rekey replaces the whole configuration, and so removes all auto-unseal keys.
 func unsealHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetAutoUnseal] = gate.Read(nil, getAutoUnseal)
 	all[kms.OpAddAutoUnseal] = gate.Write(nil, addAutoUnseal, replayAutoUnseal, gate.Fresh,
@@ -59,8 +58,8 @@ func autoUnsealAnswer(r *gate.Request, c seal.Config) *ceremony.AutoUnsealAnswer
 	return a
 }
 
-// AutoUnsealTerms returns the terms that share holders agree to when this node's provider is added. It returns an error
-// if the node has no provider.
+// AutoUnsealTerms describes the addition of this node's auto-unseal provider, for the share holders who must approve
+// it. It returns an error if the node has no provider.
 func AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
 	if err := r.View.Allow(level.AutoUnseal); err != nil {
 		return ceremony.Terms{}, err
@@ -76,8 +75,8 @@ func AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
 	return ceremony.AutoUnsealTerms(at), nil
 }
 
-// addAutoUnseal has this node's provider wrap a key that unseals the cluster. The caller needs a threshold of the key
-// shares.
+// addAutoUnseal asks this node's auto-unseal provider to encrypt a key that unseals the cluster, and stores the result
+// in the seal configuration. The caller must supply a threshold of the key shares.
 func addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Change, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err

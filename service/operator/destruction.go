@@ -14,11 +14,12 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// A deleted key leaves the state at once, but its encrypted material remains in older copies of the state. Each node
-// reports only the age of its oldest copies, and any key deleted since then may be in them. No node has to search its
-// copies for a key.
+// A deleted key is removed from the state at once, but its encrypted material remains in older copies of the state:
+// Raft logs, snapshots and backups. Nodes do not search these copies for a key. Each node reports only the time of its
+// oldest copies, and any key that was deleted after that time is assumed to be in them.
 
 const (
+	// questionCopies is the message type of copiesQuestion. See gate.AskMembers.
 	questionCopies = 5
 
 	maxDeletedKeys = 100              // maximum number of keys in a response
@@ -34,7 +35,7 @@ func parseDeletedKey(r *gate.Request, member, key string) (err error) {
 	return err
 }
 
-// copiesQuestion asks a member for the age of its copies of the state.
+// copiesQuestion asks a member for the age of its oldest Raft log entries, snapshots and backups.
 type copiesQuestion struct{}
 
 func answerCopies(_ context.Context, s *gate.Gate, _ *catalog.View, _ *copiesQuestion) (any, error) {
@@ -75,9 +76,9 @@ func (l *lookups) destructionStatus(r *gate.Request, _ *ceremony.DestructionStat
 	return answer, nil
 }
 
-// remainingCopies returns the copies on a node that are older than the deletion of a key. A restore can bring the key
-// back into the Raft log, so the log and the Raft snapshots also count if they are older than the last restore
-// (restoredAt).
+// remainingCopies returns the copies of the state on one node that may still contain a key that was deleted at the
+// given time. These are the copies from before the deletion. A restore can write the key to the Raft log again, so the
+// log and the snapshots also count if they date from before the last restore (restoredAt).
 func remainingCopies(c *ceremony.Copies, deleted, restoredAt int64) (all []ceremony.LeftCopy) {
 	from := func(oldest, to int64) bool { return oldest > 0 && oldest <= to }
 	if from(c.Log, max(deleted, restoredAt)) {
@@ -94,8 +95,8 @@ func remainingCopies(c *ceremony.Copies, deleted, restoredAt int64) (all []cerem
 		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyBackups,
 			Until: optionalTime(deleted + c.Keep)})
 	}
-	// A previous state may belong to another history of the cluster, in which the key still existed after this
-	// deletion.
+	// A previous state is a state that a restore replaced. It counts whatever its age, because the key may never have
+	// been deleted in that state.
 	if n := len(c.Previous); n > 0 {
 		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyPreviousState,
 			Until: &c.Previous[n-1].Until})
@@ -111,8 +112,8 @@ func optionalTime(ms int64) *time.Time {
 	return &t
 }
 
-// askCopies asks every node for the age of its copies. A node that cannot report it is left out of copies, and its
-// entry in nodes gives the reason.
+// askCopies asks every node for the age of its oldest Raft log entries, snapshots and backups. A node that cannot tell
+// is left out of copies, and its entry in nodes gives the reason.
 func askCopies(r *gate.Request) (copies []ceremony.Copies, nodes []ceremony.NodeCopies, err error) {
 	members, err := r.Cluster.Members(r.Ctx)
 	if err != nil {
@@ -179,7 +180,7 @@ func (l *lookups) findDeletionInTrail(r *gate.Request) (catalog.DeletedKey, erro
 		return k, err
 	}
 	regions := []string{s.Region}
-	if kms.IsMultiRegionID(k.ID) { // The material was deleted only with the key of the last region.
+	if kms.IsMultiRegionID(k.ID) { // The material lasts until the key is deleted in every region.
 		regions = r.Regions()
 	}
 	silent := 0
@@ -211,8 +212,8 @@ func (l *lookups) findDeletionInTrail(r *gate.Request) (catalog.DeletedKey, erro
 	return k, kms.Errorf(kms.CodeNotFound, "No deletion of key %s is on the audit trail, as far back as its files go. One of another account or region is named by its ARN.", kms.ARN(r.Partition, s, "key/"+k.ID))
 }
 
-// keyringTerm reads the keyring term from the audit record of a deletion. Release 1 does not record the term, which is
-// always 1 in that release.
+// keyringTerm returns the keyring term (the generation of the keyring's key) from the audit record of a key's deletion.
+// Release 1 does not record the term, which is always 1 in that release.
 func keyringTerm(line []byte) uint32 {
 	var record struct {
 		Details map[string]any `json:"serviceEventDetails"`

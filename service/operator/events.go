@@ -33,16 +33,17 @@ const (
 	maxPageBytes = 2 << 20
 	maxNodeBytes = 512 << 10
 	// searchTimeout limits how long a node searches. A search that takes longer returns a short page, and the next page
-	// continues from there. The timeout is below the one second for which a node waits for other members.
+	// continues from there. The timeout must be less than one second, which is how long the asking node waits for a
+	// response.
 	searchTimeout = 700 * time.Millisecond
 
 	maxLookups           = 32 // limit on lookups that are running or waiting
 	maxLookupsPerAccount = 8  // the same limit for a single account
 )
 
-// lookups limits the number of concurrent lookups, in total and per account, because each lookup costs disk reads and
-// memory on every node. Asking and answering have separate queues. With a shared queue, nodes could deadlock waiting
-// for each other's responses.
+// lookups limits the number of concurrent searches of the audit trail, in total and per account, because each search
+// costs disk reads and memory on every node. Searches that this node starts and searches that it runs for other nodes
+// have separate queues. With one queue, two nodes could fill their queues and then wait for each other forever.
 type lookups struct {
 	asking    *fairqueue.Queue // lookups that this node starts across all nodes' trails
 	answering *fairqueue.Queue // searches of this node's trail for other members
@@ -64,7 +65,8 @@ func (l *lookups) bind(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpDestructionStatus] = gate.Read(nil, l.destructionStatus)
 }
 
-// parseFilter validates a filter and adds it to the audit record. Errors use the filter's name in the query string.
+// parseFilter validates a filter field of a LookupEvents request and adds it to the audit record. Errors use the
+// filter's name in the query string.
 func parseFilter(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	if err := m.Shape.Refuse(reflect.TypeFor[kms.LookupEventsRequest]().FieldByIndex(m.Index).Tag.Get("query"), v.String()); err != nil {
 		return err
@@ -127,7 +129,7 @@ func (l *lookups) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any, erro
 	}
 	hits, next := mergeEvents(found, ask.Query.Limit, maxPageBytes)
 	answer := &kms.LookupEventsAnswer{Events: make([]json.RawMessage, len(hits)), SilentNodes: silent}
-	// Overlapping calls can be recorded out of time order.
+	// Sort by time, because a node may have written the records of concurrent calls in a different order.
 	slices.SortStableFunc(hits, func(a, b index.Hit) int { return cmp.Compare(b.Time, a.Time) })
 	for i, h := range hits {
 		answer.Events[i] = h.Line
@@ -196,8 +198,8 @@ func seesAllEvents(r *gate.Request) (bool, error) {
 	return err == nil, err
 }
 
-// eventKeyARN returns the ARN of the key in the request. The key may be deleted, but an alias has to exist. An alias of
-// another account is resolved only for callers who see all records.
+// eventKeyARN returns the ARN of the key in the request. A key ID may refer to a deleted key, but an alias must exist.
+// An alias of another account is resolved only for callers who see all records.
 func eventKeyARN(r *gate.Request, all bool) (string, error) {
 	ref, s := r.Key, r.Scope
 	if ref.Scope.Region != "" {
@@ -221,8 +223,8 @@ func eventKeyARN(r *gate.Request, all bool) (string, error) {
 	return kms.ARN(r.Partition, s, "key/"+id), nil
 }
 
-// findEvents searches this node's trail while the other members search theirs. A node that cannot read all of its trail
-// counts as silent, but the records that it found are still returned.
+// findEvents searches this node's trail while the other members search theirs. silent is the number of nodes that did
+// not respond or could not read all of their trail. The records that such a node did find are still returned.
 func findEvents(r *gate.Request, q *eventsQuestion) (found []eventsAnswer, silent int, err error) {
 	type own struct {
 		answer eventsAnswer
@@ -258,6 +260,7 @@ func findEvents(r *gate.Request, q *eventsQuestion) (found []eventsAnswer, silen
 	return append(found, o.answer), silent, err
 }
 
+// questionEvents is the message type of eventsQuestion. See gate.AskMembers.
 const questionEvents = 3
 
 // eventsQuestion asks a member to search its own audit file. The member fills in the size limits and the start position
@@ -330,8 +333,8 @@ func (p eventPosition) encode() string {
 
 const positionFixedSize = 24
 
-// decodeEventPosition parses the output of encode. A position that exists in no trail is harmless, because positions
-// are only compared.
+// decodeEventPosition parses the output of eventPosition.encode. It does not check that the position exists in a trail.
+// That is safe, because positions are used only in comparisons.
 func decodeEventPosition(s string) (*eventPosition, error) {
 	if len(s) <= positionFixedSize || len(s) > positionFixedSize+256 {
 		return nil, paging.ErrMarker()
@@ -342,8 +345,8 @@ func decodeEventPosition(s string) (*eventPosition, error) {
 }
 
 // mergeEvents merges the nodes' results into a page. next is where the following page begins, or nil if there is none.
-// If a node stopped before it had searched everything, the page ends at that point, because the node may still find
-// records that sort before the remaining records of other nodes.
+// A node may have stopped its search early. The page then ends where that node stopped, because the part that it did
+// not search may hold the records that come next.
 func mergeEvents(found []eventsAnswer, limit, bytes int) (hits []index.Hit, next *eventPosition) {
 	size := 0
 	for {

@@ -1,5 +1,5 @@
-// Package operator implements the operations on the cluster itself: members, format levels, settings, sealing, and the
-// events and heads of the audit trail.
+// Package operator implements the operations on the cluster itself: members, format levels, settings, sealing, and
+// searches and checkpoints of the audit trail.
 package operator
 
 import (

@@ -22,21 +22,23 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// A rekey makes two changes. The first writes the complete new seal configuration into a separate record, which has no
-// effect yet. The second replaces the current configuration with the new one, byte for byte, once a threshold of the
-// new shares has decrypted it. At every moment, therefore, one set of shares can unseal the cluster. The unsealed
-// members receive the new shares before the second change, so they switch to the new keys without a pause.
+// A rekey takes two transactions. The first writes the new seal configuration into a separate rekey record, where it
+// has no effect yet. The second copies it over the current configuration, after a threshold of the new shares has been
+// shown to decrypt it. So at every moment, exactly one set of shares can unseal the cluster. The unsealed members
+// receive the new shares before the second transaction, which lets them switch to the new keys without a pause.
 
 const (
-	// questionKeys asks a member to load the new keys of a rekey. See gate.AskMembers.
+	// questionKeys is the message type of keysQuestion. See gate.AskMembers.
 	questionKeys = 4
-	// A member waits this long for the rekey record, which is less than the one second for which the asking node waits.
+	// rekeyRecordTimeout is how long a member waits for the rekey record to be replicated to it. It must be less than
+	// one second, which is how long the asking node waits for a response.
 	rekeyRecordTimeout = 700 * time.Millisecond
 	handoverAttempts   = 3
 
 	restoreIdleTimeout = 10 * time.Minute // a restore that is inactive for this long counts as abandoned
 
-	provenReserveBytes = 128 // bytes by which the rekey record grows until all of its shares are proven
+	// provenReserveBytes is the room left in the rekey record for the numbers of the shares that holders submit later.
+	provenReserveBytes = 128
 )
 
 func rekeyHandlers(all map[*kms.Operation]*gate.Handler) {
@@ -245,7 +247,7 @@ func rekeyStatus(r *gate.Request, _ *kms.Empty) (any, error) {
 		return nil, err
 	}
 	for _, c := range rekeyCollections(r) {
-		c.ID = "" // Permission to read the status must not give the means to cancel.
+		c.ID = "" // Hide the ID, because a caller who knows it could cancel the collection of shares.
 		answer.Collections = append(answer.Collections, c)
 	}
 	return answer, nil
@@ -338,7 +340,7 @@ func cancelRekey(r *gate.Request, _ *kms.Empty) (*gate.Change, error) {
 		return nil, err
 	}
 	pending, _, err := readRekey(r.View)
-	if collected && kms.CodeOf(err) == kms.CodeNotFound { // The rekey had not begun yet, so there is no record.
+	if collected && kms.CodeOf(err) == kms.CodeNotFound { // Shares were being collected, but no rekey had begun.
 		return &gate.Change{Event: "rekey.cancelled", Answer: &kms.Empty{}}, nil
 	}
 	if err != nil {
@@ -349,9 +351,9 @@ func cancelRekey(r *gate.Request, _ *kms.Empty) (*gate.Change, error) {
 
 func replayCancel(r *gate.Request, _ *gate.Records) (any, error) { return &kms.Empty{}, r.AllowAll() }
 
-// endRekey deletes the rekey record. tookOver is the log time at which the new shares took effect, or 0 if they never
-// did. The tombstone stays for a week. It is used to respond to a retried request, and it says how long sessions under
-// the replaced keys stay valid.
+// endRekey returns the change that deletes the rekey record. tookOver is the log time at which the new shares took
+// effect, or 0 if they never did. The record's tombstone is kept for a week. The tombstone lets a retried request be
+// answered, and it records how long sessions that were issued under the replaced keys stay valid.
 func endRekey(r *gate.Request, event string, pending *kms.Rekey, tookOver int64, answer any) (*gate.Change, error) {
 	ref := r.View.IDs().Rekey()
 	c := &gate.Change{Event: event, Answer: answer}
@@ -395,7 +397,8 @@ func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, e
 	return c, err
 }
 
-// finishedRekeyAnswer builds the response from the seal configuration that took effect.
+// finishedRekeyAnswer builds the response to a retried request to finish a rekey. It uses the current seal
+// configuration.
 func finishedRekeyAnswer(r *gate.Request, ended *kms.Rekey) *ceremony.RekeyFinishAnswer {
 	answer := &ceremony.RekeyFinishAnswer{RekeyID: ended.ID, AutoUnsealEnded: ended.AutoUnseal}
 	if present, _, err := r.View.SealConfig(); err == nil {
@@ -411,7 +414,7 @@ type handoverResult struct {
 	missed []string // members that did not respond and may be unsealed
 }
 
-// keysQuestion asks a member to load the new keys.
+// keysQuestion asks a member to load the new keys of a rekey.
 type keysQuestion struct {
 	Rekey  string   `cbor:"1,keyasint"`
 	Index  uint64   `cbor:"2,keyasint"` // log index at which the rekey record exists
@@ -423,10 +426,10 @@ type keysAnswer struct {
 	Node string `cbor:"1,keyasint"`
 }
 
-// handOver loads the new keys on this node and on the other unsealed members. If a healthy member does not load them,
-// the rekey stops. An unreachable member will seal itself, and the result names it. The unreachable members must be
-// fewer than the members that have the keys. Otherwise this node may be the one that is cut off, and the change would
-// seal the cluster.
+// handOver loads the new keys of a rekey on this node and on the other unsealed members. It fails if a healthy member
+// does not load them. An unreachable member is only listed in the result, and will seal itself after the rekey. But
+// handOver also fails if the unreachable members are at least as many as the members with the new keys. This node may
+// then be cut off from the rest, and finishing the rekey would seal most of the cluster.
 func handOver(r *gate.Request, pending *kms.Rekey, next seal.Config, shares []kms.SensitiveString) (
 	*handoverResult, error) {
 	if err := r.View.Barrier().Prepare(next, shareStrings(shares)); err != nil {
@@ -493,7 +496,7 @@ func prepareKeys(ctx context.Context, s *gate.Gate, q *keysQuestion) error {
 	if err := s.Catalog.WaitOpened(ctx, q.Index); err != nil {
 		return kms.Errorf(kms.CodeUnavailable, "This node does not have the record of the rekey yet.").WithCause(err)
 	}
-	v := s.Catalog.View() // The hold taken for the question keeps this view valid.
+	v := s.Catalog.View() // Gate.Answer holds the catalog during this call, which keeps the view valid.
 	if v == nil {
 		return kms.Errorf(kms.CodeSealed, "This node is sealed.")
 	}

@@ -14,21 +14,22 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// After a rekey, every record is re-encrypted under the new keyring term. The state itself shows which records remain,
-// so no progress is stored and any new leader can continue. A record that is modified in the meantime is re-encrypted
-// by that write.
+// After a rekey, every record is re-encrypted under the keyring's new key. Each record names the key that encrypts it
+// (the keyring term), so no progress has to be stored and a new leader can continue the work. A record that a request
+// modifies in the meantime is re-encrypted by that write.
 
 const (
 	maxResealRecords = 64       // maximum number of records per transaction
 	maxResealBytes   = 64 << 10 // size at which a transaction takes no more records
 	maxResealRate    = 2000     // maximum number of records per second
-	// Re-encryption runs for one tenth of the time, so slower transactions on a busy cluster lead to longer pauses.
+	// resealTimeDivisor limits re-encryption to one tenth of the time: each transaction is followed by a pause of at
+	// least nine times its duration.
 	resealTimeDivisor = 10
-	maxResealRun      = 45 * time.Second // A run is limited because other scheduled work waits for it.
+	maxResealRun      = 45 * time.Second // limit on one call of Reseal, which delays other scheduled work
 )
 
 // Reseal re-encrypts the records that are still encrypted under keys replaced by a rekey. Once no record needs those
-// keys, it retires them. The leader calls Reseal periodically.
+// keys, it removes them from the keyring. The leader calls Reseal periodically.
 func Reseal(ctx context.Context, s *gate.Gate) error {
 	v := s.Catalog.View()
 	if v == nil {
@@ -82,8 +83,8 @@ func resealPart(ctx context.Context, s *gate.Gate, from fsm.Ref) (part catalog.R
 	return part, err
 }
 
-// retireTerms retires the keyring terms that rekeys have replaced, once they are unused and their waiting period is
-// over.
+// retireTerms removes the keys that rekeys have replaced (the old terms) from the keyring. It does so only when no
+// record uses them and the sessions and tokens that were issued under them have expired.
 func retireTerms(ctx context.Context, s *gate.Gate) error {
 	due := func(v *catalog.View) bool {
 		end, unused := v.TermsEnd()

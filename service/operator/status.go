@@ -8,6 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
+// questionStatus is the message type of statusQuestion. See gate.AskMembers.
 const questionStatus = 6
 
 // statusQuestion asks a member for its status report.

@@ -9,8 +9,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// RekeyTerms returns the terms of a rekey that share holders must agree to. It rejects a rekey that cannot start, so
-// that shares are not collected in vain.
+// RekeyTerms describes a rekey for the share holders who must approve it. It rejects a rekey that cannot start, so that
+// shares are not collected in vain.
 func RekeyTerms(r *gate.Request, q *ceremony.RekeyRequest) (ceremony.Terms, error) {
 	if err := checkRekey(r, q); err != nil {
 		return ceremony.Terms{}, err
@@ -42,7 +42,8 @@ func PendingRekey(v *catalog.View) (*ceremony.PendingRekey, seal.Config, error) 
 	return describePendingRekey(pending, next), next, nil
 }
 
-// rekeyCollections lists the collections of shares that begin or finish a rekey.
+// rekeyCollections lists the ceremonies that are still collecting key shares from their holders in order to begin or
+// finish a rekey.
 func rekeyCollections(r *gate.Request) []ceremony.Collection {
 	if r.Collector() == nil {
 		return nil

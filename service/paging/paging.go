@@ -14,7 +14,8 @@ import (
 // Page is the part of a listing that a request asks for.
 type Page struct {
 	After string // position at which the previous page ended; "" for the first page
-	// Read is the number of entries to read. It is the page size plus one, which reveals whether another page follows.
+	// Read is the number of entries to read. It is the page size plus one. The extra entry reveals whether another page
+	// follows.
 	Read int
 
 	request *gate.Request

@@ -4,8 +4,8 @@
 //
 // A database needs an old version for as long as any page or backup is encrypted with it, and Lockstep cannot know how
 // long that is. The most important invariant is therefore that a value is removed only at the request of a caller who
-// is allowed to destroy it. When a limit is reached, the write is rejected instead, and a key cannot be deleted while a
-// value is encrypted under it.
+// is allowed to destroy it. When a limit is reached, the write is rejected and no old version is dropped. A key cannot
+// be deleted while a value is encrypted under it.
 package secrets
 
 import (
@@ -98,8 +98,8 @@ func find(r *gate.Request, name string) (*kms.Secret, error) {
 	return s, gate.NotFound(err, "There is no secret %s.", name)
 }
 
-// beginChange returns a change that guards a secret's record. Values need no guards of their own, because every change
-// to a value also writes the secret's record.
+// beginChange returns a change that fails if the secret's record is modified concurrently. This check covers the
+// secret's values too, because every change to a value also writes the secret's record.
 func beginChange(r *gate.Request, event, name string) *gate.Change {
 	c := &gate.Change{Event: event, Answer: &kms.Empty{}}
 	c.Guard(r.View.Guard(r.View.IDs().Secret(r.Scope, name)))
@@ -122,8 +122,8 @@ func findOrCreate(r *gate.Request, c *gate.Change, name string) (*kms.Secret, er
 		c.RequireBelow(r, r.View.IDs().SecretsOf(r.Scope.Account), r.MaxKeys(), "The account", "secrets")
 }
 
-// finishChange writes a secret's record. That write is placed first, because conflicting changes are serialized by
-// their first write.
+// finishChange adds the write of the secret's record to c. It puts that write first, because the gate queues
+// conflicting changes by the record that they write first.
 func finishChange(r *gate.Request, c *gate.Change, s *kms.Secret) (*gate.Change, error) {
 	ids := r.View.IDs()
 	s.Updated = r.LogNow()
@@ -154,8 +154,8 @@ func describe(r *gate.Request, q *kms.SecretRequest) (any, error) {
 		MaxVersions: s.MaxVersions, CASRequired: s.CASRequired, Metadata: s.Metadata}, nil
 }
 
-// list lists secret names and is authorized against the prefix. A filter by key is applied after the page is cut, so a
-// filtered page may be short or empty.
+// list returns a page of secret names. The caller's permission is checked for the requested prefix, not for each name.
+// A filter by key is applied after paging, so a filtered page may be short or empty.
 func list(r *gate.Request, q *kms.ListSecretsRequest) (any, error) {
 	if err := allow(r, r.Op, q.Prefix); err != nil {
 		return nil, err
@@ -227,7 +227,8 @@ func update(r *gate.Request, q *kms.UpdateSecretRequest) (*gate.Change, error) {
 		return nil, err
 	}
 	keep := gate.OrElse(q.MaxVersions, s.MaxVersions)
-	if keep != 0 && keep != s.MaxVersions { // Later writes will destroy versions on this caller's authority.
+	// A limit on versions makes later writes destroy old versions, so setting it needs the permission to destroy.
+	if keep != 0 && keep != s.MaxVersions {
 		if err := allow(r, kms.OpDestroySecretVersions, q.Name); err != nil {
 			return nil, err
 		}

@@ -22,7 +22,8 @@ import (
 )
 
 const (
-	// plus a mount name: the alias of the key for that mount's new secrets
+	// mountAliasPrefix, followed by a mount (the first part of a secret's name), is the alias of the key that encrypts
+	// new secrets in that mount.
 	mountAliasPrefix = kms.AliasPrefix + "kv/"
 	defaultAlias     = kms.ManagedAliasPrefix + "kv" // alias of the key for all other secrets
 )
@@ -87,8 +88,8 @@ func parseCAS(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	return gate.ParseShape(r, &named, v)
 }
 
-// maxDepth is the maximum JSON nesting depth of a value. Responses nest the value further, and JSON libraries limit the
-// depth.
+// maxDepth is the maximum JSON nesting depth of a value. The limit exists because JSON libraries reject deep nesting,
+// and a response wraps the value in further levels.
 const maxDepth = 64
 
 func checkPut(_ *gate.Request, q *kms.PutSecretRequest) error {
@@ -134,8 +135,8 @@ func put(r *gate.Request, q *kms.PutSecretRequest) (*gate.Change, error) {
 	return finishChange(r, c, s)
 }
 
-// writeValue encrypts a value and writes its record. It guards the key, so that the write fails if the key is scheduled
-// for deletion in the meantime.
+// writeValue encrypts a value and writes its record. The write fails if the key changes in the meantime, for example
+// because it is scheduled for deletion.
 func writeValue(r *gate.Request, c *gate.Change, s *kms.Secret, version int, k *catalog.Key, value []byte) error {
 	context := Context(s, version)
 	if err := useKey(r, k, kms.OpEncrypt, r.Key.Alias, context); err != nil {

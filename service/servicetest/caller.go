@@ -22,7 +22,7 @@ import (
 // Caller calls operations as a fixed caller in a fixed region.
 type Caller func(op *kms.Operation, request any) (any, error)
 
-// In returns a doer for alice in a region. "" means the first region.
+// In returns a Caller that acts as Alice in the given region. "" means the first region.
 func (w *World) In(region string) Caller {
 	return func(op *kms.Operation, request any) (any, error) {
 		call := Call(w.Alice, op, request)
@@ -77,7 +77,7 @@ func (do Caller) Encrypt(t testing.TB, key string) []byte {
 		&kms.EncryptRequest{KeyID: key, Plaintext: []byte(Message)}).(*kms.EncryptAnswer).CiphertextBlob
 }
 
-// Decrypts checks that the key decrypts the ciphertext to message, using the material with the given id.
+// Decrypts checks that the key decrypts the ciphertext to Message, using the material with the given id.
 func (do Caller) Decrypts(t testing.TB, key string, ciphertext []byte, material string) {
 	t.Helper()
 	a := do.Must(t, kms.OpDecrypt, &kms.DecryptRequest{KeyID: key, CiphertextBlob: ciphertext}).(*kms.DecryptAnswer)
@@ -125,13 +125,13 @@ func (do Caller) BeginImportWith(t testing.TB, key string, a kms.WrappingAlgorit
 	return &Import{do, key, a, answer.(*kms.GetParametersForImportAnswer)}
 }
 
-// BeginImport is the usual ceremony.
+// BeginImport begins an import with RSAES_OAEP_SHA_256 and an RSA-2048 wrapping key.
 func (do Caller) BeginImport(t testing.TB, key string) *Import {
 	t.Helper()
 	return do.BeginImportWith(t, key, kms.WrapRSAESOAEPSHA256, kms.RSA2048)
 }
 
-// wrap encrypts material as a customer does.
+// wrap encrypts key material under the import's wrapping key, as a client would.
 func (c *Import) wrap(t testing.TB, plain []byte) []byte {
 	t.Helper()
 	public, err := x509.ParsePKIXPublicKey(c.Answer.PublicKey)
@@ -189,7 +189,7 @@ func RandomBytes(size int) []byte {
 	return b
 }
 
-// As returns a doer that calls the first node with the given access key.
+// As returns a Caller that calls the first node with the given access key.
 func (w *World) As(who Credentials) Caller {
 	return func(op *kms.Operation, request any) (any, error) { return w.Do(who, op, request) }
 }

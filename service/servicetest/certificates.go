@@ -72,7 +72,8 @@ func AnchorTrust(anchor, further string) kms.PolicyDocument {
 		AliceID + `:trust-anchor/` + anchor + `"}` + further + `}}]}`)
 }
 
-// ByCertificate makes a call present a chain of client certificates, and name the account unless it is "".
+// ByCertificate returns a function that adds a chain of client certificates to a call. If account is not "", the
+// function also sets the Lockstep-Account header.
 func ByCertificate(account string, chain ...*x509.Certificate) func(*gate.Call) {
 	return func(c *gate.Call) {
 		c.Auth.TLS = &tls.ConnectionState{PeerCertificates: chain}

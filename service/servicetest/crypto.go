@@ -52,7 +52,7 @@ func WithKeyID(t *testing.T, ciphertext []byte, key string) []byte {
 	return moved
 }
 
-// Verdict is one row of a decision table: an operation of alice and the code it ends with.
+// Verdict is one case of a table-driven test: a request that Alice makes, and the error code that she must get.
 //
 // It is an alias, so that go vet accepts rows without field names in other packages.
 type Verdict = struct {

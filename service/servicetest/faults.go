@@ -20,7 +20,7 @@ func BeforeFirstProposal(do func()) Faults {
 	}}
 }
 
-// Spoil replaces a record with a record that cannot be decrypted, in the same scopes.
+// Spoil corrupts a record, so that it cannot be decrypted. which selects the record.
 func (w *World) Spoil(t *testing.T, which func(catalog.IDs) fsm.Ref) {
 	t.Helper()
 	b := w.Barrier()
@@ -78,7 +78,8 @@ func (w *World) TouchKey(t *testing.T, key string) {
 	w.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Key(AliceScope, key) }, func(any) {})
 }
 
-// SwapKeyPolicy replaces the default policy of one of alice's keys with a custom policy that is never evaluated.
+// SwapKeyPolicy gives one of Alice's keys the custom policy "{}" in place of the default policy. It writes directly to
+// the log, so the policy is not validated.
 func (w *World) SwapKeyPolicy(t *testing.T, key string) {
 	t.Helper()
 	b := w.Barrier()

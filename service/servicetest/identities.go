@@ -63,7 +63,7 @@ func (w *World) NewGroup(t testing.TB, name string, document kms.PolicyDocument,
 	}
 }
 
-// IdentityKindOf returns the element of IdentityKinds that has the noun, such as "user/".
+// IdentityKindOf returns the element of IdentityKinds whose Noun is noun, such as "user/".
 func IdentityKindOf(noun string) IdentityKind {
 	for _, k := range IdentityKinds {
 		if k.Noun == noun {
@@ -136,11 +136,11 @@ func (w *World) PutInline(t testing.TB, owner Credentials, op *kms.Operation, na
 	}
 }
 
-// SessionOptions configures a world in which sessions are valid. Sessions are issued in log time, so the clock must
-// match it.
+// SessionOptions configures a World for tests that use sessions. It sets the node's clock to Epoch, because sessions
+// are issued in log time and the node checks them against its clock.
 var SessionOptions = Options{Regions: TwoRegions.Regions, Now: func() time.Time { return time.UnixMilli(Epoch) }}
 
-// NewSession creates a role in owner's account that any identity of the account may assume, and returns a doer for a
+// NewSession creates a role in owner's account that any identity of the account may assume, and returns a Caller for a
 // session of that role.
 func (w *World) NewSession(t testing.TB, owner Credentials, name string, document kms.PolicyDocument,
 	limits ...kms.PolicyDocument) Caller {
@@ -210,7 +210,7 @@ func (w *World) Assume(t testing.TB, who Credentials, q *kms.AssumeRoleRequest) 
 	return w.Must(t, who, kms.OpAssumeRole, q).(*kms.SessionAnswer)
 }
 
-// DoWithProof makes a call that proof authenticates.
+// DoWithProof calls an operation on n. proof adds the credentials to the call; see Bearer, SignedBy and ByCertificate.
 func DoWithProof(n *Node, proof func(*gate.Call), op *kms.Operation, request any) (any, error) {
 	call := Call(Credentials{}, op, request)
 	proof(call)
@@ -221,12 +221,12 @@ func DoWithProof(n *Node, proof func(*gate.Call), op *kms.Operation, request any
 	return result.Answer, nil
 }
 
-// Bearer makes a call present a bearer token.
+// Bearer returns a function that adds a bearer token to a call.
 func Bearer[T ~string](token T) func(*gate.Call) {
 	return func(c *gate.Call) { c.Auth.Header.Set("Authorization", "Bearer "+string(token)) }
 }
 
-// SignedBy signs the call as the AWS SDK for Go does.
+// SignedBy returns a function that signs a call with Signature Version 4, using the AWS SDK for Go.
 func SignedBy(t testing.TB, at time.Time, id, secret, token string) func(*gate.Call) {
 	return func(c *gate.Call) {
 		t.Helper()
@@ -248,7 +248,8 @@ func SignedBy(t testing.TB, at time.Time, id, secret, token string) func(*gate.C
 	}
 }
 
-// WhoAmI is what a session says it is.
+// WhoAmI calls GetCallerIdentity with the session's token and returns the error. Tests use it to check whether a
+// session is valid.
 func WhoAmI(n *Node, s *kms.SessionAnswer) error {
 	_, err := DoWithProof(n, Bearer(s.SessionToken), kms.OpGetCallerIdentity, &kms.Empty{})
 	return err

@@ -14,8 +14,8 @@ import (
 // Day is the length of a day.
 const Day = 24 * time.Hour
 
-// MustRunDue runs the due work on the given nodes, or on the first node by default, once they have applied the whole
-// log.
+// MustRunDue lets each node apply the whole log and then run the scheduled work that is due, such as rotations and
+// deletions. Without nodes, it uses the first node.
 func (w *World) MustRunDue(t testing.TB, nodes ...*Node) {
 	t.Helper()
 	if nodes == nil {
@@ -124,7 +124,7 @@ func (w *World) NewChores(t *testing.T) Chores {
 	return c
 }
 
-// WantUndone fails when anything was done.
+// WantUndone fails the test if the rotation, the destruction or the expiry has been carried out or audited.
 func (c Chores) WantUndone(t testing.TB, w *World, nodes ...*Node) {
 	t.Helper()
 	rotate, destroy, expire := KeyOn(t, w.Node, c.Rotate), KeyOn(t, w.Node, c.Destroy), KeyOn(t, w.Node, c.expire)
@@ -138,13 +138,13 @@ func (c Chores) WantUndone(t testing.TB, w *World, nodes ...*Node) {
 	}
 }
 
-// Events returns the key of each chore, by the name of its audit event.
+// Events maps the audit event name of each scheduled task to the id of the key that the task acts on.
 func (c Chores) Events() map[string]string {
 	return map[string]string{"RotateKey": c.Rotate, "DeleteKey": c.Destroy, "DeleteExpiredKeyMaterial": c.expire}
 }
 
-// WantDone fails the test unless each task was done exactly once and has one audit record on one of the nodes. Up to
-// uncertain of the records may report an unknown outcome.
+// WantDone fails the test unless each task was done exactly once and has one audit record on one of the nodes.
+// uncertain is the number of those records that must report an error, such as an unknown outcome.
 func (c Chores) WantDone(t testing.TB, w *World, uncertain int, nodes ...*Node) {
 	t.Helper()
 	for _, n := range nodes {

@@ -57,7 +57,7 @@ func (r gateNode) Confirm(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := r.CatchUp(ctx); !r.Catalog.Sealed() { // A sealed node confirms only its stored records.
+	if err := r.CatchUp(ctx); !r.Catalog.Sealed() { // Ignore the error on a sealed node, which has no catalog.
 		return err
 	}
 	return nil

@@ -55,8 +55,8 @@ func (w *World) Grants(t testing.TB, q *kms.ListGrantsRequest) (ids []string) {
 	}
 }
 
-// AllowTo returns an Allow statement for a key policy, and bars returns a Deny statement. Principals and actions are
-// separated by spaces, and condition is the text of the Condition element.
+// AllowTo returns an Allow statement for a key policy. Principals and actions are separated by spaces, and condition is
+// the text of the Condition element.
 func AllowTo(principals, actions string, condition ...string) string {
 	return KeyStatement("Allow", principals, actions, condition)
 }
@@ -97,20 +97,22 @@ func Trusting(arn string) kms.PolicyDocument {
 	return kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["sts:AssumeRole","sts:TagSession"],"Principal":{"AWS":"` + arn + `"}}]}`)
 }
 
-// These are the limits on the policies that a user can have through groups, and on the length of a policy.
+// These are the limits on a user's groups, on the policies attached to a group, and on the length of a policy.
 const (
 	mostGroups    = 10
-	MaxAttached   = 9 // and one place for what a test adds
+	MaxAttached   = 9 // one below the limit, so that a test can attach another policy
 	greatestOfOne = 6144
 )
 
-// These values are compared with an encryption context. One is slow to match, and the other is ordinary.
+// These are values for FullPolicy, whose condition matches them against the encryption context. HostileValue is a
+// pattern that is slow to match, and OrdinaryValue is a typical value.
 const (
 	HostileValue  = "*${kms:EncryptionContext:d}b*"
 	OrdinaryValue = "shop-%04d"
 )
 
-// LongContext makes HostileValue almost match at every position.
+// LongContext is an encryption context that is slow to match against HostileValue, because the pattern almost matches
+// at every position.
 var LongContext = map[string]string{"x": strings.Repeat("a", 5400), "d": strings.Repeat("a", 2700)}
 
 // FullPolicy returns a policy of maximum length that allows encryption if the context has one of many values.

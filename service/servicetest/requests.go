@@ -19,14 +19,14 @@ import (
 type Subject struct {
 	ID, Name                   string // the key's id, and the name by which the request refers to the key
 	Alias                      string // the key's alias
-	Ciphertext, Signature, MAC []byte // of message
+	Ciphertext, Signature, MAC []byte // made from Message
 	public                     []byte // another party's public key on the key's curve
 	Token, Wrapped             []byte // import token and wrapped material
 	GrantID, grantToken        string
 
 	account   string // the caller's account
-	Identity  string // what is made beside the key is called
-	accessKey string // access key of the user named n
+	Identity  string // name for the user, group, role, policy or secret that the request refers to
+	accessKey string // access key id of the user named Identity
 	webToken  string
 
 	share kms.SensitiveString // a key share of the cluster
@@ -39,7 +39,7 @@ type ValidRequest struct {
 	Request func(s *Subject) any
 }
 
-// Keys of every kind except RSA, which takes too long to generate.
+// These requests create keys of every kind except RSA, which takes too long to generate.
 var (
 	SymmetricKey = &kms.CreateKeyRequest{}
 	SigningKey   = &kms.CreateKeyRequest{KeySpec: kms.ECCNISTP256, KeyUsage: kms.SignVerify}
@@ -73,7 +73,7 @@ func ParametersRequest(s *Subject) any {
 // KeyRequest returns a request that only names the subject's key.
 func KeyRequest(s *Subject) any { return &kms.KeyRequest{KeyID: s.Name} }
 
-// ValidRequests has every operation of the table.
+// ValidRequests describes a valid request for every operation of the service.
 var ValidRequests = merge(keyRights, IdentityRequests())
 
 func merge(a, b map[*kms.Operation]ValidRequest) map[*kms.Operation]ValidRequest {
@@ -301,12 +301,12 @@ var keyRights = map[*kms.Operation]ValidRequest{
 var Unserved = []*kms.Operation{kms.OpCreateCustomKeyStore, kms.OpUpdateCustomKeyStore, kms.OpDeleteCustomKeyStore,
 	kms.OpConnectCustomKeyStore, kms.OpDisconnectCustomKeyStore}
 
-// ExpectedCode returns the code with which a valid request for an operation ends.
+// ExpectedCode returns the error code that the request in ValidRequests gets for op, or "" if the request succeeds.
 func ExpectedCode(op *kms.Operation) kms.Code {
 	switch {
 	case slices.Contains(Unserved, op):
 		return kms.CodeUnsupported
-	case op == kms.OpRekey, op == kms.OpAddAutoUnseal: // The worlds of these tests start at the first format level.
+	case op == kms.OpRekey, op == kms.OpAddAutoUnseal: // These need a higher level than a new World has.
 		return kms.CodeLevelNotTaken
 	case op == kms.OpRekeyProve, op == kms.OpRekeyFinish, op == kms.OpRekeyCancel, op == kms.OpRemoveAutoUnseal:
 		// There is no pending rekey or auto-unseal key.
@@ -315,8 +315,8 @@ func ExpectedCode(op *kms.Operation) kms.Code {
 	return ""
 }
 
-// Requests returns a request for every operation that is valid for the owner of key and alias, as far as a single key
-// can suit all operations.
+// Requests returns a request for every operation. All requests refer to the same key, alias and ciphertext, so a
+// request is not valid if its operation needs another kind of key.
 func Requests(key, alias string, ciphertext []byte) map[*kms.Operation]any {
 	all := map[*kms.Operation]any{}
 	for op, r := range ValidRequests {
@@ -328,7 +328,7 @@ func Requests(key, alias string, ciphertext []byte) map[*kms.Operation]any {
 	return all
 }
 
-// NoValidRequest is the format of the failure for an operation that ValidRequests lacks.
+// NoValidRequest is the format string of the test failure for an operation that is missing from ValidRequests.
 const NoValidRequest = "the tests have no request of %s: give it a row in servicetest.ValidRequests"
 
 // NewSubject creates a key of the right kind for an operation, with an alias and everything else that the request
@@ -430,7 +430,7 @@ func withSecret(t *testing.T, w *World, who Credentials, s *Subject) {
 	w.Must(t, who, kms.OpPutSecret, putSecret(s))
 }
 
-// These are the secrets in a valid request.
+// These are the credentials in the request that CreateStoreRequest returns.
 const (
 	HSMPassword  = "kmsPswd-of-hsm"
 	XKSAccessKey = "ABCDEFGHIJKLMNOPQRST234567"

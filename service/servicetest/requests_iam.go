@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// An issuer of web identities, and a key set that signs no token.
+// IssuerURL is the URL of a fictitious OIDC issuer. UnusedKeys is a JSON Web Key Set whose key signs no token.
 const (
 	IssuerURL  = "https://issuer.example.com"
 	UnusedKeys = `{"keys":[{"kty":"EC","crv":"P-256","kid":"a",` +

@@ -1,8 +1,8 @@
-// Package servicetest runs the real service over a real state machine in memory, without Raft: a
-// shared log that nodes apply when they are told to. Its faults are switches. For tests only.
+// Package servicetest runs the real service on a real state machine in memory, for tests. In place of Raft, the nodes
+// share one log. A test can make a node lag behind that log (Node.Lag) or inject faults into it (Faults).
 //
-// The package also has the helpers that the tests of service and of its subjects share. Most of those tests begin with
-// NewWorld. ValidRequests has a valid request for every operation.
+// The package also has the helpers that the tests of package service and its subpackages share. Most of those tests
+// begin with NewWorld. ValidRequests has a valid request for every operation.
 package servicetest
 
 import (
@@ -108,7 +108,7 @@ func NewTxnID() (id fsm.TxnID) {
 	return id
 }
 
-// Barrier returns a new unsealed barrier for the cluster. The caller must wipe it.
+// Barrier returns a new seal.Barrier, which holds the keys that encrypt the cluster's records. The caller must wipe it.
 func (c *Cluster) Barrier() *seal.Barrier {
 	c.t.Helper()
 	_, b, err := seal.NewUnsealer(0, true).Submit(c.seal, string(c.share), "")
@@ -207,14 +207,14 @@ type Faults struct {
 	Lease   func() error
 	Due     func(t int64) bool // replaces the check that log time has reached t
 	Audit   func(line []byte) error
-	// The node does not respond to other members' questions.
+	// Deaf makes the node ignore other members' requests (see gate.AskMembers).
 	Deaf   bool
-	Copies ceremony.Copies // the copies that the node reports
-	// The member list reports the node as unhealthy.
+	Copies ceremony.Copies // the ages of its log, snapshots and backups that the node reports
+	// Unwell makes the member list report the node as unhealthy.
 	Unwell bool
 	// If Alone returns true, the node reaches no other member and sees none as healthy.
 	Alone func() bool
-	// replaces the wait for all nodes to reach an index
+	// AwaitAll replaces the wait for all nodes to reach an index.
 	AwaitAll func(ctx context.Context, index uint64) ([]string, error)
 }
 
@@ -329,8 +329,8 @@ func (n *Node) apply(index uint64) {
 	}
 }
 
-// Lag(true) stops the node from applying new log entries until Lag(false) is called. A proposal or a confirmation still
-// makes the node catch up.
+// Lag(true) stops the node from applying new log entries until Lag(false) is called. The node still catches up when the
+// service calls its Propose or Confirm method.
 func (n *Node) Lag(lag bool) {
 	c := n.cluster
 	c.mu.Lock()
@@ -490,7 +490,7 @@ type trail struct {
 	written int          // guarded by mu: number of records in the file
 }
 
-// Search implements service.Trail.
+// Search implements gate.Trail.
 func (t *trail) Search(ctx context.Context, q index.Query) (index.Page, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

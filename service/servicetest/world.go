@@ -154,7 +154,8 @@ func (c *Clock) Now() time.Time { return time.UnixMilli(c.Millis.Load()) }
 // Advance moves the clock by d.
 func (c *Clock) Advance(d time.Duration) { c.Millis.Add(d.Milliseconds()) }
 
-// Main runs the tests of a package with fewer garbage collections, because they make much garbage beside a small heap.
+// Main runs the tests of a package with less frequent garbage collection. The tests allocate a lot but keep a small
+// heap, so by default the collector would run very often.
 func Main(m *testing.M) {
 	debug.SetGCPercent(800)
 	m.Run()

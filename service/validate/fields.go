@@ -27,8 +27,8 @@ type Field struct {
 // order in which they are checked. An embedded struct, or a struct tagged "inline", is replaced by its own fields.
 // wireName returns the name of a field in requests.
 //
-// A shape that is not in the table must be one that the caller checks itself, as reported by isCustomShape. Otherwise
-// the tag is wrong, and FieldsOf panics.
+// FieldsOf panics if a tag names an unknown shape. isCustomShape, if not nil, reports the additional shapes that the
+// caller checks itself.
 func FieldsOf(t reflect.Type, wireName func(*reflect.StructField) string, isCustomShape func(shape string) bool) (
 	all []Field) {
 	for i := range t.NumField() {
@@ -94,9 +94,9 @@ func FieldsOf(t reflect.Type, wireName func(*reflect.StructField) string, isCust
 	return all
 }
 
-// Refuse checks v, a field value in a message of the service. It returns an error for the first violation, without the
-// value, or nil if v is valid. An empty value counts as not given. prefix is prepended to the field's name in the
-// error.
+// Refuse checks v, the value of field m in a request. It returns an error for the first violation, or nil if v is
+// valid. The error names the field, preceded by prefix, but does not show the value. An empty value counts as not
+// given.
 func (m *Field) Refuse(prefix string, v reflect.Value) error {
 	if v.IsZero() && !m.Required {
 		return nil

@@ -11,11 +11,12 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// maxFindings caps the findings reported, because the request that causes them may be unauthenticated.
+// maxFindings limits the validation errors that are reported for one request, so that an unauthenticated caller cannot
+// cause a huge response.
 const maxFindings = 20
 
-// maxShown is the number of bytes after which a value is truncated in an error message. AWS echoes values in full, and
-// only policies and similar documents are longer than this.
+// maxShown is the number of bytes after which a value is truncated in an error message. The limit is high because AWS
+// echoes values in full. Only policies and similar documents exceed it.
 const maxShown = 8 << 10
 
 // Findings collects the first twenty validation errors of a request, in AWS's wording. Fields are named as in
@@ -41,16 +42,16 @@ func (f *Findings) Err() error {
 	return kms.Errorf(kms.CodeValidation, "%d validation error%s detected: %s", len(f.all), plural, strings.Join(f.all, "; "))
 }
 
-// add records that a field violates the constraint must, unless must is empty. value is the text to show, with a
-// leading space, or "".
+// add records that the field named member violates a constraint. must completes the phrase "Member must ...". If must
+// is empty, add does nothing. value is the text to show, with a leading space, or "".
 func (f *Findings) add(value, member, must string) {
 	if must != "" && !f.Full() {
 		f.all = append(f.all, "Value"+value+" at '"+member+"' failed to satisfy constraint: Member must "+must)
 	}
 }
 
-// Refusal returns the error for a field that violates the constraint must. Like all errors of the service, it leaves
-// out the value.
+// Refusal returns the validation error for the field named member. must completes the phrase "Member must ...", as in
+// "not be null". The error does not show the field's value.
 func Refusal(member, must string) error {
 	f := Findings{}
 	f.add("", member, must)
@@ -110,8 +111,8 @@ func (f *Findings) formatValue(text string, s *Shape) string {
 	return " '" + kms.PrintableTo(text, maxShown) + "'"
 }
 
-// Refuse returns an error for the first constraint that text violates, in the service's wording, or nil if text is
-// valid.
+// Refuse returns an error for the first constraint of s that text violates, or nil if text is valid. member is the
+// field's name in the error.
 func (s *Shape) Refuse(member, text string) error {
 	must := s.lengthViolation(text)
 	if must == "" {

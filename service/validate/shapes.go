@@ -20,8 +20,9 @@ type Shape struct {
 	Never       bool     // no value is allowed
 	Bytes       bool     // String length is counted in bytes, not characters, for text that is not meant for people.
 
-	// Says, if set, is the constraint that the service reports instead of AWS's separate constraints. If Code is also
-	// set, Says is the whole error message.
+	// Says, if set, replaces the text of the violated constraint in the errors of Refuse, Number and Length. It
+	// completes the phrase "Member must ...". If Code is also set, Says is the whole message of an error with that
+	// code.
 	Says string
 	Code kms.Code
 }
@@ -60,13 +61,14 @@ var (
 	keyNamePattern  = pattern(`^[a-zA-Z0-9:/_-]+$`)
 )
 
-// accountAlias matches without the model's look-ahead, which package regexp does not support.
+// accountAlias is the pattern for an account alias. Error messages show AWS's expression. Matching uses an equivalent
+// expression without the look-ahead, which package regexp does not support.
 var accountAlias = &Pattern{`^[a-z0-9]([a-z0-9]|-(?!-)){1,61}[a-z0-9]$`, regexp.MustCompile(`\A[a-z0-9](-?[a-z0-9])*\z`)}
 
 const constraintText = "Keys and values of a grant constraint have at most 384 characters, keys at least one."
 
-// shapes maps the names used in tags to the constraints of AWS's service models. Where a model allows more than the AWS
-// service does (page sizes, the waiting period), the limits come from the API reference.
+// shapes maps the names used in tags to the constraints of AWS's service models. Some models allow more than AWS really
+// accepts, for example for page sizes and the waiting period of a deletion. Those limits come from AWS's API reference.
 var shapes = map[string]*Shape{
 	"Nothing": {Never: true},
 	"Policy":  {Least: 1, Most: 131072, Pattern: documentPattern},
@@ -218,7 +220,8 @@ var shapes = map[string]*Shape{
 	"Digest":          {Pattern: pattern(`[0-9a-fA-F]{40}`), Says: "have 40 hexadecimal digits"},
 	"Grant":           {Pattern: pattern(`[0-9a-f]{64}`), Code: kms.CodeInvalidGrantID, Says: "A grant id has 64 lower-case hexadecimal digits."},
 	"GrantOperations": {Least: 1, Most: len(kms.GrantOperations)},
-	// The AWS door checks the exact AWS KMS constraints. The service refuses even valid values.
+	// StoreText is for the fields of custom key store requests. A rough limit is enough, because the service does not
+	// support those requests. The AWS KMS door checks AWS's exact constraints.
 	"StoreText":        {Most: 256},
 	"TagFilters":       {Most: 50},
 	"FilterValues":     {Most: 20},
@@ -252,8 +255,8 @@ var shapes = map[string]*Shape{
 // structListShape limits lists of structs for which no model gives a maximum length. AWS KMS accepts no list this long.
 var structListShape = &Shape{Most: 200}
 
-// enumerations maps the enumeration types of package kms to their allowed values. It includes values that this release
-// refuses, because AWS clients know them.
+// enumerations maps the enumeration types of package kms to their allowed values. It includes values that AWS defines
+// and Lockstep does not support, because AWS clients may send them.
 var enumerations = map[reflect.Type]*Shape{
 	reflect.TypeFor[kms.KeySpec]():  enumShape(kms.KeySpecs),
 	reflect.TypeFor[kms.KeyUsage](): enumShape(kms.KeyUsages),
