@@ -28,7 +28,7 @@ type Ref struct {
 
 // Policy is an identity policy, a permissions boundary or a session policy of a principal.
 type Policy struct {
-	ID       string           // ARN of a managed policy, or holder and name of an inline policy
+	ID       string           // a managed policy's ARN, or an inline policy's identity and name
 	Document *policy.Document // nil if the policy cannot be decrypted or parsed; it then denies everything
 }
 
@@ -46,7 +46,7 @@ type Principal struct {
 
 	Identity  []Policy // identity policies
 	Boundary  *Policy  // permissions boundary; nil if there is none
-	Session   *Session // set for TypeAssumedRole, and for a user or root using its own session
+	Session   *Session // nil unless the caller uses a session, whether of a role, a user or a root
 	Role      string   // the role's ARN, for TypeAssumedRole
 	Federated string   // the provider's ARN, for TypeWebIdentity
 
@@ -125,19 +125,19 @@ type Anchor struct {
 	Ref      Ref
 }
 
-// Directory looks up identities. The catalog's view implements it. Its results are immutable.
+// Directory looks up identities. It is implemented by catalog.View. Its results are immutable.
 type Directory interface {
 	// Credential finds an access key of a user or root.
 	Credential(accessKeyID string) (*Credential, bool)
 	// Session decrypts a session token. It returns false if the token is not from this cluster.
 	Session(token string) (*Session, bool)
-	// Assumed returns the principal of a session, with the role's current permissions. It returns false if the session
-	// was revoked, the account is disabled, or the role was deleted, even if a new role has the same name. For a user's
-	// or root's own session, it returns that user or root, provided that the access key that requested the session is
-	// still usable.
+	// Assumed returns the principal of a session. For a role session, the principal has the role's current permissions.
+	// Assumed returns false if the session was revoked, the account is disabled, or the role was deleted; a new role
+	// with the same name does not count. For a session without a role, Assumed returns the user or root that requested
+	// the session, provided that the access key used for that request is still usable.
 	Assumed(s *Session) (*Principal, bool)
-	// SigningKeys returns a cache of derived keys that lasts as long as the directory's secrets stay decrypted. A nil
-	// result disables caching.
+	// SigningKeys returns the cache of SigV4 signing keys, which are derived from access key secrets. The cache lives
+	// only as long as those secrets stay decrypted. A nil result disables caching.
 	SigningKeys() *sigv4.Keys
 	// Anchors returns the trust anchors of an account.
 	Anchors(account string) []*Anchor
@@ -168,7 +168,7 @@ const (
 )
 
 // Failure is the cause of a CodeUnauthenticated error and of every rejection of a web identity. It must not be shown to
-// callers, because it would let them tell the failures apart.
+// callers, because it would tell them, for example, whether an access key exists.
 type Failure struct {
 	Kind     FailureKind
 	Message  string // in AWS's wording

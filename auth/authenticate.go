@@ -52,8 +52,8 @@ type chain struct {
 	certificate *certificates     // nil if client certificates are not accepted
 }
 
-// Authenticate implements Authenticator. An unknown scheme still counts as a scheme: combined with another scheme it
-// makes the request invalid, and on its own it fails authentication.
+// Authenticate implements Authenticator. A request with several sets of credentials is invalid, even if some use an
+// unknown scheme. A request with only an unknown scheme fails authentication.
 func (c *chain) Authenticate(dir Directory, r *Request) (*Principal, error) {
 	headers := r.Header["Authorization"]
 	presented := len(headers)
@@ -135,8 +135,8 @@ func basic(dir Directory, r *Request) (*Principal, error) {
 	return verifySecret(dir, string(id), given)
 }
 
-// verifySecret checks the secret given for an access key. For an unknown ID it compares against a dummy secret, and it
-// hashes both sides, so the work reveals neither the existence nor the length of a stored secret. An empty stored
+// verifySecret checks the secret given for an access key. Its timing reveals neither whether the key exists nor the
+// length of the secret: it compares hashes of the secrets, and uses a dummy secret for an unknown ID. An empty stored
 // secret never authenticates.
 func verifySecret(dir Directory, id string, given []byte) (*Principal, error) {
 	var nobody [SecretLength]byte
@@ -216,7 +216,7 @@ func (v signature) authenticate(dir Directory, r *Request) (*Principal, error) {
 	if s.SecurityToken != "" {
 		return v.verifySession(dir, in, &s)
 	}
-	var key secret.Bytes // An empty key takes the same work and never verifies.
+	var key secret.Bytes // Stays empty for an unknown access key. Verify then fails, and takes as long as usual.
 	credential, known := dir.Credential(s.AccessKeyID)
 	if known {
 		key = credential.Secret
@@ -240,7 +240,7 @@ func (v signature) verifySession(dir Directory, in *sigv4.Request, s *sigv4.Sign
 		err = unauthenticated(FailureInvalidToken, s.AccessKeyID, invalidToken, "The session token is of another access key.")
 	}
 	if err != nil {
-		_ = s.Verify(in, nil, dir.SigningKeys()) // Do the same work as for a wrong signature.
+		_ = s.Verify(in, nil, dir.SigningKeys()) // Take as long as a wrong signature would.
 		return nil, err
 	}
 	if err := s.Verify(in, of.Secret, dir.SigningKeys()); err != nil {
@@ -252,7 +252,8 @@ func (v signature) verifySession(dir Directory, in *sigv4.Request, s *sigv4.Sign
 // signatureError converts a sigv4 error to an authentication error.
 func signatureError(err error, identity string) error {
 	kind, message := FailureIncomplete, "The signature is malformed."
-	// Do not log AWS's message, because it quotes the malformed input, which may be a misplaced secret.
+	// reason goes to the log. By default it is not the sigv4 error's message, because that message can quote malformed
+	// input, which may be a misplaced secret.
 	reason := message
 	if e, ok := errors.AsType[*sigv4.Error](err); ok {
 		message = e.Message

@@ -15,14 +15,14 @@ import (
 
 // A client certificate assumes a role in an account that has a trust anchor for the certificate's authority. The TLS
 // handshake has already proven that the client holds the private key. This file checks that the account trusts the
-// certificate, and does so for every request because trust anchors can change. Only the account named in the request is
-// considered, or the operator account by default, so one account's trust in an authority never gives access to another
-// account.
+// certificate, and does so for every request because trust anchors can change. Only the trust anchors of one account
+// are tried: the account that the request names, or else the operator account. One account's trust in an authority
+// therefore never gives access to another account.
 
 const (
 	maxCachedVerifications = 1024 // size of the cache of verified certificates
 	maxChain               = 4    // longest client chain, including the leaf
-	maxAnchorsTried        = 4    // most trust anchors tried per request, among those that match an issuer
+	maxAnchorsTried        = 4    // limit on the trust anchors that one request's chain is verified against
 )
 
 // verificationKey is the cache key for a certificate chain that was verified against one revision of a trust anchor.
@@ -31,6 +31,7 @@ type verificationKey struct {
 	anchor Ref
 }
 
+// certificates authenticates requests by their TLS client certificates, and caches the chains that it has verified.
 type certificates struct {
 	now      Clock
 	operator string
@@ -53,7 +54,7 @@ func (c *certificates) authenticate(dir Directory, r *Request) (*Principal, erro
 	leaf := r.TLS.PeerCertificates[0]
 	tried := 0
 	var valid, invalid *Anchor // the last anchors for which verification succeeded and failed
-	var why error              // the error for invalid
+	var why error              // why verification against the anchor invalid failed
 	for _, a := range dir.Anchors(account) {
 		if !a.issued(r.TLS.PeerCertificates) {
 			continue
@@ -87,6 +88,7 @@ func (c *certificates) authenticate(dir Directory, r *Request) (*Principal, erro
 		" has the authority of the client certificate.")
 }
 
+// errUnmapped returns the error for a client certificate that maps to no role.
 func errUnmapped(reason string) error {
 	return unauthenticated(FailureUnknown, "", "No role is mapped to the client certificate.", reason)
 }
@@ -135,7 +137,7 @@ func VerifyClient(chain []*x509.Certificate, roots *x509.CertPool, now time.Time
 	}
 	intermediates, seen := x509.NewCertPool(), map[string]bool{}
 	for _, one := range chain[1:] {
-		if seen[string(one.RawSubject)] { // Duplicate subjects would multiply the paths to try.
+		if seen[string(one.RawSubject)] { // Duplicate subjects would give x509 many more chains to try.
 			return nil, errChain
 		}
 		seen[string(one.RawSubject)] = true

@@ -3,9 +3,9 @@
 //
 // A request must carry exactly one proof of identity. An unknown access key, a disabled access key and a wrong secret
 // all cost the same work and return the same error. Decide denies any query that it does not understand. The package
-// does not guarantee freshness: a decision is only as current as the directory and the policy that it was given, so the
-// caller must confirm denials and check the lease.
+// does not guarantee freshness: a decision is only as current as the directory and the policy that it was given. The
+// caller must therefore check the node's lease, and must repeat a denied query on up-to-date state.
 //
 // The most important invariant is that Decide reads only its Query and reports every record that its decision depends
-// on, so that a write can guard the permissions that allowed it.
+// on. A write can then be made conditional on those records, so that it fails if the permissions change first.
 package auth

@@ -7,7 +7,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Query holds all inputs of a decision. The caller fills it from a single view of the catalog.
+// Query holds all inputs of a decision. The caller must take them all from the same version of the catalog.
 type Query struct {
 	Principal *Principal
 	Operation *kms.Operation
@@ -52,7 +52,8 @@ type Decision struct {
 }
 
 // Read returns the records that the decision depends on: the principal's records and, if it was consulted, the key
-// policy. A write must guard all of them, as well as the grant that Decision.Grant names.
+// policy. A write that the decision allows must be applied only if these records are unchanged. The same goes for the
+// grant that Decision.Grant names.
 func (d *Decision) Read() []Ref {
 	if d.principal == nil {
 		return nil
@@ -65,8 +66,8 @@ func (d *Decision) Read() []Ref {
 	return refs
 }
 
-// PolicyID returns the ID of the policy that determined the decision. It returns "" if no policy did, or if the
-// resource's own policy did.
+// PolicyID returns the ID of the principal's policy that determined the decision. It returns "" if the decision came
+// from elsewhere, such as the resource's policy or a grant.
 func (d *Decision) PolicyID() string {
 	p := d.principal
 	if d.Document == nil || p == nil {
@@ -139,7 +140,8 @@ func Decide(q *Query) Decision {
 	return d
 }
 
-// beyondOwnSession reports whether an action is forbidden to a user's or root's own session.
+// beyondOwnSession reports whether an action is forbidden to a session from GetSessionToken, that is, a session of a
+// user or root rather than of a role.
 func beyondOwnSession(service, action string) bool {
 	switch strings.ToLower(service) {
 	case "iam", "rolesanywhere":

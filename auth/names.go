@@ -10,7 +10,7 @@ import (
 
 // Names looks up map entries by a name taken from a condition key. The lookup is case-insensitive, but an exact match
 // takes precedence. Policies may look up thousands of names, so the case-folded map is built only once. The zero value
-// is ready to use, and must always be used with the same map.
+// is ready to use. All calls to Find on one Names must pass the same map.
 type Names struct{ folded map[string]string }
 
 // Find returns the value for name in the map all.
@@ -42,7 +42,7 @@ func FoldKeys[V any](m map[string]V) map[string]V {
 // strings.EqualFold.
 func Fold(s string) string {
 	return strings.Map(func(r rune) rune {
-		if r < utf8.RuneSelf { // For an ASCII letter, the upper case is the smallest equivalent rune.
+		if r < utf8.RuneSelf { // Fast path. The canonical rune is the smallest equivalent: upper case in ASCII.
 			if 'a' <= r && r <= 'z' {
 				r -= 'a' - 'A'
 			}

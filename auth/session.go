@@ -15,29 +15,32 @@ import (
 )
 
 // Session is the content of a session token. The token holds all of the session's state; no node stores it. A token is
-// CBOR with integer keys, encrypted under a keyring term. A decoded Session is immutable.
+// CBOR with integer keys, encrypted under a key of the keyring. A decoded Session is immutable.
 type Session struct {
-	Schema      uint8             `cbor:"0,keyasint"` // always 1
-	AccessKeyID string            `cbor:"1,keyasint"` // "ASIA..."
-	Secret      kms.Sensitive     `cbor:"2,keyasint"`
-	Account     string            `cbor:"3,keyasint"` // account of the role, user or root
-	Role        string            `cbor:"4,keyasint"` // the role's name
-	RoleID      string            `cbor:"5,keyasint"` // differs if the role is deleted and recreated
-	Generation  uint32            `cbor:"6,keyasint"` // the role's generation when the session was issued
-	Name        string            `cbor:"7,keyasint"`
-	Issued      int64             `cbor:"8,keyasint"` // log time, Unix milliseconds
-	Expires     int64             `cbor:"9,keyasint"` // Unix milliseconds
-	Tags        map[string]string `cbor:"10,keyasint,omitempty"`
-	Policy      string            `cbor:"11,keyasint,omitempty"` // session policy
-	PolicyARNs  []string          `cbor:"12,keyasint,omitempty"` // managed policies as session policies
-	// ARN of the principal that assumed the role; if OfKey is set, kms.ConsoleDoor or ""
+	Schema      uint8         `cbor:"0,keyasint"` // always 1
+	AccessKeyID string        `cbor:"1,keyasint"` // "ASIA..."
+	Secret      kms.Sensitive `cbor:"2,keyasint"`
+	Account     string        `cbor:"3,keyasint"` // account of the role, user or root
+	Role        string        `cbor:"4,keyasint"` // the role's name
+	RoleID      string        `cbor:"5,keyasint"` // unique ID; a recreated role gets a new one
+	// copied from the role, which increments it to revoke all of its sessions
+	Generation uint32            `cbor:"6,keyasint"`
+	Name       string            `cbor:"7,keyasint"`
+	Issued     int64             `cbor:"8,keyasint"` // by the Raft log's clock, Unix milliseconds
+	Expires    int64             `cbor:"9,keyasint"` // Unix milliseconds
+	Tags       map[string]string `cbor:"10,keyasint,omitempty"`
+	Policy     string            `cbor:"11,keyasint,omitempty"` // session policy
+	PolicyARNs []string          `cbor:"12,keyasint,omitempty"` // managed policies as session policies
+	// Issuer is the ARN of the principal that assumed the role. For a session without a role, it is kms.ConsoleDoor if
+	// the session comes from a console sign-in, and "" otherwise.
 	Issuer    string `cbor:"13,keyasint,omitempty"`
 	Federated string `cbor:"14,keyasint,omitempty"` // the provider's ARN, for a web identity
 	Subject   string `cbor:"15,keyasint,omitempty"` // the subject of a web identity
-	// a one-request session for a client certificate; never set in a token
+	// Certificate marks a session that stands for a client certificate during a single request. It is never set in a
+	// token.
 	Certificate bool `cbor:"16,keyasint,omitempty"`
-	// OfKey is the access key that requested the session, if this is a user's or root's own session. Such a session has
-	// no role.
+	// OfKey is set only for a session of a user or root, which has no role. It is the ID of the access key that
+	// requested the session.
 	OfKey string `cbor:"17,keyasint,omitempty"`
 	// Transitive lists the keys of the Tags that pass to sessions created from this session. See level.SessionTags.
 	Transitive []string `cbor:"18,keyasint,omitempty"`
@@ -52,8 +55,8 @@ type cachedPrincipal struct {
 	principal    *Principal
 }
 
-// CachedPrincipal returns the principal last passed to CachePrincipal, or nil if that was for a different epoch or
-// index.
+// CachedPrincipal returns the principal last passed to CachePrincipal, or nil if it was cached for a different version
+// of the replicated state. epoch and index identify that version.
 func (s *Session) CachedPrincipal(epoch, index uint64) *Principal {
 	if k := s.cached.Load(); k != nil && k.epoch == epoch && k.index == index {
 		return k.principal
@@ -92,8 +95,8 @@ func (s *Session) Encode() ([]byte, error) {
 
 var errMalformedSession = errors.New("the session token is of another form")
 
-// DecodeSession parses the plaintext of a token. The error says only where the content is malformed, and is meant for
-// callers that hold the token encryption key.
+// DecodeSession parses the plaintext of a token. An error says where the content is malformed. It is meant only for
+// code that holds the token encryption key, not for clients.
 func DecodeSession(plain []byte) (*Session, error) {
 	if len(plain) > MaxSessionToken { // The plaintext is always shorter than its token.
 		return nil, errMalformedSession
@@ -120,7 +123,8 @@ func DecodeSession(plain []byte) (*Session, error) {
 		return nil, errMalformedSession
 	}
 	if s.Policy != "" {
-		// A policy that does not parse was issued by another release. Its nil document then denies everything.
+		// The policy was valid when the session was issued, so it fails to parse only if another release issued it. The
+		// document is then nil, which denies everything.
 		s.document, _ = policy.Parse(policy.IdentityPolicy, s.Policy)
 	}
 	return s, nil
@@ -149,8 +153,9 @@ func (s *Session) expired(now time.Time) bool { return now.UnixMilli() >= s.Expi
 // IssuedAhead is how far in the future a session's issue time may lie, in ms. Signatures allow the same clock skew.
 const IssuedAhead = 5 * 60_000
 
-// CheckIssued rejects a session whose issue time lies too far after now, in ms. Such a session was issued by clocks
-// that were ahead, and would outlast its duration.
+// CheckIssued rejects a session whose issue time is more than IssuedAhead after now, given in Unix milliseconds. Such a
+// session was issued while the cluster's clocks were ahead, so it would stay valid for longer than its requested
+// duration.
 func (s *Session) CheckIssued(now int64) error {
 	if s.Certificate || s.Issued <= now+IssuedAhead {
 		return nil

@@ -12,9 +12,10 @@
 //
 // Both hashes are in base64url without padding (RFC 4648).
 //
-// Each line thus authenticates its own bytes, because the part that the hash does not cover has only one valid form.
-// The hash also covers all earlier lines, so a signed hash, called a head, authenticates all of them. A link has
-// exactly one encoding: if ReadLink accepts a link and it Fits its line, AppendLink reproduces it byte for byte.
+// Any change to a line is thus detected: the hash covers all bytes but the line's ending, and that ending has only one
+// valid form. The hash also covers all earlier lines, so a signed hash, called a head, authenticates all of them. A
+// link has exactly one encoding: for a link that ReadLink accepts and whose hash matches its line, AppendLink
+// reproduces the same bytes.
 //
 // The most important invariant is that a line is hashed exactly as it is written, so nothing may modify it afterwards.
 package chain
@@ -36,7 +37,8 @@ type Hash [sha256.Size]byte
 // String returns the hash in base64url without padding.
 func (h Hash) String() string { return base64.RawURLEncoding.EncodeToString(h[:]) }
 
-// ParseHash parses the output of String and accepts nothing else. The base64 decoder alone would skip line breaks.
+// ParseHash parses the output of Hash.String and accepts nothing else. It checks the length itself, because the base64
+// decoder ignores line breaks.
 func ParseHash(s string) (h Hash, err error) {
 	if len(s) != hashTextLen {
 		return h, errHash
@@ -114,8 +116,8 @@ func ReadLink(line []byte) (l Link, err error) {
 // Fits reports whether l.Hash matches the line that l was read from.
 func (l Link) Fits(line []byte) bool { return sha256.Sum256(line[:len(line)-unhashedLen]) == l.Hash }
 
-// Ended reports whether a line has a complete ending, even if it cannot be parsed. Such a line is not the result of a
-// torn write.
+// Ended reports whether a line ends as a complete record does, with a hash field and closing braces. Such a line was
+// not cut short by an interrupted write, even if it cannot be parsed.
 func Ended(line []byte) bool {
 	return len(line) >= unhashedLen && bytes.HasPrefix(line[len(line)-unhashedLen:], []byte(hashKey)) &&
 		bytes.HasSuffix(line, []byte(lineEnd))
@@ -136,7 +138,7 @@ func cutHash(b []byte, key string) (rest []byte, h Hash, err error) {
 	return rest, h, nil
 }
 
-// countDigits counts the digits at the end of b, up to 21.
+// countDigits counts the digits at the end of b. It stops at 21, which is one more than a uint64 can have.
 func countDigits(b []byte) (n int) {
 	for n < min(len(b), 21) && b[len(b)-1-n] >= '0' && b[len(b)-1-n] <= '9' {
 		n++
@@ -144,7 +146,8 @@ func countDigits(b []byte) (n int) {
 	return n
 }
 
-// Head is the part of its chain that a node signs. It covers all records up to and including Seq.
+// Head is the statement that a node signs to authenticate its chain. It names the hash of record Seq, and so covers all
+// records up to and including Seq.
 type Head struct {
 	Cluster string // the cluster's id, hexadecimal
 	Node    string
@@ -175,13 +178,14 @@ func (h Head) Verify(key ed25519.PublicKey, sig []byte) bool {
 	return len(key) == ed25519.PublicKeySize && len(h.Cluster) < 1<<16 && len(h.Node) < 1<<16 && ed25519.Verify(key, h.message(), sig)
 }
 
-// Checkpoint holds the anchors of all nodes of a cluster at one time. Audit files are verified against it offline.
+// Checkpoint holds, for each node of a cluster, the latest signed head that the cluster had stored at one time. Audit
+// files are verified against it offline.
 type Checkpoint struct {
 	ClusterID string   `json:"cluster_id"`
 	Anchors   []Anchor `json:"anchors"`
 }
 
-// Anchor is the latest head of a node's chain that the cluster has in its replicated state.
+// Anchor is the latest signed head of one node's chain that the cluster has stored in its replicated state.
 type Anchor struct {
 	Node      string    `json:"node"`
 	PublicKey []byte    `json:"public_key"` // Ed25519 public key of the node's audit key

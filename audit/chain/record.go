@@ -16,23 +16,24 @@ type Record struct {
 	ARN, PrincipalID, AccessKeyID, Issuer []byte // from userIdentity
 	Resources                             [2]Resource
 	More                                  bool // whether there are more than two resources
-	Listed                                Span // the value of resources
-	Details                               Span // the value of serviceEventDetails
+	Listed                                Span // where the value of the field "resources" is in the line
+	Details                               Span // where the value of "serviceEventDetails" is in the line
 
-	Node []byte // from additionalEventData, if that is the last field
+	Node []byte // additionalEventData.node; nil unless additionalEventData is the record's last field
 }
 
-// Resource is one of a record's resources.
+// Resource is one element of an audit record's "resources" list. At is where the element is in the record's line.
 type Resource struct {
 	ARN, Account []byte
 	At           Span
 }
 
-// Span is a byte range of the line.
+// Span is the byte range line[From:To] of an audit record's line.
 type Span struct{ From, To int }
 
-// Read parses a line, given without its newline. The line must be exactly one JSON object (RFC 8259) in UTF-8. To keep
-// parsers from disagreeing about a record, the objects whose fields are read must not have duplicate or escaped names.
+// Read parses a line, given without its newline. The line must be exactly one JSON object (RFC 8259) in UTF-8. In the
+// objects from which Read takes fields, it rejects duplicate names and names with escapes, because other JSON parsers
+// might read such a record differently.
 func (r *Record) Read(line []byte) error {
 	*r = Record{}
 	if len(line) == 0 || line[0] != '{' {
@@ -169,7 +170,7 @@ func parseTimeFast(b []byte) (int64, bool) {
 	year, month, day := n(0, 4), n(5, 7), n(8, 10)
 	hour, minute, second := n(11, 13), n(14, 16), n(17, 19)
 	if month < 1 || month > 12 || day < 1 || day > 28 || hour > 23 || minute > 59 || second > 59 {
-		return 0, false // Days after the 28th are left to package time, which validates them.
+		return 0, false // The caller falls back to time.Parse, which knows the length of each month.
 	}
 	return time.Date(year, time.Month(month), day, hour, minute, second, n(20, 23)*1e6, time.UTC).UnixMilli(), true
 }

@@ -13,7 +13,8 @@ var (
 	ErrNames    = errors.New("the line names a member twice, or with an escape")
 )
 
-// Limits of the scanner. Lockstep's own records nest 5 levels deep and need 30 names to be remembered at once.
+// Limits of the scanner. maxDepth limits the nesting, and maxNames limits the field names that are remembered to detect
+// duplicates. Lockstep's own records need 5 and 30.
 const (
 	maxDepth = 64
 	maxNames = 40
@@ -43,8 +44,8 @@ func (s *scanner) fail(err error) {
 	s.i = len(s.b)
 }
 
-// fields yields the name of each field of the object at the current position. If the loop body does not read the value,
-// it is skipped. A value that is not an object has no fields.
+// fields yields the name of each field of the object at the current position. The scanner skips any value that the loop
+// body does not read. A value that is not an object has no fields.
 func (s *scanner) fields(yield func(name []byte) bool) {
 	if s.peek() != '{' {
 		s.skip(0)
@@ -58,7 +59,7 @@ func (s *scanner) fields(yield func(name []byte) bool) {
 			return
 		}
 		for _, n := range s.names[first:s.numNames] {
-			// The first two comparisons are cheap and usually decide.
+			// Compare the length and the first byte first: this is cheap, and tells most names apart.
 			if len(n) == len(name) && n[0] == name[0] && string(n) == string(name) {
 				s.fail(ErrNames)
 				return
@@ -88,7 +89,7 @@ func (s *scanner) text() []byte {
 		return text
 	}
 	var text string
-	_ = json.Unmarshal(s.b[from:s.i], &text) // quoted has already recorded any error.
+	_ = json.Unmarshal(s.b[from:s.i], &text) // If the string is invalid, s.quoted has already set s.err.
 	return []byte(text)
 }
 
@@ -130,7 +131,7 @@ func (s *scanner) open(end byte) bool {
 	return false
 }
 
-// next advances after a value, to the next value or past the closing delimiter.
+// next consumes the comma or the closing delimiter end that follows a value. It reports whether another value follows.
 func (s *scanner) next(end byte) bool {
 	c := s.peek()
 	if c != ',' && c != end {
@@ -201,6 +202,7 @@ func (s *scanner) skipComplexString() {
 	}
 }
 
+// word consumes the JSON literal w, such as "true", and fails if the input differs.
 func (s *scanner) word(w string) {
 	for i := range len(w) {
 		if s.peek() != w[i] {

@@ -42,7 +42,7 @@ func (b *bitmap) and(o *bitmap) {
 	}
 }
 
-// last returns the highest row below n, or -1 if there is none.
+// last returns the highest row in b that is below n, or -1 if there is none.
 func (b *bitmap) last(n int) int {
 	for i := (n - 1) / 64; i >= 0 && n > 0; i-- {
 		w := b[i]
@@ -56,8 +56,8 @@ func (b *bitmap) last(n int) int {
 	return -1
 }
 
-// match adds the rows of among whose masked value equals want. It may also add matching rows that are not in among. It
-// compares two values per word and skips eight rows at once, because most rows do not match.
+// match adds to b the rows whose value in column, ANDed with mask, equals want. It examines all rows in the set among,
+// and may examine other rows too. Most rows do not match, so it tests eight rows at a time, two in each 64-bit word.
 func (b *bitmap) match(column *[columnSize]byte, among *bitmap, want, mask uint32) {
 	const half, low = 0x80000000_80000000, 0x7fffffff_7fffffff
 	w, m := uint64(want)<<32|uint64(want), uint64(mask)<<32|uint64(mask)
@@ -72,7 +72,8 @@ func (b *bitmap) match(column *[columnSize]byte, among *bitmap, want, mask uint3
 			x1 := binary.LittleEndian.Uint64(c[8:])&m ^ w
 			x2 := binary.LittleEndian.Uint64(c[16:])&m ^ w
 			x3 := binary.LittleEndian.Uint64(c[24:])&m ^ w
-			// In x&low + low | x, the high bit of a 32-bit half is 0 only if that half of x is 0.
+			// Each 32-bit half of x0 to x3 is 0 if its row matches. In x&low + low | x, the high bit of a half is 0
+			// only if that half of x is 0.
 			all := (x0&low + low | x0) & (x1&low + low | x1) & (x2&low + low | x2) & (x3&low + low | x3)
 			if all&half == half {
 				continue

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// The columns of a chunk. The columns that one filter searches are adjacent.
+// The numbers of a chunk's columns. A query field that can match several columns has them next to each other.
 const (
 	colOffset = iota
 	colTime
@@ -59,7 +59,8 @@ func hashText(b []byte) uint32 {
 	return max(h, 1)
 }
 
-// hashEvent hashes an event name and stores readOnly in the lowest bit. Only an absent name gives 0 or 1.
+// hashEvent hashes an event name and stores readOnly in the lowest bit. The other bits are all zero only if the name is
+// empty.
 func hashEvent(name []byte, readOnly bool) uint32 {
 	h := hashText(name) &^ 1
 	if h == 0 && len(name) > 0 {
@@ -71,20 +72,22 @@ func hashEvent(name []byte, readOnly bool) uint32 {
 	return h
 }
 
-// chunk describes a group of rows in the index file or in a tail. It is immutable once it has been written.
+// chunk describes a group of index rows, one row for each audit record. The rows are in the index file, or still in
+// memory (see tail). A chunk is immutable once it has been written.
 type chunk struct {
 	at              int64 // offset of the header in the index file
 	rows            int
 	skipped         uint32 // number of lines that are not records
 	start, end      int64  // byte range of the lines in the audit file
-	base            int64  // time to which column 1 is relative
+	base            int64  // the times in column colTime are relative to this time
 	least, greatest int64  // earliest and latest time of the rows
-	before          int64  // latest time of all earlier rows; math.MinInt64 if there are none
+	before          int64  // latest time in the file's earlier chunks; math.MinInt64 if there are none
 	zero            uint32 // bit set of the columns that are all zeros and need not be read
 	sums            [columns]uint32
 }
 
-// lastPositionTime returns the position time of the chunk's last row, which is the latest time so far.
+// lastPositionTime returns the latest time in this chunk and in all earlier chunks of the file. This is the
+// Position.Time of the chunk's last row, unless an older file has a later time.
 func (c *chunk) lastPositionTime() int64 { return max(c.before, c.greatest) }
 
 // size is the length of the chunk in the index file.
@@ -129,8 +132,7 @@ func readHeader(b []byte, at int64, last *chunk) (*chunk, error) {
 	return c, nil
 }
 
-// tail is a chunk that is still being filled. Only the goroutine that holds the index's turn adds rows. Existing rows
-// never change.
+// tail is a chunk that is still being filled. Rows are added only while Index.lock is held. Existing rows never change.
 type tail struct {
 	chunk
 	data [columns][columnSize]byte
@@ -187,7 +189,8 @@ func (t *tail) appendChunk(b []byte) []byte {
 	return b
 }
 
-// written returns the description of the chunk after it has been written at offset at of the index file.
+// written returns a chunk that describes the tail's current rows, as stored at offset at of the index file. The offset
+// is -1 for rows that are only in memory.
 func (t *tail) written(at int64) *chunk {
 	return &chunk{at: at, rows: t.rows, skipped: t.skipped, start: t.start, end: t.end, base: t.base, least: t.least, greatest: t.greatest, before: t.before, zero: t.zero, sums: t.sums}
 }
@@ -201,7 +204,8 @@ type columnReader struct {
 	data   [columns][columnSize]byte
 }
 
-// open switches to chunk c of an index file or, if t is not nil, to the first rows of that tail.
+// open selects the rows that later calls read: those that c describes. They are read from t if t is not nil, and
+// otherwise from the index file.
 func (w *columnReader) open(file *os.File, t *tail, c *chunk) {
 	w.file, w.tail, w.c, w.loaded = file, t, c, 0
 }

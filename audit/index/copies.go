@@ -14,8 +14,8 @@ import (
 )
 
 // A file that logrotate(8) or another program compressed can only be read sequentially, but a search needs random
-// access. The index therefore keeps a seekable compressed copy next to the file's index. The copy is made without
-// holding the index's turn. Until it exists, searches skip the file and report that they did.
+// access. The index therefore keeps a seekable compressed copy next to the file's index. Index.lock is not held while
+// the copy is made. Until the copy exists, searches skip the file and set Page.Partial.
 
 const (
 	tempSuffix = ".tmp" // suffix of an incomplete copy
@@ -23,7 +23,7 @@ const (
 	copyRetryDelay = time.Minute
 )
 
-// copyJob is a copy that has to be made.
+// copyJob asks for a seekable copy of the compressed audit file at path from, to be written to path to.
 type copyJob struct{ from, to string }
 
 func (f *logFile) copyPath() string {
@@ -45,7 +45,7 @@ func (f *logFile) useCopy() bool {
 	return true
 }
 
-// makeCopies makes the copies that the last listing found missing, and reports whether it made any.
+// makeCopies makes the seekable copies in x.pendingCopies, and reports whether it made any.
 func (x *Index) makeCopies(ctx context.Context) (made bool) {
 	select {
 	case x.lock <- struct{}{}:
@@ -100,7 +100,7 @@ func (w copyJob) make(ctx context.Context) error {
 
 // removePartialCopies removes the incomplete copies left behind when the process exited.
 func (x *Index) removePartialCopies() {
-	// If the directory name is an invalid pattern, nothing is removed.
+	// Glob fails only if x.dir has characters that make the pattern invalid. Nothing is removed then.
 	names, _ := filepath.Glob(filepath.Join(x.dir, "*"+tempSuffix))
 	for _, name := range names {
 		_ = os.Remove(name)

@@ -1,5 +1,5 @@
-// Package index searches the JSON-lines files of one audit file sink. It follows the active file and its rotated files
-// on its own. It takes no part in writing them, and no acknowledgement waits for it.
+// Package index searches the JSON-lines files of one audit file sink. It watches the active file and its rotated files
+// for new lines. It takes no part in writing them, and no audited request waits for it.
 //
 // A search sees every record whose line was complete when the search began. Each result is read from the file and
 // compared with the query again, so neither a hash collision nor a damaged index can return a wrong record. A missing
@@ -51,7 +51,8 @@
 // # Order
 //
 // Records are returned newest first. Files are ordered by the time of their first record, and records within a file by
-// offset. Overlapping calls can be recorded in a different order than they began, so the time of a position is defined
-// as the greatest eventTime up to that position, which never decreases. A search can therefore resume from (time, file,
-// offset), and the results of several nodes can be merged by time.
+// offset. Within a file, eventTime can go backward, because concurrent calls may be recorded in a different order than
+// they began. The time of a position is therefore defined as the greatest eventTime up to that position, which never
+// decreases. A search can therefore resume from (time, file, offset), and the results of several nodes can be merged by
+// time.
 package index

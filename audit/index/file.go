@@ -32,7 +32,8 @@ func inodeOf(info fs.FileInfo) inode {
 	return inode{f.Device, f.Number}
 }
 
-// logFile is one file of the trail and its index. A copy of the struct is a stable snapshot, because the files are append-only.
+// logFile is one file of the trail and its index. Both are append-only, so a copy of the struct stays a valid view of
+// their earlier contents.
 type logFile struct {
 	path           string // the file to read: the trail file itself, or a seekable copy of it (see makeCopies)
 	inode          inode  // inode of the file at path
@@ -41,7 +42,8 @@ type logFile struct {
 	fullyRead      bool   // the file is compressed and fully read, so nothing more will be added
 
 	modified time.Time // modification time of the trail file at the last check
-	// time of the last check; an unchanged modification time is trusted only if this is at least settleTime later
+	// This is when the file's first record was last compared with hash. File timestamps are coarse, so the comparison
+	// is repeated until it has been made more than settleTime after the file was modified.
 	checked time.Time
 
 	index string   // path of the index file
@@ -49,12 +51,12 @@ type logFile struct {
 	seq   uint64   // sequence number of the first record; 0 if it has none
 
 	first      int64    // time of the first row; noTime until there is a row
-	end        int64    // offset up to which the file was read; the start of a line unless inLongLine
-	inLongLine bool     // end is inside a line that is too long
+	end        int64    // offset up to which the file was read; at a line start unless inLongLine is set
+	inLongLine bool     // the offset f.end is inside a line longer than maxLine
 	chunks     []*chunk // chunks stored in the index file
 	size       int64    // size of the index file; 0 if it has to be created
 	tail       *tail    // rows that follow the chunks; nil if there are none yet
-	partial    *chunk   // in a snapshot, the rows that tail had at that time; nil if it had none
+	partial    *chunk   // set only by snapshot: the rows that tail had then; nil if it had none
 	skipped    int64    // lines that are not records, excluding those counted in tail
 }
 
@@ -86,7 +88,7 @@ func openLog(path, dir string, info fs.FileInfo) (*logFile, error) {
 	if zipped, ours := file.Compressed(); zipped {
 		f.compressedSize = info.Size()
 		if !ours {
-			f.path = "" // The file does not support random access.
+			f.path = "" // The file has no random access. Index.list sets the path of a seekable copy.
 		}
 	}
 	if link, err := chain.ReadLink(line); err == nil {
@@ -168,7 +170,7 @@ func (f *logFile) load() error {
 	}
 	f.first, f.end = f.chunks[0].base, last.end
 	if !endsLine(log, last.end) {
-		return errDamaged // This is not the file that was indexed.
+		return errDamaged // The indexed range must end at a newline, so the index is of another file.
 	}
 	f.fullyRead = f.compressedSize > 0 && f.end == logSize
 	return nil
@@ -268,8 +270,8 @@ func (f *logFile) indexLines(b []byte) (read int, err error) {
 	}
 }
 
-// startTail starts a new tail at the current read offset. A tail without rows is never written, so its count of skipped
-// lines is carried over.
+// startTail replaces f.tail with an empty tail that begins at the current read offset. If an old tail is still there,
+// it had no rows and was not written, so the new tail takes over its count of skipped lines.
 func (f *logFile) startTail() {
 	skipped := uint32(0)
 	if f.tail != nil {
@@ -318,8 +320,8 @@ func (f *logFile) flush() error {
 	return nil
 }
 
-// snapshot returns a copy of f in its current state. The shared tail keeps growing, so a reader may use only the rows
-// that partial describes.
+// snapshot returns a copy of f in its current state. The copy shares f.tail, which keeps growing. A reader of the copy
+// may therefore use only the tail rows that existed when the copy was made.
 func (f *logFile) snapshot() *logFile {
 	now := *f
 	if f.tail != nil && f.tail.rows > 0 {

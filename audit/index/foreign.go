@@ -9,8 +9,8 @@ import (
 // This file defines what an account sees of another account's call on one of its resources: the time, the operation,
 // and the caller's account and principal id. The caller's user name, access key, address and parameters are left out.
 
-// withheldErrorCode replaces the error of a call that names keys in two accounts, since the error may concern the other
-// account's key.
+// withheldErrorCode is shown instead of the error code of another account's ReEncrypt call. That call names two keys,
+// and the error may concern a key that the viewing account does not own.
 const withheldErrorCode = "withheld"
 
 // isForeign reports whether the record is of a call from an account other than q.Visible.
@@ -40,7 +40,7 @@ type foreignLine struct {
 	EventVersion string `json:"eventVersion"`
 	EventTime    string `json:"eventTime"`
 	EventID      string `json:"eventID"`
-	RequestID    string `json:"requestID,omitempty"` // assigned by the node; a key's last use also refers to it
+	RequestID    string `json:"requestID,omitempty"` // assigned by the node; also reported as a key's last use
 	EventSource  string `json:"eventSource"`
 	EventName    string `json:"eventName"`
 	Region       string `json:"awsRegion"`
@@ -57,7 +57,7 @@ type foreignLine struct {
 	EventType  string            `json:"eventType"`
 	Recipient  string            `json:"recipientAccountId"`
 
-	Additional struct { // the record's position in the trail, from which a reader that follows the trail resumes
+	Additional struct { // the record's position in the trail, so that a client can resume reading after it
 		Node string `json:"node"`
 		Seq  uint64 `json:"seq"`
 	} `json:"additionalEventData"`
@@ -71,8 +71,8 @@ func (q *Query) redactForeign(line []byte, rec *chain.Record) []byte {
 	}
 	t := q.visibleFields(rec)
 	r.Parameters = nil
-	// AssumeRole keeps its response, because the viewing account must be able to trace the session's calls to its
-	// creator.
+	// The response of AssumeRole is kept, because it names the new session. The role's account needs that name to link
+	// the session's later calls to the caller who created it.
 	if r.EventName != "AssumeRole" {
 		r.Response = nil
 	}

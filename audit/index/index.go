@@ -21,10 +21,11 @@ import (
 const (
 	indexSuffix         = ".idx"
 	defaultPollInterval = 200 * time.Millisecond
-	// Polls are this many times less frequent while they find nothing. A search always polls first.
+	// The poll interval is multiplied by idlePollFactor while the files do not change. This does not delay results,
+	// because a search checks the files itself.
 	idlePollFactor = 5
-	// settleTime is how long after a change the directory is listed again on every poll. File system timestamps are
-	// coarse, and a write may still land in a file that was just moved.
+	// For settleTime after the directory has changed, every poll lists it again. The reason is that file timestamps are
+	// too coarse to show a second change, and that a write may still go to a file that was just rotated.
 	settleTime = 2 * time.Second
 )
 
@@ -50,11 +51,11 @@ type Index struct {
 	lock          chan struct{} // a lock, as a channel of capacity 1; guards the fields below
 	files         []*logFile    // oldest first
 	active        inode         // the file at path when the directory was last listed; zero if there was none
-	listed        time.Time     // time of that listing
-	dirModTime    time.Time     // modification time of the directory at that listing
+	listed        time.Time     // when the directory was last listed
+	dirModTime    time.Time     // modification time of the directory when it was last listed
 	stale         bool          // the directory must be listed again
 	readErr       error         // why part of the trail could not be read in the last update, or nil
-	writeErr      error         // why index files could not be written (their rows stay in memory) or removed, or nil
+	writeErr      error         // error from writing or removing an index file; unwritten rows stay in memory
 	pendingCopies []copyJob     // seekable copies that still have to be made
 	copyFailedAt  time.Time     // when making a copy last failed
 }
@@ -260,7 +261,7 @@ func (x *Index) list() error {
 	if err != nil {
 		return err
 	}
-	// The active file comes first, so that a duplicate of it cannot take its place.
+	// Of several files with the same first record, only the first in names is indexed. That must be the active file.
 	names := []string{filepath.Base(x.path)}
 	for _, e := range entries {
 		if _, _, ok := chain.Rotated(x.path, e.Name()); ok && e.Type().IsRegular() {
@@ -280,7 +281,7 @@ func (x *Index) list() error {
 			continue
 		}
 		if err := x.noteUnreadable(name, err); err != nil {
-			return err // Stop here, or the index of a file that was just renamed would be removed.
+			return err // A file was just moved. Stop, or that file's index would be removed as unused.
 		}
 		if f == nil || seen[f.index] {
 			continue
@@ -304,7 +305,7 @@ func (x *Index) list() error {
 	}
 	x.files = files
 	if x.readErr != nil {
-		return nil // Skip the sweep, because it is not known which index files belong to the unreadable files.
+		return nil // Remove no index files: those that seem unused may belong to an unreadable audit file.
 	}
 	x.writeErr = x.sweep(seen)
 	return nil
@@ -325,7 +326,8 @@ func (x *Index) logFileAt(path string, known map[inode]*logFile) (*logFile, erro
 		info.Size() != f.compressedSize {
 		return openLog(path, x.dir, info)
 	}
-	// A new file may have reused the inode of a deleted file.
+	// A new file may have reused the inode of a deleted file. If the file may have changed, check that its first record
+	// is still the same.
 	if !f.modified.Equal(info.ModTime()) || f.checked.Sub(f.modified) <= settleTime {
 		now, err := openLog(path, x.dir, info)
 		if err != nil || now == nil || now.hash != f.hash {
@@ -334,13 +336,13 @@ func (x *Index) logFileAt(path string, known map[inode]*logFile) (*logFile, erro
 		f.modified, f.checked = info.ModTime(), x.listed
 	}
 	if f.source != f.inode {
-		path = "" // The copy may have been deleted or recreated.
+		path = "" // f is read through a seekable copy, which may be gone. Make the caller look for it again.
 	}
 	f.path = path
 	return f, nil
 }
 
-// sweep removes the index files and copies that belong to no trail file.
+// sweep removes the index files and seekable copies whose paths are not in used.
 func (x *Index) sweep(used map[string]bool) error {
 	entries, err := os.ReadDir(x.dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -33,13 +33,13 @@ type Query struct {
 	Account   string // recipientAccountId, or the account of a resource
 	ReadOnly  *bool
 
-	// Visible is the account that views the records. A record must belong to this account, in the same sense as for
-	// Account. All instead makes every record visible in full, including the records that belong to no account. If
-	// neither is set, nothing is found.
+	// Visible is the account on whose behalf the search runs. Only records that name it, as recipientAccountId or as
+	// the account of a resource, are found. All lifts this restriction and shows every record in full, including
+	// records that name no account. One of the two must be set, or nothing is found.
 	//
-	// For a refused call, the resources of other accounts are not shown and do not match Key or Account, so that a
-	// caller cannot learn that they exist. Another account's call on one of Visible's resources is redacted (see
-	// foreignLine).
+	// Unless All is set, some data is hidden. In the record of a failed call, the resources of other accounts are
+	// hidden, so that the caller cannot learn that they exist. Hidden resources do not match Key or Account. Another
+	// account's call on one of Visible's resources is redacted (see foreignLine).
 	Visible string
 	All     bool
 
@@ -48,13 +48,13 @@ type Query struct {
 	Bytes int       // maximum total size of the lines; the first line is always returned
 }
 
-// Position is a point in a trail, which is ordered newest first. Positions are only compared, so an invalid position is
-// harmless.
+// Position is a point in a trail, which is ordered newest first. A search only compares a given Position with the
+// positions of its rows, and never reads at it, so an invalid Position is harmless.
 type Position struct {
 	Time   int64  // in Unix milliseconds; see the notes on order in the package documentation
 	File   uint64 // id of the file; 0 means that the position is only a time
 	Offset int64  // offset of the record's line in the file
-	With   bool   // if File is 0, the search resumes with the records at Time instead of skipping them
+	With   bool   // include the records at exactly Time when resuming; used only if File is 0
 }
 
 // Hit is one record that matches a query.
@@ -113,8 +113,9 @@ type predicate struct {
 	tested, matched int // rows tested so far, and rows that matched
 }
 
-// cost estimates the number of columns that p reads to reduce the candidate rows by a factor of e. A chunk is finished
-// as soon as no row is left, so the cheapest predicate is applied first.
+// cost ranks predicates: a lower cost means that p rules out more rows for each column that it reads, judging by the
+// rows tested so far. The search applies the cheapest predicate first, and reads no more columns of a chunk once all
+// its rows are ruled out.
 func (p *predicate) cost() float64 {
 	return float64(p.count) / -math.Log((float64(p.matched)+0.5)/(float64(p.tested)+1))
 }
@@ -156,7 +157,8 @@ func (q *Query) compile() (all []predicate) {
 	return all
 }
 
-// matches compares the query with the record's actual values. The columns hold only hashes of them.
+// matches reports whether the record satisfies the query. It compares the record's actual values, whereas the index
+// compares only their hashes.
 func (q *Query) matches(rec *chain.Record) bool {
 	is := func(want string, texts ...[]byte) bool {
 		return want == "" || slices.ContainsFunc(texts, func(t []byte) bool { return string(t) == want })
@@ -222,7 +224,7 @@ type search struct {
 	bytes      int
 
 	log              *logFile       // the file being searched
-	floor            int64          // latest time in all older files
+	floor            int64          // latest time in the files that are older than the file being searched
 	file             *seekgzip.File // the open trail file; nil until a line is read
 	index            *os.File       // the open index file; nil until it is needed
 	w                columnReader
@@ -243,7 +245,7 @@ func (s *search) searchFiles(files []*logFile) error {
 		floor = max(floor, f.maxTime())
 		reached = reached || f.id() == s.q.After.File
 	}
-	if !reached { // The position's file is gone, along with all older files.
+	if !reached { // The file of the resume position is gone, so resume by time alone.
 		s.q.After = &Position{Time: s.q.After.Time}
 	}
 	for i := len(files) - 1; i >= 0; i-- {
@@ -376,8 +378,8 @@ func (s *search) alreadySearched(c *chunk) bool {
 	}
 }
 
-// isAfterCursor reports whether a row with time at follows the resume position in search order, that is, whether it is
-// older. The resume position must be only a time.
+// isAfterCursor reports whether a row with time at has yet to be searched. The search runs from newest to oldest, so
+// this means that the row is older than s.q.After. Call it only if s.q.After.File is 0.
 func (s *search) isAfterCursor(at int64) bool {
 	at = max(at, s.floor)
 	return at < s.q.After.Time || s.q.After.With && at == s.q.After.Time
@@ -493,7 +495,7 @@ func (s *search) position(c *chunk, row int) (Position, error) {
 	return Position{Time: s.times[row], File: s.log.id(), Offset: c.start + int64(columnValue(offsets, row))}, nil
 }
 
-// openChunk points the window at a chunk.
+// openChunk prepares the search's columnReader to read chunk c. It opens the index file if necessary.
 func (s *search) openChunk(c *chunk) error {
 	if c == s.log.partial {
 		s.w.open(nil, s.log.tail, c)

@@ -6,9 +6,8 @@
 // sequentially.
 //
 // A read returns either the data that was written or an error, because each gzip member and the table have a checksum.
-// A file that is truncated exactly after a gzip member is just a shorter gzip file, as a plain file can be truncated
-// after a line. The trail's hash chain detects that. A forged file can make the reader allocate up to 64 MiB for a
-// block.
+// The exception is a file that is truncated exactly after a gzip member: it reads as a valid, shorter file. Only the
+// trail's hash chain can reveal such a truncation. A forged file can make the reader allocate up to 64 MiB for a block.
 //
 // # Format
 //
@@ -93,6 +92,8 @@ func Write(w io.Writer, r io.Reader, size int64, pause func() error) error {
 	return err
 }
 
+// encodeTable returns the table that ends a file. numbers holds the encoded uncompressed size, block size and member
+// sizes.
 func encodeTable(numbers []byte) []byte {
 	b := append(make([]byte, 0, tableHead+len(numbers)+tableTail), tableStart...)
 	b = le.AppendUint16(b, uint16(4+len(numbers)+8))
@@ -118,7 +119,7 @@ type Reader struct {
 	raw         []byte // buffer for one compressed member
 	text        []byte // uncompressed contents of block loadedBlock, or nil
 	loadedBlock int
-	at          int64 // uncompressed offset that unzip has reached, in a file not produced by Write
+	at          int64 // uncompressed offset that unzip has reached; only for sequential reading
 }
 
 // New returns a Reader for a file of size bytes, which may be plain or compressed.
@@ -289,6 +290,7 @@ func (t *Reader) skipTo(at int64) error {
 	return err
 }
 
+// noEOF converts io.EOF to io.ErrUnexpectedEOF.
 func noEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF

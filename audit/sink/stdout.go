@@ -15,7 +15,7 @@ import (
 type WriterSink struct {
 	name string
 	to   io.WriteCloser
-	torn bool // owned by Write; the last write left an incomplete line
+	torn bool // the last write left an incomplete line; accessed only by Write
 }
 
 // OpenStdout returns a sink that writes to standard output through a separate descriptor. A write to descriptor 1 after

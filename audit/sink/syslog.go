@@ -24,8 +24,8 @@ type SyslogOptions struct {
 	TLS     *tls.Config      // for syslog+tls; nil means the system's CAs and no client certificate
 	Now     func() time.Time // nil means time.Now
 
-	// Renewed returns a configuration that replaces TLS for the next connection, or nil to keep the current one. The
-	// field may be nil.
+	// Renewed, if not nil, is called before each TLS connection is made. It returns a new TLS configuration, or nil to
+	// keep the current configuration.
 	Renewed func() *tls.Config
 }
 
@@ -48,10 +48,10 @@ const syslogPRI = "<110>1 "
 //
 //	<110>1 EVENTTIME NODE lockstep - EVENTNAME - {"eventVersion":...}
 //
-// EVENTNAME is truncated to 32 bytes. There is no byte order mark, so the MSG is MSG-ANY. A collector therefore stores
-// the line byte for byte, and the line can be verified. Over TCP and TLS, messages are framed by octet counting (RFC
-// 6587, section 3.4.1; RFC 5425). Over UDP each message is a datagram (RFC 5426), and a batch is refused as a whole if
-// any record does not fit in a datagram.
+// EVENTNAME is truncated to 32 bytes. The MSG has no byte order mark (the RFC's form MSG-ANY), so a collector stores
+// the line byte for byte, and the line's hash can still be verified. Over TCP and TLS, messages are framed by octet
+// counting (RFC 6587, section 3.4.1; RFC 5425). Over UDP each message is a datagram (RFC 5426), and a batch is refused
+// as a whole if any record does not fit in a datagram.
 //
 // Collectors do not acknowledge messages, so Write returns nil once the kernel has accepted them. Any datagram, and the
 // last messages before a connection breaks, may be lost without the sink noticing. The sink does notice a connection
@@ -63,7 +63,7 @@ type SyslogSink struct {
 	url     URL           // immutable
 	options SyslogOptions // immutable, with defaults filled in
 
-	// The remaining fields are owned by Write.
+	// The remaining fields need no lock, because only Write and Close use them.
 	tls     *tls.Config
 	conn    *collectorConn // nil if not connected
 	head    []byte
@@ -71,14 +71,14 @@ type SyslogSink struct {
 	ends    []int         // end offset of each message in buf
 	backoff time.Duration // current reconnect backoff; 0 if the last connection was healthy
 	retry   time.Time
-	lastErr error // error to return until the time retry
+	lastErr error // the last connection error, which Write returns until the next attempt is due
 }
 
 // collectorConn is a connection to a syslog collector. Incoming data is discarded. The connection is read only to
 // detect that it was closed.
 type collectorConn struct {
 	net.Conn
-	survivedWrite bool          // the connection was still alive at a Write after its first
+	survivedWrite bool          // a later Write found the connection still open after the first Write
 	ended         chan struct{} // closed when reading stops; nil if the connection is not watched
 	err           error         // written before ended is closed
 }
@@ -158,8 +158,8 @@ func (s *SyslogSink) appendHeader(b, line []byte) []byte {
 }
 
 // headerValue returns the string value of a JSON field, truncated to the length that a syslog header allows, or "-" if
-// the field is missing. The first textual match is the real field, because a line begins with Lockstep's own fields and
-// quotes within values are escaped.
+// the field is missing. A plain text search for member is enough: its first occurrence is the top-level field, because
+// that field precedes any caller data and quotes within values are escaped.
 func headerValue(line []byte, member string) []byte {
 	_, text, _ := bytes.Cut(line, []byte(member))
 	end := 0
@@ -181,8 +181,8 @@ func (s *SyslogSink) connect() error {
 			return nil
 		}
 		s.drop()
-		// A collector that restarts closes the connection cleanly. If the connection ends in any other way, or before
-		// the collector can have accepted anything, the sent messages were probably lost, so report a failure.
+		// Reconnect silently only after a normal collector restart: the connection had been working and was closed
+		// cleanly. Otherwise the messages last sent were probably lost, so report a failure.
 		if !c.survivedWrite || err != io.EOF {
 			return s.backOff(fmt.Errorf("the collector ended the connection: %w", err))
 		}

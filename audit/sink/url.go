@@ -1,8 +1,8 @@
 // Package sink implements the audit sinks other than local files: syslog collectors and standard output. File sinks are
 // in package audit.
 //
-// A sink never claims more than it knows. See SyslogSink for the limits of syslog acknowledgements. If any part of a
-// batch was certainly not delivered, the sink fails the whole batch, so that the trail records the loss.
+// A successful write does not prove that the destination has stored the records; see SyslogSink. If any part of a batch
+// was certainly not delivered, the sink fails the whole batch, so that the trail records the loss.
 package sink
 
 import (

@@ -7,7 +7,8 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// These types hold the serviceEventDetails of the records that the trail writes about itself.
+// These types hold the serviceEventDetails of the records that describe the trail itself rather than a request, such as
+// AuditStarted and AuditHead.
 type (
 	startedEvent struct {
 		PreviousSeq  uint64 `json:"previousSeq"`
@@ -30,7 +31,7 @@ type (
 		AfterHash hash   `json:"afterHash"`
 		From      uint64 `json:"fromSeq"`
 		To        uint64 `json:"toSeq"`
-		by        uint64 // sequence number of this record
+		by        uint64 // sequence number of the AuditRecordsMissed record itself
 	}
 	removedEvent struct {
 		Sink     string `json:"sink"`
@@ -55,7 +56,8 @@ func (h *hash) UnmarshalText(text []byte) error {
 	return err
 }
 
-// event decodes a record about the trail itself. It returns nil for other records, and an error if the details are unreadable.
+// event decodes the details of a record that describes the trail itself, such as AuditStarted, into one of the types
+// above. It returns nil for other records, and an error if the details are unreadable.
 func (l *line) event() (any, error) {
 	if !l.service {
 		return nil, nil

@@ -9,7 +9,8 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// accept checks a record's claims about the trail, once its place in the chain is verified. unreadable is the error from decoding them.
+// accept makes r the node's last record, and checks r.event if r is a record such as AuditStarted or AuditHead. The
+// caller has verified r's link in the chain. unreadable is the error from decoding r.event, or nil.
 func (n *node) accept(r *record, unreadable error) {
 	n.recent.add(r.seq(), r.link.Hash)
 	if a := n.anchor; a != nil && a.seq == r.seq() {
@@ -61,8 +62,9 @@ func (n *node) acceptStarted(r *record, e *startedEvent) {
 	}
 }
 
-// foundAtStart reports whether the node found record seq in the files when it started. Later records that precede the
-// start record were written by the node itself.
+// foundAtStart reports whether record seq was already in the files when the node started, so that anyone could have
+// added it while the node was stopped. Records after e.Found were written by the starting node itself. If e.Found is 0,
+// every record counts as found.
 func (e *startedEvent) foundAtStart(seq uint64) bool { return e.Found == 0 || seq <= e.Found }
 
 func (n *node) acceptHead(r *record, e *headEvent) {
@@ -108,10 +110,10 @@ func (n *node) checkHead(r *record, e *headEvent) string {
 	return ""
 }
 
-// checkAnchorFound compares the files that the node found at startup with the record that the cluster had anchored.
-// That record was covered by a head and was on disk. It must still be here, unless retention removed it or the sink
-// missed it. A record that explains its absence counts only if a head signed it in the same run, because an attacker
-// who truncates the files of a stopped node could also append such a record.
+// checkAnchorFound checks an AuditAnchorFound record. That record names the anchor: the node's latest signed record
+// according to the cluster's replicated state. The anchored record was once on disk, so it must be in the files, unless
+// retention removed it or the sink missed it. An explanation for its absence must be trustworthy (see vouched), because
+// an attacker who truncates the files of a stopped node could also append an explanation.
 func (n *node) checkAnchorFound(r *record, e *anchorFoundEvent) {
 	at := time.UnixMilli(e.Time).UTC().Format(time.RFC3339)
 	if e.Missing > 0 {
@@ -132,7 +134,8 @@ func (n *node) checkAnchorFound(r *record, e *anchorFoundEvent) {
 		return
 	default:
 		for _, g := range n.gaps {
-			// The head that follows this record covers the explanation.
+			// An explanation from the same run as r need not be signed yet: the signed head that follows r will cover
+			// it.
 			if g.from <= e.Seq+1 && e.Seq <= g.to && g.holds(r.runID()) {
 				n.remarkAt(r, "the sink missed record %d, which the cluster anchored", e.Seq)
 				return
@@ -160,6 +163,8 @@ func (n *node) finish() {
 	}
 }
 
+// finishLines reports the problems that are still unresolved at the end of the files, such as invalid lines or an
+// unexplained gap.
 func (n *node) finishLines() {
 	switch {
 	case n.result.Fault != nil:
@@ -178,6 +183,7 @@ func (n *node) finishLines() {
 	}
 }
 
+// finishAnchor reports a fault or a remark if the record that the checkpoint names was not found unchanged.
 func (n *node) finishAnchor() {
 	a := n.anchor
 	switch {
@@ -213,8 +219,8 @@ func (n *node) finishGaps() {
 	}
 }
 
-// finishPrefix checks the records that are missing before the first record. A fault here takes precedence over any
-// other fault.
+// finishPrefix handles files that begin after record 1. It checks that a record explains why the earlier records are
+// missing. A fault that it finds replaces any fault found before.
 func (n *node) finishPrefix() {
 	p, missing := n.prefix, describeRange(1, n.prefix.seq()-1)
 	var by explanation
@@ -233,7 +239,8 @@ func (n *node) finishPrefix() {
 			"written it", by.seq, by.text)
 	case by.signed && by.seq <= n.result.SignedSeq:
 		n.remarkAt(p, "%s not here: %s (record %d)", missing, by.text, by.seq)
-	case by.seq != 0 && n.result.Fault != nil: // The heads after the fault were not read.
+	// Verification stopped at a fault, so a later head may sign the explanation.
+	case by.seq != 0 && n.result.Fault != nil:
 	case n.options.Partial:
 		n.remarkAt(p, "the files begin here; nothing is said of what was before")
 	case by.seq != 0 && n.anchor == nil:
@@ -245,6 +252,7 @@ func (n *node) finishPrefix() {
 	}
 }
 
+// remarkEnd adds remarks about what could not be verified, such as unsigned records at the end of the trail.
 func (n *node) remarkEnd() {
 	if n.result.Unchained > 0 {
 		n.remark(n.lastUnchained, 0, "",

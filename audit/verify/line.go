@@ -31,7 +31,7 @@ type line struct {
 	details []byte // a private copy of serviceEventDetails, if service is set
 }
 
-// parse parses a line, given without its newline. With errUnchained, l.node is still set.
+// parse parses a line, given without its newline. If the error is errUnchained, l.node is still valid.
 func parse(b []byte) (l line, err error) {
 	var r chain.Record
 	if err := r.Read(b); err != nil {
@@ -66,12 +66,12 @@ func isTruncated(b []byte) bool {
 	return bytes.HasPrefix(b, []byte{'{'}) && !chain.Ended(b) && json.NewDecoder(bytes.NewReader(b)).Decode(&object) == io.ErrUnexpectedEOF
 }
 
-// runID identifies the run of the node that wrote a record about the trail itself. The eventID of such a record begins
-// with a random number that is chosen for each run.
+// runID identifies the run of the node, from one start to the next stop, that wrote the line. It is valid only if
+// l.service is set. The eventID of such a line begins with a random number that the node chooses at each start.
 func (l *line) runID() string { return l.id[:max(0, strings.LastIndexByte(l.id, '-'))] }
 
-// isPrintable reports whether s has 1 to most bytes and is safe to display. The trail may come from an untrusted
-// source.
+// isPrintable reports whether s is non-empty, within the length limit most, and only printable ASCII without spaces.
+// Text from a trail is checked before it is displayed, because the files may come from an untrusted source.
 func isPrintable(s string, most int) bool {
 	for _, c := range []byte(s) {
 		if c <= ' ' || c > '~' {

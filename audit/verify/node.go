@@ -19,23 +19,23 @@ type place struct {
 type record struct {
 	place
 	line
-	event any // the record's statement about the trail itself, if any; see events.go
+	event any // decoded details of a record such as AuditStarted (see events.go); nil for other records
 }
 
 func (r *record) seq() uint64 { return r.link.Seq }
 
-// badLines describes a run of lines between two records that are not valid records.
+// badLines describes consecutive lines that are not valid records.
 type badLines struct {
 	place     // location of the first bad line
 	why       error
 	count     uint64
 	noNewline bool   // whether the last line lacks its newline
-	notTorn   bool   // whether some line is not merely torn, so that a failed write cannot explain it
-	pending   bool   // whether a later start record may still explain the lines
+	notTorn   bool   // some line has damage other than being cut short, which a failed write cannot explain
+	pending   bool   // a later AuditStarted record may still explain the lines as the result of a crash
 	seq       uint64 // the record that is missing at this location; 0 if none is
 }
 
-// unfinished reports whether the only problem is a torn last line at the end of the file.
+// unfinished reports whether the only bad line is the last line of a file and was cut short.
 func (b *badLines) unfinished() bool { return b.count == 1 && b.noNewline && b.why == errTorn }
 
 func (b *badLines) join(next *badLines) *badLines {
@@ -60,26 +60,29 @@ type gap struct {
 	vouched
 }
 
-// vouched tracks whether the node itself wrote a record that explains the absence of much earlier records. The check is
-// needed because an attacker who can truncate a stopped node's files can also append such a record.
+// vouched tracks whether an explanation can be trusted. An explanation is a record that says why earlier records are
+// missing. An attacker who truncates a stopped node's files can also append an explanation, so it is trusted only if
+// the node signed it before its next restart.
 type vouched struct {
-	run    string // the run of the node that wrote the record, as the record claims
-	signed bool   // whether a signed head from the same run covers the record
-	late   bool   // whether the node restarted before signing the record, and found it in its files
+	run    string // the run ID that the explanation claims; see line.runID
+	signed bool   // a signed head from the same run covers the explanation
+	late   bool   // the node restarted while the explanation was unsigned, so it may be forged
 }
 
-// noteHead updates v for the next signed head, which belongs to the given run of the node. It compares runs because
-// that run's start record may be among the records that the sink missed.
+// noteHead updates v for a signed head that was written in the given run of the node. A different run ID shows that the
+// node has restarted. noteStart alone cannot detect every restart, because the sink may have missed the AuditStarted
+// record.
 func (v *vouched) noteHead(run string) {
 	v.late = v.late || !v.signed && v.run != run
 	v.signed = !v.late
 }
 
-// noteStart updates v for a start of the node. found says that the node found the record in its files.
+// noteStart updates v for an AuditStarted record. found says that the explanation was already in the files when the
+// node started.
 func (v *vouched) noteStart(found bool) { v.late = v.late || found && !v.signed }
 
-// holds reports whether the record can be trusted to support a record from the given run. It can if it is signed or
-// comes from that same run.
+// holds reports whether the explanation can be trusted when checking a record from the given run of the node. The
+// explanation must be signed or come from that same run. It is never trusted if the node restarted before signing it.
 func (v *vouched) holds(run string) bool { return !v.late && (v.signed || v.run == run) }
 
 // node holds the verification state of one node's trail.
@@ -89,24 +92,24 @@ type node struct {
 	anchor  *anchor           // nil if the checkpoint has no anchor for this node
 	key     ed25519.PublicKey // if nil, taken from the first head
 	cluster string            // if empty, taken from the first head
-	sink    string            // the sink whose missed records the files reported first
+	sink    string            // the sink that is assumed to have written the files; see isFromSink
 
 	file          string     // file of the previous line
 	first         chain.Hash // hash of the first record
 	last          *record    // nil until a record has been accepted
 	recent        recent     // hashes of the latest records
 	heads         recent     // hashes that the latest heads cover
-	lastUnchained place      // location of the last unchained line
+	lastUnchained place      // location of the last line that has no chain link
 	bad           *badLines
 	gap           *gap // a gap that is waiting for the record that explains it
-	branch        *gap // records that branch off the chain, waiting for a start record to explain them
-	// suspect has the next sequence number but does not link to the hash of last. The record after it shows which of
-	// the two was altered.
+	branch        *gap // records whose numbers were used again; an AuditStarted record must explain them
+	// suspect is a record that has the expected sequence number, but whose prev differs from the hash of n.last. One of
+	// these two records was altered, and the record after suspect shows which.
 	suspect *record
 
 	prefix             *record // the first record, if it is not record 1
 	prefixExplanations []explanation
-	earlyLosses        []loss  // reports of records that sinks missed before prefix
+	earlyLosses        []loss  // AuditRecordsMissed events about the records before the first record in the files
 	altered            *record // a record that differs from the checkpoint's record of the same number
 	gaps               []*gap  // the most recent explained gaps
 	anchorGap          *gap    // the gap of missed records that contains the checkpoint's record
@@ -165,7 +168,8 @@ func (n *node) failAt(r *record, format string, args ...any) {
 	n.fail(r.place, r.seq(), r.id, format, args...)
 }
 
-// failPending reports as a fault the anomaly that was waiting for an explaining record that never came.
+// failPending reports a pending gap, branch or bad line as a fault. It is called when the record that should have
+// explained the problem did not come.
 func (n *node) failPending() {
 	switch g := n.gap; {
 	case n.branch != nil:
@@ -186,6 +190,7 @@ func (n *node) hasPending() bool {
 // failBad reports the first bad line as a fault. seq is the record that belongs there, or 0 if no record is missing.
 func (n *node) failBad(seq uint64) { n.fail(n.bad.place, seq, "", "%v", n.bad.why) }
 
+// remark adds a finding that is not a fault to the node's result.
 func (n *node) remark(at place, seq uint64, id, format string, args ...any) {
 	if len(n.result.Remarks) == maxRemarks {
 		n.result.MoreRemarks++
@@ -229,7 +234,7 @@ func (n *node) noteUnchained(at place, before *badLines) {
 func (n *node) add(r *record) {
 	n.noteFile(r.file)
 	if r.altered && r.link.Prev == n.next().Prev {
-		r.link.Seq = n.next().Seq // The sequence number may be the part that was altered.
+		r.link.Seq = n.next().Seq // r links to the previous record, so use the expected number: r's may be altered.
 	}
 	f := &n.result
 	if f.Records == 0 {
@@ -239,7 +244,7 @@ func (n *node) add(r *record) {
 	f.LastSeq, f.LastTime = r.seq(), r.time
 	event, err := r.line.event()
 	if e, ok := event.(*removedEvent); ok && err == nil && !r.altered && n.endsBefore(e, r.runID()) {
-		// This is recorded even if a fault was found earlier.
+		// Note the explanation even after a fault, so that finishPrefix does not report the deleted file as a fault.
 		n.explainPrefix(r, e.Sink, "retention deleted the file before, %q", clip(e.File))
 	}
 	switch {
@@ -277,11 +282,13 @@ func (n *node) checkLink(r *record) bool {
 	switch {
 	case follows:
 	case n.gap != nil && n.branch == nil && r.seq() > n.last.seq()+1:
-		// A batch that also failed left its first records here, and they concern other sinks. A single explanation must
-		// cover the whole range.
+		// A second gap follows an unexplained gap. The records between them are the start of a batch whose write failed
+		// too, and they report the losses of other sinks. Merge the gaps: one AuditRecordsMissed record must cover
+		// both.
 		n.gap.to = r.seq() - 1
 	case n.hasPending() && (n.gap != nil || n.branch != nil || r.seq() <= n.last.seq()+1):
-		// n.last concerns another sink, so it explains nothing.
+		// The previous record did not explain the pending problem, and r does not continue the chain. Report the
+		// earlier problem.
 		n.failPending()
 	case r.link.Prev == n.last.link.Hash:
 		n.fail(r.place, n.last.seq()+1, r.id, "it names the record before it, but its own number is %d", r.seq())
@@ -314,7 +321,8 @@ func (n *node) checkFirst(r *record) bool {
 	case !first && n.lastUnchained.file == r.file:
 		n.fail(n.lastUnchained, r.seq()-1, "", "%v", errUnchained)
 	case n.bad != nil && !torn && r.seq()-1 <= 2*n.bad.count:
-		// A line that has lost its newline can account for two records.
+		// The bad lines may be all the records before r, so report record 1. One bad line can hold two records, if the
+		// newline between them was lost.
 		n.failBad(1)
 	case n.bad != nil && !torn:
 		n.failBad(r.seq() - 1)
@@ -334,9 +342,9 @@ func (n *node) checkFirst(r *record) bool {
 	return true
 }
 
-// handleRewind handles a record whose sequence number was already seen. This can be legitimate after an unclean stop:
-// another sink may have had fewer records, and the node continues from the first sink's last record. This sink's later
-// records are then not part of the chain.
+// handleRewind handles a record whose sequence number was already seen. This can be legitimate after an unclean stop.
+// The node resumes its chain from the last record of its first sink. If the sink that wrote these files had received
+// more records, their numbers are used again, and those extra records are not part of the chain.
 func (n *node) handleRewind(r *record) {
 	_, start := r.event.(*startedEvent)
 	hash, known := n.recent.of(r.seq() - 1)
@@ -381,8 +389,8 @@ func (m *missedEvent) covers(from, to uint64) bool {
 	return m.AfterSeq < m.From && m.From <= from && m.To >= to
 }
 
-// explain resolves the pending anomalies before r, if r explains them. Records about other sinks' losses may come
-// before the explaining record.
+// explain checks whether r explains the pending gap, branch or bad lines before it, and clears them if so. If r is an
+// AuditRecordsMissed record about other records, they stay pending. Any other record makes them a fault.
 func (n *node) explain(r *record) {
 	m, isMissed := r.event.(*missedEvent)
 	switch {
@@ -448,8 +456,8 @@ func (n *node) explainGap(r *record, m *missedEvent) {
 	n.gap = nil
 }
 
-// isFromSink reports whether the files were written by the named sink. Unless Options.Sink is set, the sink is taken
-// from the first loss that the files report.
+// isFromSink reports whether the files were written by the named sink. If Options.Sink is empty, the name passed to the
+// first call is assumed to be that sink.
 func (n *node) isFromSink(name string) bool {
 	if n.sink == "" {
 		n.sink = n.options.Sink
@@ -460,8 +468,8 @@ func (n *node) isFromSink(name string) bool {
 	return n.sink == name
 }
 
-// endsBefore reports whether a file that was deleted during the given run ended exactly where this trail begins, apart
-// from records that its sink had missed.
+// endsBefore reports whether the deleted file that e describes came directly before the first record in the files.
+// Records that the sink missed may lie between the two. run is the run ID of e's record.
 func (n *node) endsBefore(e *removedEvent, run string) bool {
 	if n.prefix == nil {
 		return false
@@ -477,8 +485,8 @@ func (n *node) endsBefore(e *removedEvent, run string) bool {
 	return false
 }
 
-// explainPrefix records a possible explanation for the missing beginning of the trail. It keeps one for each sink,
-// because each sink deletes its own files.
+// explainPrefix records a possible explanation for the missing beginning of the trail. It keeps one explanation for
+// each sink, because each sink deletes its own files.
 func (n *node) explainPrefix(r *record, sink, format string, args ...any) {
 	for _, e := range n.prefixExplanations {
 		if e.sink == sink && !e.late {
@@ -494,8 +502,8 @@ func (n *node) explainPrefix(r *record, sink, format string, args ...any) {
 // clip truncates text from a trail for quoting in a message.
 func clip(s string) string { return s[:min(len(s), maxNodeName)] }
 
-// resolveSuspect handles two records that have consecutive numbers but do not link. It uses the record after them to
-// decide which of the two was altered.
+// resolveSuspect reports a fault for n.last or n.suspect, which have consecutive numbers but whose hashes do not link.
+// It uses the following record, next, to decide which of the two was altered. next is nil at the end of the trail.
 func (n *node) resolveSuspect(next *record) {
 	before, r := n.last, n.suspect
 	h, isHead := r.event.(*headEvent)

@@ -12,10 +12,10 @@
 // before a gap left by a failed sink. Without a checkpoint, a truncated trail looks like a trail that simply ended
 // earlier, and the node's key is taken from the trail itself.
 //
-// The most important invariant is that an explanation for missing signed records (a deleted file or a failed sink)
-// counts only if a later head signs it, because an attacker who can truncate a file can also append to it. For the
-// beginning of the trail, and for a record that the cluster had anchored, that head must come from the same run of the
-// node.
+// The most important invariant concerns records that explain why signed records are missing, such as the report of a
+// deleted file or a failed sink. An attacker who can truncate a file can also append such an explanation, so it counts
+// only if a later head signs it. In two cases the node must also have signed that head before its next restart: if the
+// beginning of the trail is missing, and if the missing record is the one that the cluster stored as the node's anchor.
 package verify
 
 import (
@@ -42,7 +42,7 @@ const (
 	maxSinks    = 16
 	maxGaps     = 1024    // explained gaps remembered per node
 	maxRemarks  = 100     // remarks per node; further remarks are only counted
-	recentSize  = 1 << 15 // record hashes remembered; more than a sink can hold unacknowledged
+	recentSize  = 1 << 15 // number of recent record hashes kept; exceeds a sink's unacknowledged records
 	lookahead   = 16      // records read from each file to determine its position in the trail
 )
 
@@ -55,10 +55,11 @@ type File struct {
 
 // Options says what the files are verified against.
 type Options struct {
-	// Checkpoint, if not nil, vouches for the nodes' keys and for one record of each node.
+	// Checkpoint, if not nil, supplies each node's trusted public key, and the hash of one record that the node's trail
+	// must contain.
 	Checkpoint *chain.Checkpoint
 	// Sink names the sink that wrote the files, as listed in AuditStarted. If it is empty, the sink is inferred from
-	// the losses that the files report.
+	// the files' reports of missed records and deleted files.
 	Sink string
 	// Partial accepts files that begin in the middle of the trail.
 	Partial bool
@@ -244,8 +245,8 @@ func inOrder(files []File) ([]fileStart, error) {
 	return all, nil
 }
 
-// findStart finds the first record of f that its successor links to, so that a damaged first line does not change the
-// file's position.
+// findStart determines where f belongs in the trail. It uses the first record whose hash the next record confirms, so
+// that a damaged first line does not put the file in the wrong place.
 func findStart(f File) (fileStart, error) {
 	s := fileStart{File: f}
 	in, err := f.Open()
@@ -339,7 +340,7 @@ func (v *verifier) file(f fileStart) (err error) {
 			bad = errLong
 		}
 		if got.altered && current != nil && v.nodes[got.node] == nil {
-			got.node = current.result.Name // The node name may be the part that was altered.
+			got.node = current.result.Name // An unknown node name in an altered line may be the alteration itself.
 		}
 		if bad == nil || bad == errUnchained && current == nil {
 			n, err := v.node(got.node)

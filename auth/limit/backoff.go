@@ -10,8 +10,8 @@ import (
 // BackoffConfig configures a Backoff. A zero field takes its default.
 type BackoffConfig struct {
 	Now func() time.Time // the clock, time.Now by default
-	// Entries is the number of pairs, and also of sources, that are remembered. The default is 16384. An entry takes
-	// about 50 bytes.
+	// Entries is the size of each of the two tables of failures: one by source address, and one by source address and
+	// identity. The default is 16384. An entry takes about 50 bytes.
 	Entries int
 	Free    int           // failures that are not delayed, 5 by default; negative for none
 	First   time.Duration // the first delay, 100 ms by default
@@ -19,17 +19,17 @@ type BackoffConfig struct {
 	// Failures are forgotten after this long without a new failure. The default is 10 minutes.
 	Forget           time.Duration
 	Waiting          int // maximum number of responses delayed at once, 512 by default
-	WaitingPerSource int // the same limit for one source, 32 by default
+	WaitingPerSource int // maximum number of responses delayed at once for one source, 32 by default
 }
 
 // Backoff delays the responses to failed authentication. It counts the failures of each pair of source and claimed
 // identity, and the number of failing identities per source. The longer of the two resulting delays applies. A source
 // is an IPv4 address or an IPv6 /64, the typical allocation of one subscriber.
 //
-// Callers behind one NAT share their source's delay, but only for failed attempts. A source that has reached the
-// longest delay gets no new pairs, because they could not increase its delay. With the defaults, a source that tries
-// many identities occupies eleven table entries, so evicting the pairs of other callers takes more than a thousand
-// sources.
+// Callers behind one NAT share their source's delay, but only for failed attempts. Once a source has reached the
+// longest delay, further identities from it are not recorded, because they could not increase the delay. With the
+// defaults, one source thus occupies at most eleven table entries. An attacker needs more than a thousand sources to
+// evict the entries of other callers.
 //
 // A nil *Backoff delays nothing.
 type Backoff struct {
@@ -72,8 +72,8 @@ func NewBackoff(c BackoffConfig) *Backoff {
 	}
 }
 
-// Failed records a failed attempt and returns how long its response must be delayed, which may be 0. Once the free
-// failures are used up, the delay doubles with each failure.
+// Failed records a failed attempt and returns how long its response must be delayed, which may be 0. The first
+// BackoffConfig.Free failures are not delayed. After them, the delay doubles with each failure.
 func (b *Backoff) Failed(source, identity string) time.Duration {
 	if b == nil {
 		return 0
@@ -89,9 +89,9 @@ func (b *Backoff) Failed(source, identity string) time.Duration {
 	return max(b.delay(failures), b.delay(identities))
 }
 
-// Succeeded forgets the failures of the given source and identity. It costs one atomic read if no pair has failures,
-// and takes a lock only if this pair has some. Other identities that failed at the source still count, so that owning
-// one credential does not help to guess another.
+// Succeeded forgets the failures of the given source and identity. It is cheap, and takes a lock only if there are
+// failures to forget. Other identities that failed at the source still count, so that owning one credential does not
+// help to guess another.
 func (b *Backoff) Succeeded(source, identity string) {
 	if b == nil || b.pairs.live.Load() == 0 {
 		return
@@ -107,8 +107,9 @@ func (b *Backoff) Succeeded(source, identity string) {
 }
 
 // Wait waits for d or until ctx ends, and returns true. It returns false immediately if too many responses are already
-// waiting, in total or for this source. The caller then responds with 429 (RFC 6585, section 4). A 429 still reveals
-// that the attempt failed, so this limit bounds only the node's cost of waiting, not the caller's rate of attempts.
+// waiting, in total or for this source. The caller then responds with 429 (RFC 6585, section 4). The limits only bound
+// the resources that waiting responses use. They do not slow down guessing, because a 429 also tells the client that
+// its attempt failed.
 func (b *Backoff) Wait(ctx context.Context, source string, d time.Duration) bool {
 	if b == nil || d <= 0 {
 		return true
@@ -174,8 +175,8 @@ func (b *Backoff) hashSource(source string) uint64 {
 	}
 }
 
-// hashPair hashes a source and an identity. The two use different seeds, so that an identity equal to the source does
-// not cancel it out in the XOR.
+// hashPair hashes a source and an identity. group is the source's hash. The identity is hashed with a different seed,
+// because the XOR of two equal hashes would be 0.
 func (b *Backoff) hashPair(group uint64, identity string) uint64 {
 	return group ^ maphash.String(b.identitySeed, identity)
 }

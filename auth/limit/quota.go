@@ -27,9 +27,9 @@ type QuotaConfig struct {
 // it is full again. A request updates that value with one compare-and-swap and shares nothing with the requests of
 // other identities. A token count plus a time, as in golang.org/x/time/rate, would need a mutex.
 //
-// A full bucket carries no information, so it can be given to another identity. When all buckets are in use, new
-// identities share one overflow bucket. They are still limited, and they do not affect the identities that already have
-// a bucket.
+// A full bucket is the same as a new bucket, so it can be given to another identity without loss. When all buckets are
+// in use, new identities share one overflow bucket. They are still limited, and they do not affect the identities that
+// already have a bucket.
 //
 // A nil *Quota limits nothing.
 type Quota struct {
@@ -46,7 +46,8 @@ type Quota struct {
 
 // bucket is the state of one identity.
 type bucket struct {
-	// key is the hash of the identity, 0 if the bucket was never used, or claimed. It is written with Quota.mu held.
+	// key is the hash of the identity that owns the bucket. It is 0 if the bucket was never used, and a reserved value
+	// while the owner is being changed. It is written with Quota.mu held.
 	key    atomic.Uint64
 	fullAt atomic.Int64 // when the bucket is full again, in nanoseconds since Quota.start
 }
@@ -120,8 +121,8 @@ func (q *Quota) Take(identity string) (ok bool, retry time.Duration) {
 	}
 }
 
-// claim assigns a bucket to key and counts the first request, so that the bucket is in use before another identity can
-// search for a free bucket. It returns false if it lost a race with another request.
+// claim assigns a bucket to key and counts the first request. It does both under the lock, because a bucket with no
+// counted request is full, and another identity could take it. It returns false if it lost a race with another request.
 func (q *Quota) claim(key uint64, now time.Duration) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -139,11 +140,13 @@ func (q *Quota) claim(key uint64, now time.Duration) bool {
 	return true
 }
 
-// find returns the bucket that key owns, or else a bucket that key may claim, or nil if all are in use. A bucket never
-// loses its owner without getting a new owner, so the search ends at the first bucket that was never used.
+// find returns the bucket that key owns, or else a bucket that key may claim, or nil if all are in use. The search ends
+// at the first bucket that was never used. No key can be stored beyond it, because a used bucket never returns to that
+// state.
 //
-// The time is read before the owner. A claim writes them in the opposite order and the time only grows, so a
-// compare-and-swap on the returned time succeeds only while key still owns the bucket.
+// The result full is the bucket's fullAt. A compare-and-swap of fullAt from this value succeeds only while key still
+// owns the bucket. The reason is the order of the accesses: find reads fullAt before the owner, while claim clears the
+// owner before it increases fullAt.
 func (q *Quota) find(key uint64, now time.Duration) (b *bucket, full int64, owned bool) {
 	mask := uint64(len(q.buckets) - 1)
 	for i := range min(maxProbes, uint64(len(q.buckets))) {

@@ -16,10 +16,10 @@ const (
 // the nearest proxy appended its entry. The first untrusted address is the client, and all entries to its left are
 // unverified claims of that client. If all addresses are trusted, the leftmost is the client.
 //
-// The walk stops at an entry that is not an address, or at the 33rd entry. The address to its right is then returned,
-// so the request is attributed to that proxy. Addresses may have a port. The result has no port or zone, and an
-// IPv4-mapped IPv6 address is returned as IPv4. A trusted prefix of mapped addresses therefore matches nothing. A peer
-// that is not an IP address, such as a Unix socket, is returned unchanged.
+// Source stops early at an entry that is not an address, or after maxHops entries. It then returns the last address
+// that it accepted, so the request is attributed to that proxy. Addresses may have a port, but the result has no port
+// or zone. IPv4-mapped IPv6 addresses are converted to IPv4, so trusted must list them as IPv4 prefixes. A peer that is
+// not an IP address, such as a Unix socket, is returned unchanged.
 func Source(peer string, forwarded []string, trusted []netip.Prefix) string {
 	source, ok := parseAddr(peer)
 	if !ok {

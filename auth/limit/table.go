@@ -38,8 +38,8 @@ func newTable(entries int, forget time.Duration) *table {
 	return &table{forgetAfter: forget, sets: make([]set, (entries+ways-1)/ways)}
 }
 
-// update adds by to the failure count of key and returns the new count. A missing key has a count of 0, and is inserted
-// only if add is true.
+// update changes the failure count of key by the amount by, and returns the new count. If key is not in the table, it
+// is inserted only if add is true; otherwise the result is 0.
 func (t *table) update(key uint64, now time.Duration, by int, add bool) int {
 	key = hashKey(key)
 	s := t.set(key)
@@ -129,5 +129,6 @@ func (s *set) oldest() int {
 	return oldest
 }
 
-// hashKey turns a hash into a key that differs from the reserved values for free and claimed.
+// hashKey turns a hash into a table key. It avoids the two reserved values: 0, which marks a free slot, and 1, which
+// marks a bucket that is changing its owner.
 func hashKey(hash uint64) uint64 { return max(hash, claimed+1) }

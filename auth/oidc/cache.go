@@ -7,21 +7,23 @@ import (
 
 // Limits of the cache of issuers' keys.
 const (
+	// Fetched keys are fresh, that is, used without a new fetch, for as long as the issuer's Cache-Control header says,
+	// within minFresh and maxFresh. defaultFresh applies if the header gives no time.
 	minFresh     = 5 * time.Minute
 	defaultFresh = time.Hour
 	maxFresh     = 24 * time.Hour
 	maxStale     = 24 * time.Hour // how long expired keys are still used while the issuer is unreachable
-	// Fetches are spaced by this interval while stale keys are in use, so that a dead issuer does not delay every
-	// login.
+	// While an issuer is failing and its expired keys are still in use, it is tried at most once per staleInterval, so
+	// that it does not delay every login.
 	staleInterval = 5 * time.Second
 	// Fetches for unknown key ids are spaced by this interval, so that made-up ids cannot flood the issuer.
 	refetchInterval = 30 * time.Second
 	maxSources      = 256
 )
 
-// A failed issuer is retried as soon as a login needs it, so that the first login after its recovery succeeds. Waiting
-// is limited, because the issuer may still be down and a waiting login holds a request slot that logins with other
-// issuers need.
+// These constants govern retries after a failed fetch. A login that needs the issuer starts a retry and waits for it,
+// so that the first login after the issuer's recovery succeeds. The waiting is limited, because the issuer may still be
+// down, and waiting logins would use up the node's capacity for concurrent requests.
 const (
 	retryInterval = time.Second     // delay between a failure and the next attempt
 	retryWait     = 2 * time.Second // how long a login waits for a retry
@@ -29,8 +31,8 @@ const (
 	maxRetryWaiters = 4
 )
 
-// sourceKey identifies a cached issuer. It includes the CA, because the CA determines which servers can speak for the
-// issuer.
+// sourceKey identifies a cached issuer. It includes the CA, because the CA determines which servers are trusted to
+// supply the issuer's keys.
 type sourceKey struct{ owner, issuer, ca string }
 
 // source is the cached state of one issuer. Its fields are guarded by Verifier.mu.
@@ -39,7 +41,7 @@ type source struct {
 	flight      *flight   // the fetch in progress, or nil
 	failure     error     // error of the last fetch, or nil
 	failedAt    time.Time // time of the last failure
-	refetchedAt time.Time // time of the last fetch for an unknown key, unless a fetch has failed since
+	refetchedAt time.Time // when an unknown key id last caused a fetch; zero after a failed fetch
 	lastUsed    uint64    // value of Verifier.lookups at the last lookup
 }
 
@@ -87,8 +89,8 @@ func (v *Verifier) currentKeys(ctx context.Context, p *Provider) (*keySet, error
 	return nil, err
 }
 
-// refetchKeys returns newer keys than set, which lacks the key of a token. It returns set itself if the issuer was
-// recently asked for an unknown key.
+// refetchKeys is called when a token's signing key is not in set. It returns newer keys, fetching them if necessary. If
+// an unknown key has already caused a fetch within refetchInterval, it returns set unchanged.
 func (v *Verifier) refetchKeys(ctx context.Context, p *Provider, set *keySet) (*keySet, error) {
 	v.mu.Lock()
 	now := v.now()
@@ -138,8 +140,8 @@ func (v *Verifier) beginWait(ctx context.Context, p *Provider, s *source) func()
 	}
 }
 
-// source returns the cached state of p's issuer. If the cache is full, it evicts another issuer, which then needs a new
-// fetch and loses its refetch limit. The caller holds v.mu.
+// source returns the cached state of p's issuer. It adds an entry if there is none, and evicts another issuer if the
+// cache is full. The caller holds v.mu.
 func (v *Verifier) source(p *Provider) *source {
 	v.lookups++
 	k := sourceKey{p.Owner, p.Issuer, p.CA}
@@ -155,7 +157,8 @@ func (v *Verifier) source(p *Provider) *source {
 	return s
 }
 
-// forgetOne evicts the least recently used issuer of the owner with the most issuers, so that one owner cannot crowd out the others.
+// forgetOne evicts one issuer from the cache. It picks the Provider.Owner with the most cached issuers, and evicts that
+// owner's least recently used issuer, so that one owner cannot crowd out the others.
 func (v *Verifier) forgetOne() {
 	count := map[string]int{}
 	for k := range v.sources {
@@ -183,7 +186,7 @@ func (v *Verifier) startFetch(ctx context.Context, p *Provider, s *source) *flig
 	k := sourceKey{p.Owner, p.Issuer, p.CA}
 	var pause time.Duration
 	if s.failure != nil {
-		// Cap the pause in case the clock was set back.
+		// Wait until retryInterval after the failure. The min bounds the wait if the clock was set back.
 		pause = min(retryInterval-v.now().Sub(s.failedAt), retryInterval)
 	}
 	go func() {

@@ -69,7 +69,8 @@ func (v *Verifier) discover(ctx context.Context, p *fetchLimiter, k sourceKey) (
 	if err != nil {
 		return nil, nil, fmt.Errorf("oidc: the discovery document: %w", err)
 	}
-	// Somebody who controls one path on a host must not be able to speak for another issuer on that host.
+	// The document must name the issuer that was asked for. Otherwise, whoever controls one path on a host could
+	// impersonate another issuer on that host.
 	if document["issuer"] != k.issuer {
 		return nil, nil, errors.New("oidc: the discovery document is of another issuer")
 	}

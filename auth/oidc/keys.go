@@ -85,8 +85,8 @@ func parseKeys(document []byte) ([]key, error) {
 	return keys, nil
 }
 
-// checkKeys validates a JWK Set that a user configures. It rejects the keys that parseKeys would skip, except for
-// encryption keys. The error text continues a sentence whose subject is the set.
+// checkKeys validates a JWK Set that a user configures. It is stricter than parseKeys: an unusable key is an error,
+// unless the key is merely not meant for signatures. The error text is worded to follow "The JWK Set".
 func checkKeys(document string) error {
 	entries, err := parseSet([]byte(document))
 	if err != nil {
@@ -189,7 +189,7 @@ func publicKey(text map[string]string) (crypto.PublicKey, error) {
 }
 
 // rsaKey parses an RSA public key without go-jose. Some issuers have 8192-bit keys, but go-jose limits RSA keys to 4096
-// bits through a package variable that this package should not change.
+// bits. Raising that limit would mean changing a global variable of go-jose, for all its users in the process.
 func rsaKey(modulus, exponent string) (*rsa.PublicKey, error) {
 	n, err := base64.RawURLEncoding.DecodeString(modulus)
 	if err != nil {

@@ -25,8 +25,8 @@ const (
 
 // Provider is an issuer that an account trusts.
 type Provider struct {
-	// Owner identifies the owner of the provider. Each owner has a separate cache, so that response times do not reveal
-	// another owner's logins.
+	// Owner identifies the account that configured the provider. Each owner has its own cached keys. With a shared
+	// cache, a fast response would reveal that another owner had recently used the same issuer.
 	Owner string
 	// Issuer is the iss claim of the provider's tokens: an https URL without query, fragment or user info.
 	Issuer    string
@@ -91,7 +91,8 @@ func (p *Provider) checkIssuer(allowLoopbackHTTP bool) error {
 }
 
 // parseURL parses a URL and checks that it may be fetched. Private addresses are allowed, because a Kubernetes issuer
-// usually has a private address. The error text continues a sentence whose subject is the URL.
+// usually has a private address. The error text has no subject, as in "must be an https URL"; the caller puts one in
+// front.
 func parseURL(raw string, allowLoopbackHTTP bool) (*url.URL, error) {
 	if len(raw) > maxURL || !isPrintableASCII(raw) {
 		return nil, fmt.Errorf("must be at most %d printable ASCII characters without a space", maxURL)

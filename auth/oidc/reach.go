@@ -16,11 +16,11 @@ import (
 )
 
 // Anyone who may configure a provider controls which addresses the nodes connect to, and so does the issuer, through
-// jwks_uri and redirects. Each address is therefore checked when it is dialed, because a name may resolve to anything
-// by then.
+// jwks_uri and redirects. These addresses must therefore be restricted. The check is made on the IP address that is
+// being dialed, because a host name can resolve differently from one moment to the next.
 
-// Reach restricts the addresses at which issuers may be contacted. The zero value allows all addresses except those
-// that no issuer can have.
+// Reach restricts the addresses at which issuers may be contacted. The zero value allows all addresses except
+// link-local, multicast and cloud metadata addresses and the like; see isForbiddenAddr.
 type Reach struct {
 	hosts    []string // names, in lower case
 	networks []netip.Prefix
@@ -87,7 +87,8 @@ var forbiddenNetworks = []netip.Prefix{
 	netip.MustParsePrefix("fd00:42::42/128"),        // Scaleway
 }
 
-// isForbiddenAddr reports whether no issuer can have the address. Loopback and private addresses are allowed.
+// isForbiddenAddr reports whether a must never be dialed: it is link-local, multicast, unspecified or in
+// forbiddenNetworks. Loopback and private addresses are allowed.
 func isForbiddenAddr(a netip.Addr) bool {
 	return a.IsLinkLocalUnicast() || a.IsMulticast() || a.IsUnspecified() ||
 		slices.ContainsFunc(forbiddenNetworks, func(n netip.Prefix) bool { return n.Contains(a) })
@@ -132,11 +133,12 @@ func (r *Reach) dial(ctx context.Context, network, address string) (net.Conn, er
 }
 
 // Rate limits for fetches. Unauthenticated callers can submit tokens, so they control when fetches happen. After an
-// idle period a burst of fetches may start at once, followed by one fetch per interval. An owner that exceeds its own
-// rate may use only half of each burst, which leaves the rest for other owners.
+// idle period a burst of fetches may start at once, followed by one fetch per interval. There are three limits: for all
+// fetches together, for each issuer, and for each Provider.Owner. An owner over its limit is not refused. Instead it
+// may use only half of the other two bursts, which leaves the rest for other owners.
 const (
 	burstAll, intervalAll = maxSources, 50 * time.Millisecond
-	// Each account that trusts an issuer fetches its keys separately.
+	// One issuer needs a sizable burst, because each account that trusts it fetches the keys separately.
 	burstIssuer, intervalIssuer = 32, 250 * time.Millisecond
 	burstOwner, intervalOwner   = 8, 5 * time.Second
 )
@@ -144,8 +146,8 @@ const (
 // fetchLimiter limits the rate of a node's fetches, in total and per issuer.
 type fetchLimiter struct {
 	mu sync.Mutex
-	// free holds the time at which each bucket is full again, keyed by issuer, by owner, or by "" for the total.
-	// Guarded by mu.
+	// free holds one token bucket for each limit, represented by the time at which the bucket is full again. The key is
+	// an issuer, an owner, or "" for the total. Guarded by mu.
 	free map[string]time.Time
 }
 
@@ -166,7 +168,9 @@ func (p *fetchLimiter) wait(ctx context.Context, owner, issuer string) error {
 	one, all, own := later(issuer, intervalIssuer), later("", intervalAll), later(owner, intervalOwner)
 	part := time.Duration(1)
 	if own.Sub(now) > burstOwner*intervalOwner {
-		part, own = 2, p.free[owner] // Fetches beyond the owner's share do not delay the refill of that share.
+		// The owner is over its limit. Halve the bursts, and do not charge this fetch to the owner's bucket, so that
+		// the bucket can refill.
+		part, own = 2, p.free[owner]
 	}
 	begin := max(one.Sub(now)-burstIssuer/part*intervalIssuer, all.Sub(now)-burstAll/part*intervalAll, 0)
 	if end, ok := ctx.Deadline(); ok && end.Sub(now) <= begin {

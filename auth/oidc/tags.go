@@ -7,7 +7,7 @@ import "strings"
 // https://docs.aws.amazon.com/IAM/latest/UserGuide/id_session-tags.html
 type SessionTags struct {
 	Tags       map[string]string
-	Transitive []string // keys of the tags that are inherited by chained sessions
+	Transitive []string // keys of the tags that pass on when the session assumes another role
 	// Malformed is the first claim name, in sort order, whose value is invalid, or "" if there is none. A tag must have
 	// exactly one string value.
 	Malformed string

@@ -46,7 +46,8 @@ type Verifier struct {
 	transport  func(*x509.CertPool) http.RoundTripper
 	reach      Reach
 	keyLimiter fetchLimiter
-	// Sign-ins have a separate limiter, because unauthenticated callers start them and must not delay key fetches.
+	// signInLimiter limits the fetches for browser sign-ins. It is separate from keyLimiter, because anyone can start a
+	// sign-in, and a flood of them must not delay the fetching of keys.
 	signInLimiter     fetchLimiter
 	allowLoopbackHTTP bool
 	log               *slog.Logger
@@ -112,8 +113,8 @@ func (v *Verifier) Verify(ctx context.Context, p *Provider, raw string) (*Claims
 	return c, nil
 }
 
-// checkAudience requires an accepted aud. If azp is present, it must be accepted too, however many values aud has. AWS
-// treats azp as the audience of such a token, so policies will see that value.
+// checkAudience requires an accepted aud. If the token has an azp claim, azp must be an accepted audience too. The
+// reason is that policies see azp as the audience of such a token, as in AWS.
 func (c *Claims) checkAudience(accepted []string) error {
 	if !slices.ContainsFunc(c.Audience, func(a string) bool { return slices.Contains(accepted, a) }) {
 		if len(c.Audience) == 1 {

@@ -2,10 +2,10 @@ package policy
 
 import "slices"
 
-// Assuming returns the document as it applies to a caller who can choose the most favorable values for the condition
-// keys that free selects. Allow statements lose their conditions on those keys, and Deny statements with such a
-// condition are dropped. If the result denies a request, the original document denies it for all values of those keys.
-// Use the result only for analysis, never to authorize a request.
+// Assuming returns a copy of the document that assumes the best case for some condition keys: those for which free
+// returns true. Allow statements lose their conditions on those keys, and Deny statements with such a condition are
+// dropped. If the result denies a request, the original document denies it for all values of those keys. Use the result
+// only for analysis, never to authorize a request.
 func (d *Document) Assuming(free func(name string) bool) *Document {
 	onFree := func(c condition) bool { return free(c.name) }
 	assumed := *d

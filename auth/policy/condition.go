@@ -2,6 +2,7 @@ package policy
 
 import "strings"
 
+// quantifier is the set operator that prefixes a condition operator: ForAllValues, ForAnyValue or none.
 type quantifier uint8
 
 const (
@@ -22,14 +23,16 @@ type condition struct {
 	quantifier quantifier
 	negated    bool
 	ifExists   bool
-	null       bool // the Null operator; absent says whether the key must be absent
-	absent     bool
-	numValues  int // number of values in the policy
-	matcher    valueMatcher
+	null       bool // the operator is Null, which tests only whether the key is present
+	// for the Null operator: the key must be absent rather than present
+	absent    bool
+	numValues int // number of values in the policy
+	matcher   valueMatcher
 }
 
-// holds evaluates the condition. A policy variable without a value never lets a request pass. A comparison with such a
-// variable is false in an Allow statement, and is true in a Deny statement only if the operator is negated.
+// holds reports whether the request satisfies the condition. deny says that the condition is in a Deny statement. This
+// matters if a policy variable has no value. A comparison with such a variable is false, except that a negated operator
+// in a Deny statement is true.
 func (c *condition) holds(e *evaluation, deny bool) bool {
 	values, present := e.lookUp(c.name, c.sub)
 	switch {
@@ -38,8 +41,9 @@ func (c *condition) holds(e *evaluation, deny bool) bool {
 	case !present && c.ifExists:
 		return true
 	}
-	// ForAllValues requires every value to pass. So does a negated operator without a set operator, because it is the
-	// negation of "any value matches". Both are true if there are no values.
+	// every says whether all of the request's values must pass, rather than at least one. ForAllValues requires this.
+	// So does a plain negated operator such as StringNotEquals, which means "no value matches". Both hold if there are
+	// no values.
 	every := c.quantifier == forAll || c.quantifier == single && c.negated
 	if !present || c.quantifier != single && values.Len() == 1 && values.At(0) == "" {
 		return every // A set operator treats a single empty string as an empty set.
@@ -66,7 +70,8 @@ func (c *condition) accepts(value string, e *evaluation, deny bool) bool {
 	return c.negated
 }
 
-// operator is a condition operator without its prefix and suffix.
+// operator is a condition operator such as StringLike, without a prefix such as "ForAllValues:" or the suffix
+// "IfExists".
 type operator struct {
 	name    string
 	negated bool

@@ -2,16 +2,17 @@ package policy
 
 // Context provides the condition keys of one request.
 //
-// name is in lower case, because condition keys are case-insensitive. A key that belongs to a family is looked up in
-// two parts. "aws:PrincipalTag/Team" becomes ("aws:principaltag", "Team"), and aws:ResourceTag and aws:RequestTag work
-// the same way. "kms:EncryptionContext:App" becomes ("kms:encryptioncontext", "App"). All other keys, including those
-// of identity providers, have an empty sub.
+// name is in lower case, because condition keys are case-insensitive. A key that ends in a tag name or an encryption
+// context key is looked up in two parts, name and sub. "aws:PrincipalTag/Team" becomes ("aws:principaltag", "Team"),
+// and aws:ResourceTag and aws:RequestTag work the same way. "kms:EncryptionContext:App" becomes
+// ("kms:encryptioncontext", "App"). All other keys, including those of identity providers, have an empty sub.
 //
 // sub is spelled as in the policy. An implementation must compare it case-insensitively, as AWS does for the tag keys
 // and encryption context keys within a condition key.
 //
-// Lookup may be called more than once for a key, and evaluation is free of allocations only if Lookup is. A policy can
-// cause thousands of calls, so the time of a call must not grow with the size of the request or the resource.
+// Lookup may be called more than once for a key. It should not allocate, so that evaluation does not allocate either. A
+// policy can cause thousands of calls, so the time of a call must not grow with the size of the request or the
+// resource.
 type Context interface {
 	Lookup(name, sub string) (Values, bool)
 }

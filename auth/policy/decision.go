@@ -44,8 +44,8 @@ func (s Source) String() string {
 	return "unknown source"
 }
 
-// Via says how a resource-based policy or a grant names the caller. A greater Via is more direct, so fewer other
-// policies can limit the permission.
+// Via says how a resource-based policy or a grant names the caller. The values are ordered from least to most direct.
+// The more directly the caller is named, the fewer of the caller's own policies must also allow the request.
 type Via uint8
 
 // These are the ways of naming a caller.
@@ -72,7 +72,8 @@ func (v Via) String() string {
 // account, so it must not reach a caller who is denied.
 type Reason uint8
 
-// These are the possible reasons.
+// These are the possible reasons. The table reasons, below, has a sentence for each. "Silent" means that a policy has
+// no statement that allows the request, and "Foreign" that the resource belongs to another account.
 const (
 	NothingAllows       Reason = iota // the zero value
 	DeniedByStatement                 // explicit deny
@@ -145,7 +146,8 @@ type Decision struct {
 
 	// Via is how the resource-based policy or the grant named the caller, if either did.
 	Via Via
-	// Delegation is the index of the key policy statement that delegated to the deciding policy, or -1.
+	// Delegation is set if the key policy allowed the request but left the final decision to another policy, such as an
+	// identity policy. It is the index of that key policy statement, and -1 otherwise.
 	Delegation int
 	// Grant is the id of the grant that contributed to the decision.
 	Grant string

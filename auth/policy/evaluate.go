@@ -36,8 +36,7 @@ type Query struct {
 	// session policy must also allow the request.
 	Session    []*Document
 	HasSession bool
-	// Grants is consulted if no policy denies the request and the policies do not allow it. nil means that there are no
-	// grants.
+	// Grants is consulted only if the policies result in an implicit deny. nil means that there are no grants.
 	Grants Grants
 	// Work is the budget for the evaluation, and is reduced by the work done. nil means MaxWork.
 	Work *Work
@@ -45,9 +44,10 @@ type Query struct {
 	run evaluation
 }
 
-// Evaluate decides on a query. It is pure, apart from the calls to Context and Grants, and does not allocate. It
-// follows the order in reference_policies_evaluation-logic_policy-eval-denyallow.html in the IAM User Guide, which
-// DESIGN.md shows. A query is denied if it is incomplete, includes an unreadable policy, or exceeds its work budget.
+// Evaluate decides on a query. It is pure, apart from the calls to Context and Grants, and does not allocate. It checks
+// the policies in the order that AWS uses; see DESIGN.md, and
+// reference_policies_evaluation-logic_policy-eval-denyallow.html in the IAM User Guide. A query is denied if it is
+// incomplete, includes an unreadable policy, or exceeds its work budget.
 func Evaluate(q *Query) Decision {
 	q.run.begin(q.Context, q.Work)
 	d := q.decide()
@@ -136,8 +136,9 @@ func (q *Query) findExplicitDeny() (Decision, bool) {
 	return Decision{}, false
 }
 
-// denyUnreadable returns a denial if any policy of the query did not come from Parse or has the wrong kind for its
-// field, because such a policy might have held a Deny.
+// denyUnreadable returns a denial if any policy of the query is unreadable, because such a policy might have held a
+// Deny. A document is unreadable if it did not come from Parse, or if its Kind is wrong for the Query field that holds
+// it.
 func (q *Query) denyUnreadable() (Decision, bool) {
 	if q.KeyPolicy != nil && q.KeyPolicy.kind != KeyPolicy && q.KeyPolicy.kind != TrustPolicy {
 		return implicitDeny(FromKeyPolicy, UnreadablePolicy), true
@@ -233,8 +234,8 @@ func (q *Query) applyLimits(d Decision) Decision {
 	return d
 }
 
-// findLimit returns the boundary or session policy source that does not allow the request, or FromNothing if both allow
-// it.
+// findLimit checks that the permissions boundary and the session policies allow the request. If one does not, it
+// returns FromBoundary or FromSession. Otherwise it returns FromNothing.
 func (q *Query) findLimit() (Source, Reason) {
 	if q.Boundary != nil && q.Boundary.find(q, false) < 0 {
 		return FromBoundary, LimitedByBoundary

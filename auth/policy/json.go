@@ -22,7 +22,7 @@ const (
 
 // node is a JSON value with its offset in the document.
 type node struct {
-	kind   byte // as jsontext.Kind: { [ " 0 t f n
+	kind   byte // a jsontext.Kind: '{', '[', '"', '0' (number), 't' (true), 'f' (false) or 'n' (null)
 	offset int
 	text   string // a string's value, or a number or boolean as written
 	fields []jsonField

@@ -12,8 +12,8 @@ type Warning struct {
 	Message      string
 }
 
-// Lint returns warnings about likely mistakes in a document, in the order of its text. It does not check the actions of
-// services that are not in words.
+// Lint returns warnings about likely mistakes in a document, in the order of its text. It checks an action's name only
+// if the vocabulary words has actions of the same service.
 func Lint(d *Document, words *Vocabulary) []Warning {
 	if d == nil || d.kind == 0 {
 		return nil
@@ -115,8 +115,8 @@ func (l *linter) checkPrincipal(m *jsonField, conditional bool) {
 	}
 }
 
-// canCall reports whether a service principal can ever be a caller. Only the service that represents client
-// certificates can, and only in a trust policy.
+// canCall reports whether a service principal can ever be the caller of a request. The only such service is
+// rolesanywhere.amazonaws.com, which stands for client certificates and appears only in trust policies.
 func (l *linter) canCall(service node) bool {
 	return l.doc.kind == TrustPolicy && service.text == "rolesanywhere.amazonaws.com"
 }
@@ -162,7 +162,7 @@ func (l *linter) checkConditions(m *jsonField) {
 	for i := range m.value.fields {
 		operator := &m.value.fields[i]
 		op, quantified, ifExists, _ := findOperator(operator.name)
-		open := false // whether ForAllValues also holds for requests without the key
+		open := false // the operator is ForAllValues, and no Null condition requires its key to be present
 		for j := range operator.value.fields {
 			key := &operator.value.fields[j]
 			switch keySupportOf(key.name) {
@@ -207,7 +207,7 @@ type keySupport uint8
 
 const (
 	presentKey keySupport = iota // some requests have the key
-	absentKey                    // AWS defines the key, but no request here has it
+	absentKey                    // AWS defines the key, but Lockstep never sets it
 	unknownKey
 )
 
@@ -228,8 +228,8 @@ func keySupportOf(key string) keySupport {
 }
 
 // conditionKeys lists the keys of reference_policies_condition-keys.html in the IAM User Guide and of list_kms.html in
-// the Service Authorization Reference, by service and keySupport. The names are in lower case, and key families are
-// left out.
+// the Service Authorization Reference, by service and keySupport. The names are in lower case and separated by spaces.
+// Keys that end in a name of the author's choice, such as aws:PrincipalTag/Team, are left out.
 var conditionKeys = map[string][]string{
 	"aws": {
 		" currenttime epochtime federatedprovider multifactorauthpresent principalaccount principalarn principalisawsservice principaltype" +

@@ -16,8 +16,9 @@ type Vocabulary struct {
 // Action is an action of a service.
 type Action struct {
 	Name string // "kms:Encrypt"
-	// prefixes of the ARN resource parts that the action applies to, such as "key/"; "*" for no resource; nil skips the
-	// check
+	// On lists the types of resource that the action applies to, each as the start of an ARN's last part, such as
+	// "key/". The type "*" means that the action has no resource. If On is nil, Lint does not check the action's
+	// resources.
 	On []string
 }
 
@@ -51,7 +52,7 @@ func (l *linter) checkActionResources(actions, resources *jsonField) {
 		impossible = true
 	}
 	if impossible {
-		return // A further warning about the affected actions would be redundant.
+		return // A resource already has a warning. Warning about the actions too would repeat it.
 	}
 	for _, v := range actions.value.list() {
 		on := l.resourceTypesOf(v.text)
@@ -142,7 +143,8 @@ func (l *linter) warnAbsentKey(op operator, quantified quantifier, ifExists bool
 	case !always:
 		l.warn(key.offset, quote(key.name)+" is absent from every request here"+reason+": the statement can never apply. Leave the condition out, and name the callers.")
 	case l.deny || !op.null && !ifExists:
-		// An Allow statement that explicitly handles the key's absence is intentional.
+		// An Allow statement with Null or IfExists gets no warning, because its author expects that the key can be
+		// absent.
 		l.warn(key.offset, quote(key.name)+" is absent from every request here"+reason+": the condition always holds. Leave it out, or the statement.")
 	}
 }

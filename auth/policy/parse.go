@@ -173,8 +173,8 @@ func (c *compiler) statement(n *node) statement {
 	return s
 }
 
-// either returns whichever of the two elements the statement has, and reports whether it is the negated element isNot.
-// The statement must have exactly one of them.
+// either returns the statement's element named is or isNot, such as Action or NotAction, and reports whether it found
+// isNot. The statement must have exactly one of the two.
 func (c *compiler) either(n *node, is, isNot string) (*jsonField, bool) {
 	m, not := n.field(is), n.field(isNot)
 	switch {

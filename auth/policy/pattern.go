@@ -21,12 +21,13 @@ const (
 	variable                    // the value of a condition key, compared as literal text
 	star                        // any sequence of characters
 	question                    // any single character
-	starSegment
 	// starSegment and questionSegment are like star and question, but do not match a colon. They are used before the
 	// last part of an ARN.
+	starSegment
 	questionSegment
 )
 
+// element is one piece of a pattern: literal text, a policy variable or a wildcard.
 type element struct {
 	kind        elementKind
 	text        string // a literal's text, or a variable's default value
@@ -34,7 +35,7 @@ type element struct {
 	hasDefault  bool   // whether the variable has a default value in text
 	slot        int    // the variable's index among the pattern's variables
 	end         int    // for a star, the index of the next star or of the pattern's end
-	hasQuestion bool   // for a star, whether the part that follows contains ? wildcards
+	hasQuestion bool   // for a star, whether there is a ? wildcard between it and the next star or the end
 }
 
 // maxVariables limits the number of policy variables in one value, so that their values fit on the stack.
@@ -46,8 +47,8 @@ type pattern struct {
 	elements  []element
 	variables int
 	head      int // index of the first star, or len(elements) if there is none
-	// fold makes the comparison case-insensitive. Such a pattern either has no wildcards or is an action name in lower
-	// case.
+	// fold makes the comparison case-insensitive. It is set for action names, which are stored in lower case, and for
+	// the IgnoreCase operators, which have no wildcards.
 	fold bool
 }
 
@@ -110,10 +111,10 @@ func (v *element) resolve(e *evaluation) (string, bool) {
 	return v.text, v.hasDefault
 }
 
-// glob matches text part by part. The part before the first star must match at the start, and the part after the last
-// star at the end. Each part between two stars is matched at its first occurrence, since the later star can absorb
-// whatever the earlier star leaves. This also works for stars that stop at a colon: they precede the unrestricted
-// stars, and every match of the part between two of them crosses the same number of colons.
+// glob reports whether text matches p. The stars divide p into parts. The first part must match at the start of text,
+// and the last part at the end. Each part in between is matched at its first occurrence. No backtracking is needed,
+// because the next star can match any text that an early match leaves over. This also holds for stars that cannot match
+// a colon: they come before all other stars, and a part between two of them always matches the same number of colons.
 func (p *pattern) glob(text string, values *[maxVariables]string, e *evaluation) bool {
 	n := p.matchPrefix(p.elements[:p.head], text, values, e)
 	if n < 0 || p.head == len(p.elements) {
@@ -263,7 +264,7 @@ func (p *pattern) search(part []element, hasQuestion bool, text string, values *
 }
 
 // foldPrefix returns the length of the prefix of text that equals want ignoring case, or -1. The length may differ from
-// len(want), because the cases of some characters differ in length.
+// len(want), because the upper and lower case of some characters have different lengths in UTF-8.
 func foldPrefix(text, want string) int {
 	if len(text) >= len(want) && strings.EqualFold(text[:len(want)], want) {
 		return len(want)
@@ -382,7 +383,7 @@ func compilePattern(value string, s syntax) (p pattern, complaint string) {
 	return p, ""
 }
 
-// indexStars records where each part between the stars ends.
+// indexStars sets p.head, and the fields end and hasQuestion of each star.
 func (p *pattern) indexStars() {
 	p.head = len(p.elements)
 	end, moving := p.head, false

@@ -10,7 +10,7 @@ const (
 	Root        PrincipalKind = iota + 1 // the root user of an account
 	User                                 // an IAM user
 	AssumedRole                          // a session of a role
-	// a web identity or certificate that has no session yet; only in trust policies
+	// Federated is a web identity or certificate that is asking to assume a role. Only trust policies can name it.
 	Federated
 	Service // a service principal; ARN holds its name, such as "backup.amazonaws.com"
 )
@@ -60,7 +60,7 @@ type principal struct {
 }
 
 // matchCaller returns the way in which p matches the caller. The principal "*" matches services and federated callers
-// only in a Deny. To be allowed, they must be named explicitly.
+// only in a Deny. An Allow statement must name such callers explicitly.
 func (p *principal) matchCaller(c *Caller, deny bool) Via {
 	switch p.kind {
 	case principalEveryone:

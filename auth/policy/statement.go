@@ -29,7 +29,7 @@ func (s *statement) matchCaller(q *Query) Via {
 	}
 	if best == ViaDirect && q.hasSessionPolicies() && (q.Caller.Kind == User || q.Caller.Kind == Root) &&
 		!s.everyone() {
-		return ViaRole // A user's own session is limited in the same way as a role session.
+		return ViaRole // Session policies must limit a user or root too, and ViaDirect would bypass them.
 	}
 	return best
 }
@@ -43,9 +43,9 @@ func (s *statement) everyone() bool {
 	return false
 }
 
-// exempts reports whether the NotPrincipal of a Deny statement exempts the caller. A caller is several principals at
-// once, and all of them must be listed: an account and its user, or an account, a role and a session. A caller that has
-// a permissions boundary is never exempt (see reference_policies_elements_notprincipal.html and
+// exempts reports whether the NotPrincipal of a Deny statement exempts the caller. To exempt a user, NotPrincipal must
+// list both the user and its account. To exempt a role session, it must list the session, the role and the account. A
+// caller that has a permissions boundary is never exempt (see reference_policies_elements_notprincipal.html and
 // access_policies_boundaries.html).
 func (s *statement) exempts(q *Query) bool {
 	var account, role, self bool

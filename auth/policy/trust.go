@@ -18,9 +18,9 @@ func Names(d *Document, r *Request) bool {
 // EvaluateTrust evaluates a role's trust policy by itself. If the decision allows the request, its Via says how the
 // policy matches the caller.
 //
-// Within one account, ViaDirect or ViaRole is sufficient. With ViaAccount, or for a caller from another account that is
-// not a root user, an identity policy of the caller must also allow the action on the role. Evaluate checks both when
-// the trust policy is passed as the query's KeyPolicy.
+// An allow from the trust policy is not always enough. An identity policy of the caller must also allow the action on
+// the role in two cases: if Via is ViaAccount, and if the caller is a user or session of another account. To check both
+// policies, call Evaluate with the trust policy as the query's KeyPolicy.
 func EvaluateTrust(d *Document, r *Request) Decision {
 	if r.Action == "" || !r.Caller.complete() {
 		return implicitDeny(FromNothing, MalformedQuery)

@@ -10,10 +10,10 @@ type Work int
 
 // Costs of the operations that are more expensive than a comparison.
 const (
-	lookupWork = 8  // cost of a condition key lookup, plus one per byte of the author-chosen part
-	nameWork   = 8  // bytes of a condition key's name per unit
-	searchWork = 2  // bytes searched, or compared ignoring case, per unit
-	equalWork  = 64 // bytes compared at a fixed position per unit
+	lookupWork = 8  // base cost of a condition key lookup; each byte of a tag or context name in it adds 1
+	nameWork   = 8  // one unit pays for this many bytes of a condition key's name
+	searchWork = 2  // one unit pays for searching this many bytes, or for comparing them ignoring case
+	equalWork  = 64 // one unit pays for comparing this many bytes exactly
 )
 
 // evaluation holds the working state for evaluating one query.

@@ -101,8 +101,8 @@ func appendTrimmed(dst []byte, value string) []byte {
 	return dst
 }
 
-// appendPath appends the path as sent, escaped once more: services other than S3 sign each segment
-// escaped twice.
+// appendPath appends the canonical form of a path. raw is already escaped, and is escaped a second time, as SigV4
+// requires for all services but S3.
 func appendPath(dst []byte, raw string) []byte {
 	if raw == "" {
 		return append(dst, '/')
@@ -117,10 +117,12 @@ func appendPath(dst []byte, raw string) []byte {
 	return dst
 }
 
-// hasSecondForm reports whether a path may also be signed exactly as it was sent, as curl does. A path that contains an
-// escaped percent sign may not, and this rule makes the second form safe. Suppose that one string were both the first
-// form of p and the second form of q. Then q = escape(p). Since q has no "%25", p has no percent sign, so p and q
-// unescape to the same path. Requests for different paths therefore never share a signature.
+// hasSecondForm reports whether Verify must also try the path exactly as it was sent. AWS clients escape the path once
+// more before signing, but curl signs it as sent. The result is false if escaping would not change the path.
+//
+// The result is also false for a path that contains "%25", an escaped percent sign. This keeps different paths from
+// sharing a signature. Suppose that path q, as sent, equals path p escaped once more. Since q has no "%25", p has no
+// percent sign, so p and q unescape to the same path.
 func hasSecondForm(raw string) bool {
 	if strings.Contains(raw, "%25") {
 		return false

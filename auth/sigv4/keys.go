@@ -26,8 +26,8 @@ type Keys struct {
 	shards  [shards]shard
 }
 
-// shard is one part of the cache. It evicts with the clock algorithm: the hand skips entries that have been used since
-// its last pass, and evicts the first entry that has not.
+// shard is one part of the cache. It evicts with the clock (second-chance) algorithm: a cursor, the field hand, cycles
+// through the entries. The first entry that has not been used since the cursor last passed it is evicted.
 type shard struct {
 	size int // maximum number of entries
 
@@ -127,7 +127,7 @@ func (k *Keys) put(id keyID, t ticket, key [32]byte) {
 		s.entries[i].id = id
 	}
 	e := &s.entries[i]
-	e.secret, e.key, e.used = t.secret, key, false // used is set only by a later cache hit.
+	e.secret, e.key, e.used = t.secret, key, false // An entry counts as used only after get has found it.
 }
 
 // free returns the index of an unused entry, evicting an entry if the shard is full.

@@ -9,10 +9,10 @@ import (
 
 const headerInvocation = "Amz-Sdk-Invocation-Id"
 
-// RetryID returns an id that distinguishes a signed request from the signer's other requests. If the SDK's invocation
-// id is signed, RetryID uses it, because retries share that id although each retry has a new signature. Otherwise
-// RetryID uses the signature. Any copy of a request that verifies has the same RetryID, however its unsigned parts were
-// changed.
+// RetryID returns an id by which a server can recognize a retry or a replay of a signed request. If the header
+// Amz-Sdk-Invocation-Id is signed, the id is based on it, because an SDK keeps that header across retries but signs
+// each retry anew. Otherwise the id is based on the signature. Any copy of a request that verifies has the same
+// RetryID, however its unsigned parts were changed.
 //
 // The result is "" if the request has no SigV4 Authorization header. RetryID does not verify the signature.
 func RetryID(h http.Header) string {
@@ -24,7 +24,8 @@ func RetryID(h http.Header) string {
 	if err != nil {
 		return ""
 	}
-	// An id of any other form, such as one with spaces, could be spelled differently in a copy and still verify.
+	// Use the invocation id only if it looks like a UUID. Spaces, for example, are normalized before signing, so a
+	// replay could change them and get a new RetryID with the same signature.
 	id := h[headerInvocation]
 	if len(id) == 1 && isInvocation(id[0]) && slices.Contains(strings.Split(a.signedHeaders, ";"), strings.ToLower(headerInvocation)) {
 		return "sigv4:id:" + id[0]
@@ -32,10 +33,10 @@ func RetryID(h http.Header) string {
 	return "sigv4:" + hex.EncodeToString(a.signature[:])
 }
 
-// InvocationID is like RetryID, but also uses an invocation id that is not signed. botocore, which underlies boto3 and
-// the AWS CLI, adds the id after signing. The id is then the only thing that its retries share, and the only thing that
-// distinguishes two equal changes signed in the same second. The drawback is that a copy of a request with a different
-// id counts as a new request, but AWS does not prevent that either.
+// InvocationID is like RetryID, but also uses an invocation id that is not signed. This is for botocore, which
+// underlies boto3 and the AWS CLI and adds the id after signing. For those clients, only the id links a retry to its
+// first attempt, and only the id tells apart two identical requests signed in the same second. The drawback is that a
+// replay with a changed id counts as a new request. AWS does not prevent such replays either.
 func InvocationID(h http.Header) string {
 	of := RetryID(h)
 	if id := h[headerInvocation]; of != "" && len(id) == 1 && isInvocation(id[0]) {

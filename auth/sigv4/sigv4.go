@@ -44,7 +44,7 @@ type Request struct {
 
 // Rules holds a server's requirements for a signature.
 type Rules struct {
-	Services []string  // services accepted in the scope, such as kms; errors name the first
+	Services []string  // services accepted in the scope, such as kms; error messages suggest the first
 	Regions  []string  // regions accepted in the scope
 	Now      time.Time // the server's time
 	Required []string  // further lower-case header names that must be signed when they are present

@@ -10,9 +10,9 @@ import (
 // Verify checks that s is the signature of r under secret. r must be the request that s was parsed from. The error is
 // nil or an *Error with Mismatch.
 //
-// An empty secret stands for an access key that does not exist, and never verifies. A refusal always takes one
-// derivation and one comparison, whether or not the access key exists or is cached, and whichever part of the request
-// is wrong. If keys is nil, nothing is cached.
+// An empty secret stands for an access key that does not exist, and never verifies. Every refusal does the same work,
+// one key derivation and one comparison, so its timing does not reveal whether the access key exists or is cached. If
+// keys is nil, nothing is cached.
 func (s *Signature) Verify(r *Request, secret []byte, keys *Keys) error {
 	known := 1
 	if len(secret) == 0 {

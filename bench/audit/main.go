@@ -34,7 +34,7 @@ const body = `{"plaintext":"AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=","encry
 type variant struct {
 	name     string
 	env      []string // environment of the node
-	twoFiles bool     // write to a second file and require both
+	twoFiles bool     // add a second file sink, and require both sinks to accept each record
 
 	cluster *lab.Cluster
 	url     string
@@ -42,7 +42,7 @@ type variant struct {
 }
 
 func variants() []*variant {
-	// rotates about every ten seconds
+	// With this maximum size, the audit file is rotated about every ten seconds under load.
 	fsync, rotated := "LOCKSTEP_AUDIT_DURABILITY=fsync", "LOCKSTEP_AUDIT_MAX_SIZE=33554432"
 	return []*variant{
 		{name: "nowhere", env: []string{"LOCKSTEP_AUDIT_FILE=/dev/null"}},

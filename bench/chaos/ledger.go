@@ -21,7 +21,7 @@ import (
 // runRecord summarizes one run of the command. The ledger holds one line of JSON per run.
 type runRecord struct {
 	Commit      string // the last commit that changed code
-	Code        string // a hash of that code, which survives a rebase
+	Code        string // a hash of the source files; unlike Commit, it stays the same after a rebase
 	Arguments   string
 	First, Next uint64 // the range of seeds; Next is exclusive
 	Schedules   int
@@ -36,7 +36,8 @@ type failure struct {
 	Rule check.Rule
 }
 
-// add adds a result to the record. It reports whether the result is the first in this run to violate its rule.
+// add adds a result to the record. It reports whether the result violates a rule that no earlier result of this run has
+// violated. Only a result's first violation counts.
 func (p *runRecord) add(s chaos.Schedule, r chaos.Result) (news bool) {
 	p.Schedules++
 	p.Lived += r.Length
@@ -58,7 +59,8 @@ func (p *runRecord) add(s chaos.Schedule, r chaos.Result) (news bool) {
 	return news
 }
 
-// ledger holds the runs that were made with the current code.
+// ledger holds the summaries of this command's runs on the current source code. They are kept in a file, so that the
+// totals of several runs add up.
 type ledger struct {
 	path, commit, code string // "" if there is no ledger file
 	runs               []runRecord
@@ -72,7 +74,7 @@ func openLedger(path string, real, careless bool) (*ledger, error) {
 	if err != nil {
 		return nil, err
 	}
-	if real { // These modes keep separate totals and seeds.
+	if real { // Runs with -real or -careless get their own totals and seeds, as if the code differed.
 		code += " (real)"
 	}
 	if careless {

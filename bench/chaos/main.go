@@ -32,7 +32,7 @@ type player interface {
 	close()
 }
 
-// outcome is a result, with the trace if a rule was broken.
+// outcome is the result of running one schedule. Trace holds the run's log, and is set only if the run failed.
 type outcome struct {
 	chaos.Result
 	Trace string

@@ -22,13 +22,15 @@ const (
 	controlSchedules = 3    // schedules that must pass with no bug enabled
 )
 
-// hunt searches for planted bugs, using the same schedules as a normal search.
+// hunt tests the checks themselves. It enables deliberately planted bugs, one at a time, and runs the schedules of a
+// normal search until a check catches the bug.
 type hunt struct {
 	options
 	newPlayer func(bug string) player // "" enables no bug
 }
 
-// catch records how a bug was found. Its Rule is empty if the bug escaped.
+// catch records the violation and the seed that exposed a planted bug. Its Rule is empty if no schedule exposed the
+// bug.
 type catch struct {
 	check.Violation
 	seed uint64
@@ -99,8 +101,8 @@ func (h hunt) run(ctx context.Context, out io.Writer, bugs []plant.Bug) error {
 	return nil
 }
 
-// find returns the first seed that violates one of the bug's rules with the bug enabled, and no rule with the bug
-// disabled.
+// find returns the first seed whose schedule exposes the bug. With the bug enabled, the schedule must violate one of
+// bug.Rules. With the bug disabled, it must pass.
 func (h hunt) find(ctx context.Context, bug plant.Bug) (catch, error) {
 	p := h.newPlayer(bug.Name)
 	defer p.close()

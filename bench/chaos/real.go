@@ -16,7 +16,8 @@ const earlierVariable = "LOCKSTEP_CHAOS_EARLIER" // list of paths to the binarie
 
 // prepareReal builds the binaries and returns the environment that makes a worker run them.
 func prepareReal() (env []string, remove func() error, err error) {
-	// Report missing prerequisites before minutes of building.
+	// Set up and discard an empty test environment first, so that a missing prerequisite is reported before the build,
+	// which takes minutes.
 	trial, err := processes.New(processes.Programs{}, 1, io.Discard)
 	if err == nil {
 		err = trial.Close()

@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	workerVariable = "LOCKSTEP_CHAOS_WORKER" // the worker's scratch directory
-	realVariable   = "LOCKSTEP_CHAOS_REAL"   // the program to run instead of simulating
-	traceFile      = "trace"                 // a file, so that the trace survives a panic
+	workerVariable = "LOCKSTEP_CHAOS_WORKER" // set in a worker process, to its scratch directory
+	realVariable   = "LOCKSTEP_CHAOS_REAL"   // path of the lockstep binary to run; unset to simulate
+	traceFile      = "trace"                 // name of the trace's file, which outlives a worker's panic
 	stallTimeout   = 3 * time.Minute         // real-time limit for a schedule, which normally takes a second
 	// A worker process is restarted after this many schedules, because goroutines that Raft leaks keep their clusters
 	// in memory.
@@ -50,7 +50,8 @@ func (w *worker) start() (err error) {
 	}
 	cmd := exec.Command(w.binary)
 	cmd.Env = slices.Concat(os.Environ(), []string{workerVariable + "=" + w.scratch, "TMPDIR=" + w.scratch, "GOTRACEBACK=all", "GOMAXPROCS=1", "GOGC=400",
-		// These settings make seeds take effect, keep freed pages mapped and make TLS handshakes cheaper.
+		// randseednop=0 makes rand.Seed work. The other two save time: they keep freed pages mapped, and turn off the
+		// post-quantum key exchange in TLS.
 		"GODEBUG=randseednop=0,madvdontneed=0,tlsmlkem=0"}, w.env)
 	w.stderr.Reset()
 	cmd.Stderr = &w.stderr
