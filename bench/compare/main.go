@@ -38,7 +38,8 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
-// plaintext is 32 bytes in base64, and body is the default request for all targets.
+// plaintext is 32 bytes in base64. body is the JSON body of an encrypt request, which a target sends unless it has a
+// body of its own.
 const (
 	plaintext         = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
 	encryptionContext = `"encryption_context":{"purpose":"bench"}`
@@ -119,7 +120,8 @@ func run(ctx context.Context, dir string, o options) error {
 	return compare(ctx, o, s, targets, func(t target) (measurement, error) { return load(ctx, dir, o, t) })
 }
 
-// variant starts another cluster, whose nodes have one more variable, and returns it with its REST encryption.
+// variant starts a second cluster whose nodes have one extra environment variable, given as NAME=value. It returns
+// the cluster and a target that sends REST encrypt requests to one of its followers.
 func variant(ctx context.Context, dir, name string, basePort int, variable string) (*lab.Cluster, target, error) {
 	home := filepath.Join(dir, name)
 	err := errors.Join(os.Mkdir(home, 0o700), os.Link(filepath.Join(dir, "lockstep"), filepath.Join(home, "lockstep")))
@@ -165,10 +167,10 @@ type fixture struct {
 	cluster  *lab.Cluster
 	follower lab.Node
 	key      string // ID of a key created for this run
-	decrypts string // a decrypt batch of ciphertexts under that key
+	decrypts string // request body of a decrypt batch, with ciphertexts under the key above
 
 	policyKey string         // ID of a key with a policy of 10 statements
-	user      lab.Credential // a user whom that policy allows to encrypt
+	user      lab.Credential // access key of a user who may encrypt with policyKey
 }
 
 // prepare finds a follower and creates a key through it. Before anything is measured, it checks that another node can
@@ -264,7 +266,7 @@ func (s *fixture) stillFollower(ctx context.Context) error {
 	return err
 }
 
-// minimal is the name of the baseline target for ratios.
+// minimal names the target with which all others are compared: the bare encrypt endpoint of bench/floor.
 const minimal = "minimal"
 
 // compare measures every target in every round.

@@ -47,7 +47,7 @@ func newTable(targets []target) *table {
 
 func (t *table) add(target int, m measurement) { t.rounds[target] = append(t.rounds[target], m) }
 
-// String formats the medians, followed by each target's CPU time relative to minimal.
+// String formats the medians, followed by each target's CPU time relative to the baseline target.
 func (t *table) String() string {
 	var b strings.Builder
 	base := slices.IndexFunc(t.targets, func(t target) bool { return t.name == minimal })

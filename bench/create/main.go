@@ -1,11 +1,13 @@
 // Command create measures how many keys per second a follower of a three-node cluster can create, and how soon a key
 // created on one node can be used on another.
 //
-// It builds and starts 'lockstep dev'. For each client count, that many keep-alive connections create keys through one
-// follower. Like the Go client, they use Basic authentication and an idempotency key per request. In the same rounds it
-// alternates with bench/raft, which measures replication with only Raft and bbolt and also reports the disk's fsync
-// time. Each run uses its own account. Retries inside a node, such as after a guard conflict or a leader change, show
-// up only as latency. Error responses are counted.
+// It builds and starts 'lockstep dev'. For each client count, that many keep-alive connections create keys through
+// one follower. Like the Go client, they use Basic authentication and an idempotency key per request. Each run uses
+// its own account. Error responses are counted. Retries inside a node, such as after a transaction conflict or a
+// leader change, show up only as latency.
+//
+// Each round also runs bench/raft as a baseline. That program measures replication with only Raft and bbolt, and
+// reports the disk's fsync time.
 //
 //	go run ./bench/create
 //	go run ./bench/create -rounds 5 -clients 32,256 -uses 1000
@@ -95,7 +97,8 @@ func parseClients(list string) (counts []int, err error) {
 	return counts, nil
 }
 
-// measureRound measures bare Raft and the cluster with each client count. Their order alternates from round to round.
+// measureRound measures bare Raft and the Lockstep cluster with each client count. Which of the two goes first
+// alternates from round to round.
 func measureRound(ctx context.Context, o options, dir string, c *lab.Cluster, all *table, round int) error {
 	for _, clients := range all.clients {
 		bare := func() error {
@@ -127,11 +130,11 @@ func measureRound(ctx context.Context, o options, dir string, c *lab.Cluster, al
 	return nil
 }
 
-// attempts is the number of times that a measurement is tried if elections spoil it.
+// attempts is the number of times that a measurement is tried before the benchmark gives up.
 const attempts = 3
 
-// retryMeasurement repeats a failed measurement. On a busy machine a leader may lose its term, which would make the
-// results of that run inconsistent.
+// retryMeasurement runs step, and runs it again if it fails. A measurement fails if the leader changes while it runs,
+// which can happen on a busy machine.
 func retryMeasurement(ctx context.Context, step func() error) (err error) {
 	for range attempts {
 		if err = step(); err == nil || ctx.Err() != nil {

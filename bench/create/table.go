@@ -27,7 +27,8 @@ func (b raftResult) String() string {
 // measurement is the result of one run against the cluster. CPU times are in microseconds per created key.
 type measurement struct {
 	lab.Result
-	leader, follower, other float64 // the CPU time of each node
+	// CPU time of the leader, of the follower that takes the requests, and of the third node
+	leader, follower, other float64
 	perEntry                float64 // keys created per log entry, including the warm-up
 }
 

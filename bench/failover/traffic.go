@@ -18,7 +18,7 @@ const (
 	writeTimeout   = 30 * time.Second      // time allowed for writes to work again
 )
 
-// cryptoLoad is the encrypt and decrypt traffic on the survivors.
+// cryptoLoad is the encrypt and decrypt traffic on the two nodes that survive the kill of the leader.
 type cryptoLoad struct {
 	stopping atomic.Bool
 	wg       sync.WaitGroup
@@ -27,7 +27,8 @@ type cryptoLoad struct {
 	r  round // guarded by mu; only operations, failed, firstError and slowest are used
 }
 
-// startCrypto creates a key, and starts connections to every survivor that encrypt and decrypt with it.
+// startCrypto creates a key. It then opens connections to every surviving node, which encrypt and decrypt with the
+// key until the load is stopped.
 func startCrypto(ctx context.Context, c *lab.Cluster, survivors []lab.Node, connections int) (*cryptoLoad, error) {
 	key, err := c.CreateKey(ctx, survivors[0])
 	if err != nil {
@@ -116,7 +117,8 @@ func (l *cryptoLoad) stop(r *round) {
 	r.operations, r.failed, r.firstError, r.slowest = l.r.operations, l.r.failed, l.r.firstError, l.r.slowest
 }
 
-// awaitWrites tries to create a key on every survivor until each has succeeded.
+// awaitWrites tries to create a key on every surviving node until each node has succeeded. It records in r how long
+// that took.
 func (r *round) awaitWrites(ctx context.Context, c *lab.Cluster, survivors []lab.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()

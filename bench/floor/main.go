@@ -2,7 +2,8 @@
 // JSON, derives a per-message key, encrypts, appends an audit line and responds. It does no authentication,
 // authorization or replication. /echo only returns the request body.
 //
-// The work per request must not change here, so that a change in the ratio always comes from Lockstep.
+// Do not change the work that this server does per request. bench/compare divides Lockstep's cost by this server's
+// cost, and that ratio should change only when Lockstep does.
 package main
 
 import (

@@ -31,13 +31,14 @@ type Node struct {
 // Address returns the node's host:port.
 func (n Node) Address() string { return strings.TrimPrefix(n.URL, "http://") }
 
-// Cluster is a running cluster, as described by its env file. It is not safe for concurrent use.
+// Cluster is a running 'lockstep dev' cluster. Its addresses and credentials come from the file that 'lockstep dev
+// --env-file' writes. A Cluster is not safe for concurrent use.
 type Cluster struct {
 	Nodes []Node
 
 	env      map[string]string
 	envFile  string
-	dev      *launch.Process   // nil if another process runs the cluster
+	dev      *launch.Process   // the 'lockstep dev' process; nil if the cluster runs without one that we started
 	servers  []*launch.Process // the node processes, after LoseDisks or Move
 	hosts    []Host            // the nodes' hosts, after Move
 	client   http.Client
@@ -56,7 +57,8 @@ type DevOptions struct {
 	Env      []string // NAME=value entries added to this process's environment for the nodes
 }
 
-// StartDev starts a cluster, and waits for its env file, which shows that it is ready.
+// StartDev runs 'lockstep dev' and waits until the cluster is ready, which 'lockstep dev' signals by writing its env
+// file.
 func StartDev(ctx context.Context, o DevOptions) (*Cluster, error) {
 	if o.Kept == "" {
 		o.Kept = filepath.Join(o.Dir, "data")
@@ -89,8 +91,8 @@ func StartDev(ctx context.Context, o DevOptions) (*Cluster, error) {
 	return c, nil
 }
 
-// Serve restarts the cluster's only node with extra settings of the form LOCKSTEP_NAME=value, which 'lockstep dev' does
-// not pass on to its nodes.
+// Serve restarts the cluster's only node with extra settings of the form LOCKSTEP_NAME=value. It runs 'lockstep
+// server' directly, because 'lockstep dev' passes only a few such variables on to its nodes.
 func (c *Cluster) Serve(ctx context.Context, settings ...string) error {
 	if len(c.Nodes) != 1 || c.dev == nil {
 		return errors.New("only a cluster of one node that was started here is started again")
@@ -188,7 +190,8 @@ func parseEnv(text string) map[string]string {
 
 // Close stops the cluster if StartDev started it.
 func (c *Cluster) Close() {
-	// Stop the voters last, because a stopping node still has data to write.
+	// Stop the nodes in reverse order, which leaves the voters for last. A stopping node still has data to write, and
+	// writes need a quorum.
 	for _, p := range slices.Backward(c.servers) {
 		Stop(p)
 	}
@@ -200,12 +203,12 @@ func (c *Cluster) Close() {
 // Credential is an access key.
 type Credential struct{ ID, Secret string }
 
-// Root returns the access key of the env file.
+// Root returns the access key of the operator account's root.
 func (c *Cluster) Root() Credential {
 	return Credential{c.env["LOCKSTEP_ACCESS_KEY_ID"], c.env["LOCKSTEP_SECRET_ACCESS_KEY"]}
 }
 
-// Shares returns the key shares of the env file.
+// Shares returns the key shares that unseal the cluster.
 func (c *Cluster) Shares() []string { return strings.Split(c.env["LOCKSTEP_UNSEAL_SHARES"], ",") }
 
 // Health is the response of a node's health endpoint.
@@ -219,7 +222,8 @@ type Health struct {
 	AppliedIndex uint64 `json:"applied_index"`
 }
 
-// Health returns a node's health. A response that says that the node does not serve is not an error.
+// Health returns a node's health. It also succeeds for an unhealthy node, as long as the node responds with a health
+// report.
 func (c *Cluster) Health(ctx context.Context, n Node) (Health, error) {
 	var h Health
 	err := c.Call(ctx, http.MethodGet, n.URL+"/v1/sys/health", "", &h)

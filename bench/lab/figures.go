@@ -32,7 +32,7 @@ func (s Summary) String() string {
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// percentile returns the smallest value in ascending that at least p percent of the values do not exceed.
+// percentile returns the p-th percentile of a sorted slice, by the nearest-rank method.
 func percentile(ascending []time.Duration, p int) time.Duration {
 	return ascending[max(0, (len(ascending)*p+99)/100-1)]
 }
@@ -50,8 +50,8 @@ func Environment() string {
 		runtime.GOARCH)
 }
 
-// Fsync measures the disk under dir. It rewrites one page of a file and calls fdatasync(2), n times. bbolt does the
-// same twice for each transaction.
+// Fsync measures the write latency of the disk that holds dir. It rewrites one page of a file and calls fdatasync(2),
+// n times. bbolt, which stores the Raft log, makes two such calls for each transaction.
 func Fsync(dir string, n int) (_ Summary, err error) {
 	f, err := os.CreateTemp(dir, "fsync-*")
 	if err != nil {

@@ -15,16 +15,16 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
-// Host is an environment with its own network, in which a node can run.
+// Host is a place with its own network in which a node can run, such as a Linux network namespace.
 type Host struct {
 	IP    string
 	Start func(*exec.Cmd) error
 	Dial  func(ctx context.Context, address string) (net.Conn, error)
 }
 
-// Move stops a cluster that StartDev started, and restarts each node on a host. The nodes reach each other at the
-// hosts' addresses. A node's API stays on the loopback interface of its host, which Call can reach, but Command and
-// Load cannot.
+// Move stops a cluster that StartDev started, and restarts node i on hosts[i]. The nodes reach each other at the
+// hosts' addresses. Each node's API still listens on the loopback interface of its host. Call can reach the API
+// there, because it dials through the host. Command and Load cannot.
 func (c *Cluster) Move(ctx context.Context, hosts []Host) error {
 	Stop(c.dev)
 	c.dev, c.hosts = nil, hosts

@@ -6,15 +6,15 @@ import (
 	"net/http"
 )
 
-// CreationBytes is the size of one key creation in a shared log entry, as measured by TestBytesInTheLog in package
-// service.
+// CreationBytes is the number of bytes that one key creation takes in a Raft log entry that batches many creations.
+// TestBytesInTheLog in package service measures it.
 const CreationBytes = 556
 
-// keysPerAccount is below the limit of keys in one account.
+// keysPerAccount is the number of keys that CreateKeys puts in one account. It is below the cluster's limit.
 const keysPerAccount = 50_000
 
-// CreateKeys creates keys through a node. The requests carry no idempotency key, so that the cluster remembers the
-// transactions for only two minutes.
+// CreateKeys creates the given number of keys through a node. The requests carry no idempotency key. The cluster
+// therefore remembers each request's transaction for only two minutes.
 func (c *Cluster) CreateKeys(ctx context.Context, through Node, keys int) error {
 	for keys > 0 {
 		account, err := c.CreateAccount(ctx)

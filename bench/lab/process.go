@@ -16,7 +16,8 @@ const (
 	pollEvery    = 50 * time.Millisecond
 )
 
-// command returns a command that writes its errors where this process does. Canceling ctx stops it as Stop does.
+// command returns a command that shares this process's standard error. Canceling ctx interrupts the command, and
+// kills it if it has not exited after stopTimeout.
 func command(ctx context.Context, env []string, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Env, cmd.Stderr, cmd.WaitDelay = append(os.Environ(), env...), os.Stderr, stopTimeout
@@ -24,7 +25,8 @@ func command(ctx context.Context, env []string, name string, args ...string) *ex
 	return cmd
 }
 
-// Stop interrupts a process and waits for its end. The process has printed its own errors.
+// Stop interrupts a process and waits for it to exit. It ignores the exit status, because the process prints its own
+// errors.
 func Stop(p *launch.Process) {
 	p.Signal(os.Interrupt)
 	_ = p.WaitOrKill(stopTimeout)

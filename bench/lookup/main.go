@@ -113,8 +113,8 @@ func buildIndex(ctx context.Context, path string, records int) (*index.Index, er
 	return x, nil
 }
 
-// fixedIndexMemory is the memory that an index needs regardless of the trail's size: one read buffer and one chunk
-// being filled.
+// fixedIndexMemory is the number of bytes that an audit index needs regardless of the trail's size: one read buffer,
+// and the chunk of the index that is being filled.
 const fixedIndexMemory = 1<<20 + 16*4096*4
 
 // liveHeapBytes returns the size of the live heap.
@@ -131,8 +131,8 @@ type namedQuery struct {
 	query index.Query
 }
 
-// measureSearches measures the queries and prints a row for each. For combinations it prints only the slowest. It ends
-// with the distribution over all queries.
+// measureSearches measures the queries and prints a row for each. Unless title is "alone", it prints only the ten
+// that use the most CPU time. It ends with the distribution over all queries.
 func measureSearches(ctx context.Context, x *index.Index, o options, title string, questions []namedQuery) error {
 	type result struct {
 		namedQuery
@@ -211,7 +211,8 @@ func dropCache() error {
 	return os.WriteFile("/proc/sys/vm/drop_caches", []byte("3"), 0)
 }
 
-// filterValues lists three values for each filter, which many, few and no records have.
+// filterValues lists three values for each search filter: the first matches many records, the second few, and the
+// third none.
 var filterValues = map[string][3]string{
 	"principal": {principal(0), principal(principals - 1), principal(principals)},
 	"key":       {key(0), key(keys - 1), key(keys)},

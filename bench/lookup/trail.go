@@ -14,9 +14,10 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// The trail covers 30 days of a cluster with these numbers of principals, keys, sources and accounts. A principal uses
-// keys of its own account, except for one call in 50. Within the account, it uses only the keys whose number divided by
-// 20 has the same remainder modulo 3 as its own number divided by 20.
+// The generated audit trail covers 30 days of a cluster with these numbers of principals, keys, source addresses and
+// accounts. A principal uses keys of its own account, except for one call in 50. Each account's principals and keys
+// are split into three groups, and a principal uses only the keys of its own group. As a result, some busy principals
+// never use some busy keys.
 const (
 	principals = 1200
 	keys       = 5000
@@ -115,7 +116,8 @@ func writeTrail(ctx context.Context, path string, n int, fileSize int64) (files 
 			files, written = files+1, 0
 		}
 		rec := record(random, i, n)
-		// Leave the object open that will hold the link.
+		// Remove the two closing braces. chain.AppendLink adds the hash chain's fields to the innermost object and
+		// then closes the record.
 		line = bytes.TrimSuffix(rec.AppendJSON(line[:0]), []byte("}}"))
 		line, prev = chain.AppendLink(line, 0, uint64(i+1), prev)
 		line = append(line, '\n')

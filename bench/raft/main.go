@@ -29,7 +29,7 @@ import (
 	"github.com/lockstep-kms/lockstep/bench/lab"
 )
 
-// These are the settings of server/cluster.
+// These Raft settings are copied from package server/cluster, so that the baseline is tuned like a Lockstep node.
 const (
 	electionTimeout   = 350 * time.Millisecond
 	leaderLease       = 300 * time.Millisecond

@@ -26,9 +26,10 @@ import (
 )
 
 const (
-	changes = 200    // changes per measurement
-	clients = 32     // clients that create keys while a replica joins
-	keys    = 70_000 // keys created before the join; more than the log keeps, so the replica needs a snapshot
+	changes = 200 // changes per measurement
+	clients = 32  // clients that create keys while a replica joins
+	// keys created before a replica joins; too many for the Raft log, so the replica needs a snapshot
+	keys = 70_000
 )
 
 func main() {
@@ -58,7 +59,7 @@ func main() {
 // measuredCluster is the cluster under measurement.
 type measuredCluster struct {
 	*lab.Cluster
-	leader, last lab.Node // last is not the leader
+	leader, last lab.Node // last is the highest-numbered node other than the leader
 }
 
 func measure(ctx context.Context, o lab.DevOptions, idle time.Duration) error {
@@ -116,7 +117,7 @@ func measure(ctx context.Context, o lab.DevOptions, idle time.Duration) error {
 	return s.join(ctx, o.Kept)
 }
 
-// cpuCost returns the CPU time that the leader and the last node use while f runs.
+// cpuCost returns the CPU time that the nodes s.leader and s.last use while f runs.
 func (s measuredCluster) cpuCost(f func() error) (leader, last time.Duration, err error) {
 	read := func(n lab.Node) time.Duration {
 		spent, e := lab.CPUTime(n.PID)
@@ -131,6 +132,7 @@ func (s measuredCluster) cpuCost(f func() error) (leader, last time.Duration, er
 	return leader, last, err
 }
 
+// create returns a function that creates one key on the leader. wait is the value of the request's wait parameter.
 func (s measuredCluster) create(wait string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		return s.Call(ctx, http.MethodPost, s.leader.URL+"/v1/keys?wait="+wait, "{}", new(struct{}))
@@ -176,7 +178,7 @@ func (s measuredCluster) join(ctx context.Context, kept string) error {
 	return nil
 }
 
-// load makes all clients create keys for as long as more returns true, and returns a summary.
+// load creates keys from many goroutines for as long as more returns true, and returns a summary for printing.
 func (s measuredCluster) load(ctx context.Context, more func(made int64) bool) string {
 	var all, failed atomic.Int64
 	var first error

@@ -77,7 +77,7 @@ func recordsLeft(ctx context.Context, c *lab.Cluster) (int, error) {
 	return status.OldKeys.Records, err
 }
 
-// rekey replaces the cluster's keys.
+// rekey replaces the cluster's key shares and keyring, which makes the cluster start re-encrypting every record.
 func rekey(ctx context.Context, c *lab.Cluster) error {
 	shares := func(all []string) string {
 		text, _ := json.Marshal(all) // Marshalling strings cannot fail.
@@ -140,8 +140,8 @@ func measure(ctx context.Context, o options, c *lab.Cluster, through lab.Node) e
 		before = now
 	}
 	took := time.Since(began)
-	// Measure the baseline after the rekey. Nodes that have just created the keys are slower, which would make the
-	// ratio look too good.
+	// Measure the idle cluster after the rekey, not before. Before the rekey the nodes are still slow from creating
+	// the keys, which would make the cost of re-encryption look smaller than it is.
 	for range o.quiet {
 		p99, err := round()
 		if err != nil {

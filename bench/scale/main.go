@@ -2,8 +2,8 @@
 // again.
 //
 // For each key count, it starts a new 'lockstep dev' cluster and creates the keys. It then immediately kills and
-// restarts a follower several times. This is the worst case, because the snapshot also holds the transactions of the
-// last two minutes. With -settle 0, the command stops there.
+// restarts a follower several times. This is the worst case: a node remembers each transaction for two minutes, so
+// the snapshot that it loads holds recent transactions as well as the keys. With -settle 0, the command stops there.
 //
 // Otherwise it waits until those transactions have expired and the runtime has collected garbage and released pages. It
 // then reads the other follower's memory: the resident anonymous memory, which includes the garbage collector's

@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/bench/lab"
 )
 
-// txnRetention is slightly longer than a node remembers an applied transaction.
+// txnRetention is slightly longer than the time for which a node remembers a transaction that it has applied.
 const txnRetention = 125 * time.Second
 
 // measuredNode is the node under measurement.
@@ -80,11 +80,12 @@ func liveHeap(log []byte) (int64, error) {
 	return mb << 20, err
 }
 
-// txnsExpiredPerCommand is the most transactions that one later command expires.
+// txnsExpiredPerCommand is the maximum number of old transactions that a node forgets each time it applies a write.
 const txnsExpiredPerCommand = 4096
 
-// expireTxns waits until the key creations are old enough to expire. It then issues enough commands to expire them all,
-// because each command expires only some.
+// expireTxns makes the nodes forget the transactions that created the keys. It waits until those transactions are old
+// enough. It then makes a series of writes, because a node forgets only a limited number of transactions with each
+// write.
 func (s measuredNode) expireTxns(ctx context.Context, keys int, created time.Time) error {
 	if err := pause(ctx, txnRetention-time.Since(created)); err != nil {
 		return err

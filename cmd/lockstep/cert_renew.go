@@ -72,7 +72,7 @@ func renew(ca *transport.CA, file string, v transport.Validity) (*x509.Certifica
 }
 
 // readCertificate returns the first certificate in a file, which is the leaf. It rejects a file that also contains a
-// key, because renewal would move the key away with the old certificate.
+// private key. Renewal replaces the whole file, so the key would survive only in FILE.old.
 func readCertificate(file string) (first *x509.Certificate, err error) {
 	content, err := text.ReadPEM(file)
 	if err != nil {

@@ -24,15 +24,17 @@ const collectHelp = `
 With --collect each holder runs the same command with their own share, at any
 node. The last share completes the ceremony, and its holder gets the result.`
 
-// shareCollector obtains the key shares for a ceremony command: all at once, or one at a time with --collect.
+// shareCollector obtains the key shares for a ceremony command. By default one person enters all shares. With
+// --collect, each holder runs the command and submits one share, and the cluster collects them.
 type shareCollector struct {
 	commands
 	collect, preview bool
 	yes              *bool // the command's --yes flag; nil if it has none
-	hasTicket        bool  // whether the collection is complete and has produced a ticket
+	hasTicket        bool  // whether the cluster has collected enough shares and returned a ticket in their place
 }
 
-// addFlags adds the --collect and --preview flags and their help text to a ceremony command. Call it after cli.Calls.
+// addFlags adds the --collect and --preview flags and their help text to a ceremony command. Call it after cli.Calls,
+// because it extends the annotation that cli.Calls sets.
 func (g *shareCollector) addFlags(cmd *cobra.Command) *cobra.Command {
 	cmd.Long += collectHelp
 	cmd.Flags().BoolVar(&g.collect, "collect", false, "submit your share alone; the last one completes the ceremony")
@@ -57,8 +59,11 @@ func (g *shareCollector) addFlags(cmd *cobra.Command) *cobra.Command {
 var errCollecting = errors.New("more shares are needed")
 
 // shares returns the key shares for a ceremony's request. Without --collect, it prompts for as many shares as need
-// returns. With --collect, it submits one share and returns the ticket that stands for a full threshold. If more shares
-// are still needed, it prints the progress and returns errCollecting.
+// returns.
+//
+// With --collect, it submits one share to the cluster. If that share reaches the threshold, it returns a ticket,
+// which the request sends in place of the collected shares. Otherwise it prints the progress and returns
+// errCollecting.
 func (g *shareCollector) shares(ctx context.Context, c *client.Client, args []string, q ceremony.CollectRequest,
 	need func() (int, error)) (shares []kms.SensitiveString, err error) {
 	if !g.collect {
@@ -98,7 +103,8 @@ func (g *shareCollector) shares(ctx context.Context, c *client.Client, args []st
 	return []kms.SensitiveString{answer.Ticket}, nil
 }
 
-// backupShares is like shares, but for a ceremony that opens the backup f, which takes need of its own key shares.
+// backupShares is like shares, but for a ceremony that decrypts the backup f. Such a ceremony takes the key shares
+// that were valid when the backup was made, and need is their threshold.
 func (g *shareCollector) backupShares(ctx context.Context, c *client.Client, args []string, q ceremony.CollectRequest,
 	f *archive.File, need int) (shares []kms.SensitiveString, err error) {
 	if q.Proof = f.Proof; g.collect {
@@ -109,7 +115,7 @@ func (g *shareCollector) backupShares(ctx context.Context, c *client.Client, arg
 	return g.shares(ctx, c, args, q, func() (int, error) { return need, nil })
 }
 
-// threshold returns the need function for a ceremony that uses the cluster's current shares.
+// threshold returns a function that asks the cluster how many of its current key shares a ceremony needs.
 func threshold(ctx context.Context, c *client.Client) func() (int, error) {
 	return func() (int, error) {
 		now, err := c.SealStatus(ctx)
@@ -120,7 +126,8 @@ func threshold(ctx context.Context, c *client.Client) func() (int, error) {
 	}
 }
 
-// agree shows a person at a terminal what the share would count for, and returns the terms that they agreed to.
+// agree shows a share holder the terms of the ceremony, meaning its parameters, and asks for confirmation on the
+// terminal. It returns the confirmed terms, or an error if the holder declines.
 func (g *shareCollector) agree(ctx context.Context, c *client.Client, q ceremony.CollectRequest) (
 	[]ceremony.Term, error) {
 	q.Preview = true
@@ -140,8 +147,8 @@ func (g *shareCollector) agree(ctx context.Context, c *client.Client, q ceremony
 	return answer.Terms, nil
 }
 
-// showTerms prints the terms of a ceremony to standard error, because standard output is reserved for the ceremony's
-// result.
+// showTerms prints a ceremony's parameters and progress. It writes to standard error, because standard output is
+// reserved for the ceremony's result.
 func (g *shareCollector) showTerms(answer *ceremony.CollectAnswer) {
 	w := tabwriter.NewWriter(g.Err, 0, 0, 2, ' ', 0)
 	collectionRows(w, &answer.Collection)

@@ -53,8 +53,8 @@ Older deletions are looked up in the audit trail. Manual backups and disk images
 		"Shows where encrypted copies of deleted keys may remain.", cli.Calls(status, kms.OpDestructionStatus.Name))
 }
 
-// printDeletedKeys lists deleted keys with the number of nodes that may still have their material, and then the age of
-// each node's copies.
+// printDeletedKeys prints two tables. The first lists the deleted keys, each with the number of nodes that may still
+// have its material. The second shows how far back each node's log, snapshots and backups go.
 func printDeletedKeys(w io.Writer, s *ceremony.DestructionStatusAnswer) {
 	unknown := 0
 	for _, n := range s.Nodes {
@@ -111,8 +111,8 @@ func describeRemainingCopies(k ceremony.DeletedKey, unknown int) string {
 	return text
 }
 
-// printDeletedKey prints one deleted key, the copies on each node, and advice on removing the copies that predate the
-// deletion.
+// printDeletedKey prints one deleted key and, for each node, whether its log, snapshots and backups may still contain
+// the key's material. It ends with advice on removing the material from those places.
 func printDeletedKey(w io.Writer, k *ceremony.DeletedKey, nodes []ceremony.NodeCopies) {
 	keyring := map[ceremony.KeyringState]string{
 		ceremony.KeyringPresent: "has the keys that sealed it", ceremony.KeyringReplaced: "loses the keys that sealed it", ceremony.KeyringGone: "has lost the keys that sealed it",
@@ -164,8 +164,8 @@ func printDeletedKey(w io.Writer, k *ceremony.DeletedKey, nodes []ceremony.NodeC
 	}
 }
 
-// destructionAdvice explains how each kind of remaining copy of a deleted key goes away. None of the advice destroys
-// the last copy of any data.
+// destructionAdvice tells the operator how to get rid of a deleted key's material, for each place where the material
+// may remain. The advice never asks the operator to destroy the last copy of other data.
 var destructionAdvice = []struct{ what, advice string }{
 	{"use", `IN USE: the same multi-Region key lives in another region, with this material.`},
 	{"unknown", `Ask again when every node is up, unsealed and of this release.`},

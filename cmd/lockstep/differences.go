@@ -13,7 +13,8 @@ import (
 // This file prints the differences between a backup and the cluster, for restore and merge, and asks whether to
 // continue.
 
-// listDifferences writes a heading and a line for each difference. It writes nothing if there are no differences.
+// listDifferences writes a heading and a line for each difference. others is the number of further differences that
+// the cluster did not list. It writes nothing if all is empty.
 func listDifferences(w io.Writer, heading string, all []ceremony.Difference, others int) {
 	if len(all) == 0 {
 		return

@@ -72,8 +72,8 @@ its holder can open: 'age --decrypt --identity KEY share.age | lockstep operator
 	return cli.Calls(cmd, "Init")
 }
 
-// initialize waits for the cluster to form and then sends the init request. It resends the request only if the node has
-// reported that no keys were created.
+// initialize waits for the cluster to elect a leader and then sends the init request. It resends the request only
+// after a no_quorum error, which means that no keys were created.
 func (a commands) initialize(ctx context.Context, c *client.Client, r client.InitRequest) (*client.InitAnswer, error) {
 	patience, cancel := context.WithTimeout(ctx, formingWait)
 	defer cancel()
@@ -121,7 +121,9 @@ func formingStatus(ctx context.Context, c *client.Client) (string, error) {
 	case err == nil:
 		return "no leader is elected yet", nil
 	case kms.CodeOf(err).Class() == kms.ClassUnavailable, errors.As(err, new(*net.OpError)), errors.Is(err, io.EOF), errors.Is(err, context.DeadlineExceeded):
-		return err.Error(), nil // Docker accepts connections before the node is listening, and then closes them.
+		// An EOF is worth waiting out too: Docker accepts connections before the node is listening, and then closes
+		// them.
+		return err.Error(), nil
 	}
 	return "", err
 }

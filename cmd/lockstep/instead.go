@@ -11,11 +11,14 @@ import (
 	"github.com/lockstep-kms/lockstep/server/offline"
 )
 
-// previousDirName is the folder of a data directory in which a restore saves the state that it replaces.
+// previousDirName names the subdirectory of a data directory in which a restore saves the state that it replaces.
 const previousDirName = "before-restore"
 
-// giveInstead says which argument to give in place of a directory or bucket that has no scheduled backup. It chooses
-// none itself, because after two restores the lost keys are in the older file.
+// giveInstead returns advice for a user who named a directory or bucket that has no scheduled backup. The advice
+// lists other backup files in that place, or else nearby data directories.
+//
+// The choice is left to the user, because the newest file may be the wrong one. After two restores, for example, the
+// keys that the first restore lost are only in the older of the two saved states.
 func giveInstead(at string, files []store.File) string {
 	var choices []string
 	for _, f := range files {
@@ -35,7 +38,8 @@ func giveInstead(at string, files []store.File) string {
 	return "name the file"
 }
 
-// dataDirsNear returns the data directories among a path, its parent and its children.
+// dataDirsNear looks at the directory at, its parent and its children, and returns those that are a node's data
+// directory.
 func dataDirsNear(at string) (found []string) {
 	entries, err := os.ReadDir(at)
 	if err != nil {

@@ -1,5 +1,5 @@
-// A build with the certified FIPS 140-3 module would otherwise run in its mode, in which keys of some specs do not work.
-// GODEBUG=fips140=on in the environment turns it on.
+// The directive below turns FIPS 140-3 mode off by default. A build with the certified FIPS module would otherwise
+// start in that mode, in which some key specs do not work. Set GODEBUG=fips140=on in the environment to turn it on.
 
 //go:debug fips140=off
 

@@ -180,7 +180,8 @@ func (a commands) replace(ctx context.Context, old, next string) error {
 		}
 		fmt.Fprintf(a.Err, "%s may join: start and unseal it\n", next)
 	}
-	// The new node needs no vote only if the old node is a replica.
+	// If the old node is a voter, wait until the new node is a voter too. If the old node is a replica, the new node
+	// only has to be healthy and unsealed.
 	replica := hasMember(answer, old, func(m kms.Member) bool { return m.Replica && !m.Voter })
 	for !hasMember(answer, next, func(m kms.Member) bool { return (m.Voter || replica) && m.Healthy && !m.Sealed }) {
 		if !replica && hasMember(answer, next, func(m kms.Member) bool { return m.Replica }) {
@@ -203,8 +204,8 @@ func (a commands) replace(ctx context.Context, old, next string) error {
 	return a.Print(kms.Empty{}, func(w io.Writer) { fmt.Fprintf(w, "%s has the place of %s.\n", next, old) })
 }
 
-// explainLostResponse adds to an error that the change may have been made anyway, if the response was lost. It returns
-// other errors unchanged.
+// explainLostResponse wraps an error for a lost response with a warning that the membership change may have been made
+// anyway. It returns other errors unchanged.
 func explainLostResponse(err error, name string) error {
 	if !responseLost(err) {
 		return err
@@ -213,7 +214,8 @@ func explainLostResponse(err error, name string) error {
 		"repeating the command is safe: %w", name, err)
 }
 
-// responseLost reports whether a request may have reached some node without its outcome being reported.
+// responseLost reports whether err leaves the outcome of a request unknown: a node may have received the request, but
+// no result came back.
 func responseLost(err error) bool {
 	if u, ok := errors.AsType[*client.Unanswered](err); ok {
 		return slices.ContainsFunc(u.Unwrap(), responseLost)
@@ -238,7 +240,7 @@ func removeVoter[Request any](ctx context.Context, a commands, name, verb, done 
 	if err != nil {
 		return err
 	}
-	tolerance := func(without string) string { // The function returns one line of text, or "".
+	tolerance := func(without string) string { // describes the fault tolerance without a node; "" if unknown
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		answer, err := c.Members(ctx)

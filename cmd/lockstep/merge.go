@@ -89,7 +89,7 @@ func (a commands) openToMerge(ctx context.Context, at string, directory bool) (
 	return f, s, c.Close, nil
 }
 
-// spoolWritten spools the backup that write produces, in the same way as readPipe spools a pipe.
+// spoolWritten calls write to produce a backup, and buffers the backup in a temporary file or in memory for reading.
 func spoolWritten(name string, write func(io.Writer) error) (store.Content, error) {
 	r, w := io.Pipe()
 	defer r.Close()
@@ -97,14 +97,15 @@ func spoolWritten(name string, write func(io.Writer) error) (store.Content, erro
 	return readPipe(r, name)
 }
 
-// isPreviousState reports whether a path has the file name of a state that a node saved before a restore.
+// isPreviousState reports whether the path at is named like the file in which a node saves its state before a
+// restore.
 func isPreviousState(at string) bool {
 	_, named := archive.ParsePreviousName(filepath.Base(at))
 	return named
 }
 
-// fetchPrevious downloads a state that was saved before a restore from its node, so that the path printed by the
-// restore works on any machine.
+// fetchPrevious downloads the state that a node saved before a restore. The restore prints that file's path on the
+// node, and the download lets the user pass the same path to a command on any machine.
 func (a commands) fetchPrevious(ctx context.Context, at string) (store.Content, error) {
 	c, err := a.Connect()
 	if err != nil {
@@ -113,7 +114,7 @@ func (a commands) fetchPrevious(ctx context.Context, at string) (store.Content, 
 	return spoolWritten(at, func(w io.Writer) error { return c.SavePreviousState(ctx, at, w) })
 }
 
-// merge stages a backup and, once the user has confirmed, asks the cluster to merge it.
+// merge uploads a backup and, once the user has confirmed, asks the cluster to merge it.
 func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, r *ceremony.MergeSnapshotRequest) (
 	answer *ceremony.MergeSnapshotAnswer, err error) {
 	if r.Stage, r.Parts, err = a.stage(ctx, c, f, ""); err != nil {
@@ -132,7 +133,7 @@ func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, 
 			r.Agreed = answer.List
 			continue
 		}
-		r.DryRun = true // A dry run makes the cluster discard the staged backup.
+		r.DryRun = true // A dry run makes the cluster discard the uploaded backup.
 		_, dropped := c.MergeSnapshot(ctx, r, client.WaitAll(0))
 		if err == nil {
 			err = fmt.Errorf("nothing was changed: the merge would add this (%s); "+

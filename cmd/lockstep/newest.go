@@ -15,13 +15,16 @@ import (
 
 var errNoScheduled = errors.New("has no backup that a node made by schedule")
 
-// maxCompared is the number of a history's recent backups that are opened to find the latest state.
+// maxCompared limits how many backups history.newest opens on each side of the last-dated backup, in its search for
+// the latest state.
 const maxCompared = 16
 
-// history lists the scheduled backups of one cluster in one epoch, latest date first.
+// history lists the scheduled backups of one cluster in one epoch, latest date first. Every restore or recovery
+// starts a new epoch.
 type history []archive.Name
 
-// last returns the latest backup that is not dated in the future. If all are, it returns the earliest.
+// last returns the backup with the latest date that is not in the future. If all dates are in the future, it returns
+// the backup with the earliest date.
 func (h history) last(now time.Time) archive.Name {
 	if i := slices.IndexFunc(h, func(n archive.Name) bool { return !n.IsFuture(now) }); i >= 0 {
 		return h[i]
@@ -29,9 +32,9 @@ func (h history) last(now time.Time) archive.Name {
 	return h[len(h)-1]
 }
 
-// follows reports whether h took over from another history of the same cluster. That is the case if h has a later epoch
-// and the other history made no backup after h began. Otherwise both ran at the same time, like a rehearsal alongside
-// production.
+// follows reports whether h replaced other, an earlier series of backups of the same cluster. That is the case if h
+// has a later epoch, and other has no backup from after h began. If other does have such a backup, two copies of the
+// cluster ran at the same time, as when a restore is rehearsed alongside production.
 func (h history) follows(other history, now time.Time) bool {
 	first := h[len(h)-1]
 	began := first.Made
@@ -41,9 +44,9 @@ func (h history) follows(other history, now time.Time) bool {
 	return first.Epoch > other[0].Epoch && !first.IsFuture(now) && !other.last(now).Made.After(began)
 }
 
-// newest returns the backup with the latest state. It compares the indexes in the manifests, because the dates come
-// from clocks that may have been wrong. If the last backup cannot be read, newest returns it anyway so that the damage
-// is reported.
+// newest returns the backup with the latest state. It compares the Raft indexes in the backups' manifests, because
+// the dates come from clocks that may have been wrong. If the backup with the latest date cannot be read, newest
+// returns it anyway, so that the caller reports the damage.
 func (h history) newest(ctx context.Context, p store.Store, now time.Time) archive.Name {
 	newest := h.last(now)
 	best, err := backup.ReadManifest(ctx, p, newest)
@@ -59,7 +62,8 @@ func (h history) newest(ctx context.Context, p store.Store, now time.Time) archi
 	return newest
 }
 
-// historiesIn groups the scheduled backups among files into histories. Within a cluster, the highest epoch comes first.
+// historiesIn groups the scheduled backups among files by cluster and epoch. Within a cluster, the highest epoch
+// comes first.
 func historiesIn(files []store.File) (all []history) {
 	var names []archive.Name
 	for _, f := range files {
@@ -77,8 +81,9 @@ func historiesIn(files []store.File) (all []history) {
 	return all
 }
 
-// newestIn returns the newest scheduled backup in a store, with notes about the backups that it skipped. It returns an
-// error if the store has competing clusters or histories.
+// newestIn returns the newest scheduled backup in a store, with notes about the backups that it skipped. It returns
+// an error if the choice is ambiguous: the store has backups of several clusters, or of two copies of one cluster
+// that ran at the same time.
 func newestIn(ctx context.Context, p store.Store, at string, now time.Time) (
 	n archive.Name, notes []string, err error) {
 	files, err := p.List(ctx)
@@ -90,7 +95,7 @@ func newestIn(ctx context.Context, p store.Store, at string, now time.Time) (
 		return n, nil, fmt.Errorf("%s %w: %s", at, errNoScheduled, giveInstead(at, files))
 	}
 	var rivals []string
-	var latest history // the latest history of h's cluster
+	var latest history // the backups of the highest epoch of h's cluster
 	for _, h := range all {
 		if latest == nil || latest[0].Cluster != h[0].Cluster {
 			latest = h

@@ -19,8 +19,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// stillSealedWait is how long the unseal command waits before it reports nodes as still sealed. The relay needs a
-// second or two.
+// stillSealedWait is how long 'unseal --cluster' waits before it reports nodes as still sealed. The node that
+// receives the shares needs a second or two to pass them on to the other nodes.
 const stillSealedWait = 5 * time.Second
 
 func (a commands) operator() *cobra.Command {
@@ -81,7 +81,8 @@ identity the command then names the nodes that are still sealed after a few seco
 	return cli.Calls(cmd, "Unseal")
 }
 
-// whenSlow prints text on the terminal to explain a wait, unless done is called within a few seconds.
+// whenSlow prints text after three seconds, to tell the user why a command is taking long. Calling done earlier
+// cancels the message. Without a terminal, nothing is printed.
 func (a commands) whenSlow(text string) (done func()) {
 	if _, ok := a.terminal(); !ok {
 		return func() {}
@@ -101,8 +102,8 @@ type unsealResult struct {
 	StillSealed []string `json:"still_sealed,omitempty"` // node names; empty if the caller may not list members
 }
 
-// submit sends shares to a node until it is unsealed. With --cluster it always sends a full threshold, because the
-// other nodes may still need shares even if this node is unsealed or already has them.
+// submit sends shares to a node until the node is unsealed. With --cluster it always sends a full threshold of
+// shares, because the node passes them on to other nodes that may still be sealed.
 func submit(ctx context.Context, c *client.Client, r client.UnsealRequest, shares []kms.SensitiveString) (*client.UnsealAnswer, error) {
 	var answer *client.UnsealAnswer
 	for i, s := range shares {

@@ -33,8 +33,8 @@ func newSpool() *spool {
 	if err != nil {
 		return &spool{}
 	}
-	// Unlink the file now, so that a killed process leaves no copy. Windows refuses this, so Close removes the file
-	// there.
+	// Unlink the file immediately, so that a killed process leaves no copy. Windows cannot remove an open file, so on
+	// Windows Close removes it.
 	_ = os.Remove(f.Name())
 	return &spool{file: f}
 }
@@ -93,7 +93,8 @@ func namesStream(path string, stream any) bool {
 	return err == nil && os.SameFile(named, open)
 }
 
-// readPipe spools a backup from a stream. It stops early if the data does not begin like a backup.
+// readPipe reads a backup from a stream into a temporary file or into memory. It stops early if the data does not
+// begin like a backup.
 func readPipe(r io.Reader, name string) (store.Content, error) {
 	if isTerminal(r) {
 		return nil, cli.UsageErrorf("%s is a terminal: name a backup, or pipe one in", name)
@@ -138,8 +139,9 @@ func (usedInput) Read([]byte) (int, error) {
 		"give the shares as arguments, or the backup as <(COMMAND)")
 }
 
-// toStandardOutput reports whether a backup saved to path goes to standard output. A non-empty file does not count,
-// because 'save FILE >> FILE' would append the backup to an older backup.
+// toStandardOutput reports whether a backup saved to path goes to standard output. It returns false if standard
+// output is a regular file that already has content. Otherwise 'save FILE >> FILE' would append the new backup to an
+// older one.
 func (a commands) toStandardOutput(path string) bool {
 	info, err := os.Stat(path)
 	return path == "-" || namesStream(path, a.Out) && err == nil && (!info.Mode().IsRegular() || info.Size() == 0)
@@ -170,7 +172,8 @@ func (a commands) openPipe(path string) (w io.Writer, done func() error, err err
 	return nil, nil, nil
 }
 
-// writePipe is like a backup store's Put, but for a stream. Nothing is written to the stream until check has passed.
+// writePipe calls write to produce a backup, buffers it, and verifies it with check. Only then does it copy the
+// backup to w.
 func writePipe(w io.Writer, write func(io.Writer) error, check func(io.ReaderAt, int64) error) error {
 	s := newSpool()
 	defer s.Close()

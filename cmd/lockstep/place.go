@@ -32,7 +32,8 @@ func (a commands) openSnapshot(ctx context.Context, at string, verify bool) (
 	return f, s, c.Close, nil
 }
 
-// findSnapshot returns the content and the full name of the backup that the location at refers to.
+// findSnapshot opens the backup at a location that the user gave: a file, a directory, a pipe or a bucket URL. It
+// returns the backup's content and full name.
 func (a commands) findSnapshot(ctx context.Context, at string) (c store.Content, file string, err error) {
 	bucket, err := store.IsBucket(at)
 	if err != nil {
@@ -64,8 +65,9 @@ func (a commands) findSnapshot(ctx context.Context, at string) (c store.Content,
 	return c, at, err
 }
 
-// findInBucket finds a backup by its bucket URL. It treats the URL as a prefix, unless the URL ends like a backup's
-// name or the prefix has no scheduled backups.
+// findInBucket opens a backup by its bucket URL. A URL that ends in a backup's file suffix names one object. Any
+// other URL is treated as a prefix, and the newest scheduled backup under it is opened. If there is no such backup,
+// the URL is tried as an object after all.
 func (a commands) findInBucket(ctx context.Context, at string) (c store.Content, file string, err error) {
 	_, name := store.Split(at)
 	if strings.HasSuffix(name, archive.Suffix) {
@@ -147,8 +149,8 @@ func (a commands) storeFor(ctx context.Context, file string) (p store.Store, nam
 	info, err := os.Stat(file)
 	folder := name == "" || strings.HasSuffix(file, "/") || err == nil && info.IsDir()
 	if bucket && !folder && !strings.HasSuffix(name, archive.Suffix) {
-		// Refuse a name that is also a prefix with backups. Such an object could not be read again, because its URL
-		// would mean the newest backup under the prefix.
+		// Refuse a name that is also the prefix of other objects in the bucket. The commands that read a backup would
+		// take such a URL to mean the newest backup under the prefix, and not the object saved here.
 		if p, err := store.At(file, a.Env); err == nil {
 			files, _ := p.List(ctx) // If the store refuses access, Put reports the error.
 			folder = len(files) > 0

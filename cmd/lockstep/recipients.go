@@ -17,9 +17,11 @@ const recipientHelp = "age or SSH public keys of one holder, or a file of them; 
 
 const maxKeysFile = 1 << 20
 
-// readRecipients replaces each --recipient value with the public keys that it refers to, and returns the holders' names
-// for the output. A private key given by mistake is refused here and never sent. Unless --shares is given, the number
-// of shares is set to the number of recipients. The node refuses any other number.
+// readRecipients replaces each --recipient value, in place, with the public keys that it refers to. It returns the
+// share holders' names for the output. A private key given by mistake is refused here and never sent.
+//
+// The node requires one recipient for each share, so *shares is set to the number of recipients unless --shares was
+// given.
 func readRecipients(cmd *cobra.Command, recipients []string, shares *int, threshold int) (names []string, err error) {
 	if len(recipients) > 0 && !cmd.Flags().Changed("shares") {
 		*shares = len(recipients)
@@ -32,8 +34,8 @@ func readRecipients(cmd *cobra.Command, recipients []string, shares *int, thresh
 		}
 		recipients[i] = keys[0]
 		if len(keys) > 1 {
-			// The comment line makes a release 2 node refuse the request. That release would otherwise encrypt to the
-			// first key only.
+			// A node that runs Lockstep release 2 would encrypt the share to the first key only. The leading "# any
+			// of" line makes such a node refuse the request instead.
 			recipients[i], several = "# any of\n"+strings.Join(keys, "\n"), true
 		}
 		names = append(names, strings.Join(keys, " or "))

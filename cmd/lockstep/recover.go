@@ -15,16 +15,17 @@ import (
 
 // recoverAnswer is the JSON output of the recover command for one data directory.
 type recoverAnswer struct {
-	Dir     string    `json:"data_dir"`
-	Name    string    `json:"name"`
-	Epoch   uint64    `json:"epoch"`
-	Term    uint64    `json:"last_term"`
-	Last    uint64    `json:"last_index"`
-	Heard   uint64    `json:"heard_index"` // the highest index that the node has heard of; at least Last
+	Dir   string `json:"data_dir"`
+	Name  string `json:"name"`
+	Epoch uint64 `json:"epoch"`
+	Term  uint64 `json:"last_term"`
+	Last  uint64 `json:"last_index"`
+	// the highest log index that the node knew any member to have; at least Last
+	Heard   uint64    `json:"heard_index"`
 	Changed time.Time `json:"last_change"`
 	Keys    int       `json:"keys"`
 	Without []string  `json:"without"` // the voters that the recovery drops from the cluster
-	// when the cluster moved on without this directory, if the node has learned of it
+	// the time of a later restore or recovery that this node was not part of; nil if the node knows of none
 	LeftBehind *time.Time `json:"left_behind,omitempty"`
 	Recovered  bool       `json:"recovered"`
 }
@@ -129,8 +130,9 @@ func (r recoverAnswer) describeLoss() string {
 	return fmt.Sprintf("any changes after index %d; this node heard of none", r.Last)
 }
 
-// isLater reports whether r has a later state than s. Logs of the same epoch are compared as in a Raft election. Logs
-// of different epochs can only be compared by time.
+// isLater reports whether r has a later state than s. Within one epoch, the logs are compared as in a Raft election.
+// A restore or recovery starts a new epoch, and logs of different epochs can be compared only by the time of their
+// last change.
 func (r recoverAnswer) isLater(s recoverAnswer) bool {
 	if r.Epoch != s.Epoch {
 		return r.Changed.After(s.Changed)

@@ -76,7 +76,8 @@ everything written later.`,
 	return g.addFlags(cli.Calls(a.WriteFlags(cmd), "Rekey", "SealStatus"))
 }
 
-// ageFile matches an ASCII-armored age file. Only text that matches is printed without escaping.
+// ageFile matches an ASCII-armored file of the age encryption tool. A share from a node's response is printed without
+// escaping only if it matches.
 var ageFile = regexp.MustCompile(`\A-----BEGIN AGE ENCRYPTED FILE-----\n(?:[A-Za-z0-9+/=]{1,64}\n)+-----END AGE ENCRYPTED FILE-----\n\z`)
 
 // shareRows prints the shares in a response, with the recipient of each encrypted share.
@@ -263,7 +264,8 @@ keep such copies.`,
 	return g.addFlags(cli.Calls(a.WriteFlags(cmd), "RekeyFinish", "RekeyProve", "RekeyStatus"))
 }
 
-// confirmUnproven asks the user to confirm finishing a rekey although some new shares have not been proven.
+// confirmUnproven asks the user whether to finish a rekey although some holders have not confirmed their new share
+// with 'rekey prove'. It does not ask if all holders have.
 func (a commands) confirmUnproven(f *os.File, p *ceremony.PendingRekey) error {
 	if p == nil || len(p.Missing) == 0 {
 		return nil

@@ -41,7 +41,8 @@ in the future, it also sets that back.`,
 				return err
 			}
 			answer, err := releaseHeld(cmd.Context(), c, &ceremony.ReleaseRequest{DryRun: dry, Destroy: yes})
-			// Ask again if more deletion dates have passed since the last confirmation.
+			// The cluster releases nothing while it would destroy a key that the user has not confirmed. More
+			// deletion dates may pass while the user reads the list, so ask until the release succeeds.
 			for err == nil && !dry && !answer.Released {
 				if err := a.agreeToRelease(answer); err != nil {
 					return err
@@ -59,8 +60,9 @@ in the future, it also sets that back.`,
 	return cli.Calls(cmd, "Release", "ReleaseRestored")
 }
 
-// releaseHeld calls Release. A node of an earlier release cannot list what it would destroy, so releaseHeld falls back
-// to ReleaseRestored only with --yes.
+// releaseHeld asks the cluster to resume the held deletions. A node that runs an older version of Lockstep has only
+// ReleaseRestored, which cannot list the keys that it would destroy. releaseHeld therefore falls back to
+// ReleaseRestored only if the user gave --yes.
 func releaseHeld(ctx context.Context, c *client.Client, q *ceremony.ReleaseRequest) (*ceremony.ReleaseAnswer, error) {
 	answer, err := c.Release(ctx, q)
 	switch {
@@ -94,7 +96,7 @@ func (a commands) agreeToRelease(answer *ceremony.ReleaseAnswer) error {
 	return err
 }
 
-// heldTable lists the held keys. Each ARN gets its own line, because it fills 80 columns.
+// heldTable lists the keys whose deletion is held. Each ARN gets its own line, because an ARN fills 80 columns.
 func heldTable(w io.Writer, answer *ceremony.ReleaseAnswer) {
 	for _, k := range answer.Keys {
 		when := "on its date, "

@@ -32,7 +32,8 @@ scheduled deletion.
 		Example: `  lockstep operator reset-key-policy alias/payments
   lockstep operator reset-key-policy alias/payments --collect < share.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			// The share would be sent as the key's name, and so be written to the audit trail.
+			// Catch a key share given in place of KEY. It would be sent as the key's name and end up in the audit
+			// trail.
 			if cli.HasShare(args[0]) {
 				return cli.UsageErrorf("the first argument is the key, not a key share")
 			}

@@ -121,6 +121,7 @@ func restoreDifferences(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {
 	listDifferences(w, lost, answer.Lost, answer.OthersLost)
 }
 
+// revivedDifferences returns the things that were taken away after the backup, and that the restore brings back.
 func revivedDifferences(answer *ceremony.RestoreSnapshotAnswer) (all []ceremony.Difference) {
 	for _, one := range answer.Revived {
 		all = append(all, ceremony.Difference(one))
@@ -128,7 +129,7 @@ func revivedDifferences(answer *ceremony.RestoreSnapshotAnswer) (all []ceremony.
 	return all
 }
 
-// restore stages a backup and, once the user has confirmed, asks the cluster to restore it.
+// restore uploads a backup and, once the user has confirmed, asks the cluster to restore it.
 func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File, r *ceremony.RestoreSnapshotRequest) (
 	answer *ceremony.RestoreSnapshotAnswer, err error) {
 	if r.Stage, r.Parts, err = a.stage(ctx, c, f, r.InitToken); err != nil {
@@ -147,11 +148,12 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File
 		}
 		agreed, err := a.agreeTo(func(w io.Writer) { restoreDifferences(w, answer) }, question)
 		if agreed {
-			// The confirmation covers only this list, not changes made while the user was reading it.
+			// The user confirmed exactly this list of differences. If the cluster has changed meanwhile, it returns a
+			// new list and the loop asks again.
 			r.Agreed = answer.List
 			continue
 		}
-		r.Drill = true // A drill makes the cluster discard the staged backup.
+		r.Drill = true // A drill (a dry run) makes the cluster discard the uploaded backup.
 		_, dropped := c.RestoreSnapshot(ctx, r, client.WaitAll(0))
 		return nil, errors.Join(cmp.Or(err, errNotConfirmed(answer)), dropped)
 	}
@@ -171,8 +173,8 @@ func errNotConfirmed(answer *ceremony.RestoreSnapshotAnswer) error {
 	return fmt.Errorf("nothing was changed: %s; --drill lists it, --yes agrees to it", strings.Join(why, ", and "))
 }
 
-// stage uploads the state in a backup to the cluster, a few parts at a time. It returns the name of the stage and the
-// number of parts.
+// stage uploads the state in a backup to the cluster, a few parts at a time. It returns the number of parts, and the
+// random name by which later requests refer to the upload.
 func (a commands) stage(ctx context.Context, c *client.Client, f *archive.File, initToken kms.SensitiveString) (
 	name string, parts int, err error) {
 	var stage [16]byte

@@ -45,7 +45,7 @@ type snapshotAnswer struct {
 	Version   string    `json:"version"` // release that the node ran
 	Verified  bool      `json:"verified"`
 
-	// id of the share set that decrypts the backup; a rekey shows it as rekey_id
+	// id of the set of key shares that decrypts the backup; the rekey that made the set shows it as rekey_id
 	SetID       string `json:"set_id"`
 	SharePrefix string `json:"share_prefix"` // common prefix of the shares in that set
 }

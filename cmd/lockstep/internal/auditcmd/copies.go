@@ -10,8 +10,9 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// withoutCopies drops the files that have the same name and contents as another file. A file exists twice if the node
-// died while compressing it, or if it was shipped elsewhere and is not removed yet.
+// withoutCopies drops the files that have the same name and contents as another file. An audit file can exist twice
+// for two reasons: the node died while compressing it, or it was copied to an archive and the original is not removed
+// yet.
 func withoutCopies(all []*input) (rest []*input, err error) {
 	named := map[string][]*input{} // keyed by the name of the uncompressed file
 next:

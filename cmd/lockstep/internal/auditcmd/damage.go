@@ -28,7 +28,7 @@ func Damage(path string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Old files may have been moved elsewhere.
+	// Accept a trail that lacks its beginning, because old files may have been moved elsewhere.
 	r, err := verify.Files(toVerifyFiles(inputs), verify.Options{Partial: true})
 	if err != nil {
 		return []string{err.Error()}, nil // The error names the unreadable file.

@@ -22,7 +22,7 @@ import (
 // pageSize is the number of records per request for commands that read many records.
 const pageSize = 1000
 
-// event holds the fields of a record that the commands show.
+// event holds the fields of an audit record that the commands show.
 type event struct {
 	Time      time.Time `json:"eventTime"`
 	ID        string    `json:"eventID"`
@@ -106,7 +106,7 @@ func (f *filters) addTimeFlags(cmd *cobra.Command, since string) {
 	cmd.Flags().StringVar(&f.until, "until", "", "not after TIME")
 }
 
-// read fills in the request from the parsed flags.
+// read completes f.request from the parsed flags.
 func (f *filters) read(cmd *cobra.Command) (err error) {
 	if f.request.StartTime, err = parseTime("since", f.since, f.now()); err != nil {
 		return err
@@ -120,7 +120,7 @@ func (f *filters) read(cmd *cobra.Command) (err error) {
 	return nil
 }
 
-// parseTime parses a time in a format of timeHelp, and returns it in RFC 3339 format.
+// parseTime parses an RFC 3339 time, a date, or a duration before now, and returns the time in RFC 3339 format.
 func parseTime(flag, text string, now time.Time) (string, error) {
 	if text == "" {
 		return "", nil
@@ -150,8 +150,11 @@ func parseTime(flag, text string, now time.Time) (string, error) {
 	return t.UTC().Format("2006-01-02T15:04:05.999Z07:00"), nil
 }
 
-// eachPage calls take with each page until take returns false. It returns the largest number of nodes that were silent
-// for any page. A page may be empty even though more follow, if the nodes have not found anything yet.
+// eachPage runs the audit search q and calls take with each page of results, until take returns false or the pages
+// end. A page may be empty even though more follow, if the nodes have not found anything yet.
+//
+// silent is the number of nodes that did not respond or could not read all their records. If that number differs
+// between pages, silent is the highest.
 func eachPage(ctx context.Context, c *client.Client, q kms.LookupEventsRequest, take func(*kms.LookupEventsAnswer) (bool, error), opts ...client.Option) (silent int, err error) {
 	for {
 		answer, err := c.LookupEvents(ctx, &q, opts...)
@@ -174,7 +177,7 @@ func warnSilentNodes(w io.Writer, silent int) {
 	}
 }
 
-// eventTable writes records as rows. Columns widen as needed and never shrink.
+// eventTable prints audit records as a table, one batch at a time. Columns widen as needed and never shrink.
 type eventTable struct {
 	out    io.Writer
 	widths []int // nil before the first row

@@ -65,7 +65,7 @@ func escapeGlob(path string) string {
 	return strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`).Replace(path)
 }
 
-// input is a file to be read. It may be read several times, one reader at a time.
+// input is an audit file to verify. It may be read several times, by one reader at a time.
 type input struct {
 	path string
 	info os.FileInfo
@@ -94,7 +94,7 @@ type readCloser struct {
 	io.Closer
 }
 
-// countingFile is a file that records its read progress in its input.
+// countingFile is an open audit file that records how far it has been read, for the progress display.
 type countingFile struct {
 	*os.File
 	in *input
@@ -143,7 +143,7 @@ func showProgress(w io.Writer, inputs []*input) (stop func()) {
 	}
 }
 
-// progress formats the amount of the inputs that has been read, and the rate over the time took.
+// progress formats how many bytes of the inputs have been read, and at what rate. took is the time spent so far.
 func progress(inputs []*input, took time.Duration) string {
 	var done, total int64
 	for _, in := range inputs {

@@ -46,30 +46,30 @@ not answer, another one is asked; what a node recorded while it could not be ask
 	return cli.Calls(cmd, "LookupEvents")
 }
 
-// clockSkewMargin is how much older than other records a new record may appear to be. The nodes' clocks differ by less
-// than this.
+// clockSkewMargin is an upper bound on the difference between the nodes' clocks. A new audit record may carry a time
+// that is this much earlier than the records already seen from other nodes.
 const clockSkewMargin = 10 * time.Second
 
-// nodeCursor identifies the latest record of a node that was shown.
+// nodeCursor identifies the latest audit record that has been seen from one node.
 type nodeCursor struct {
 	seq  uint64
 	time time.Time
 }
 
-// follower shows new records. Each node numbers its records, so a record is new if its number is greater than that of
-// the node's latest shown record.
+// follower polls for new audit records and prints them, like tail -f. Each node numbers its records, so a record is
+// new if its number is greater than the last number seen from that node.
 type follower struct {
 	commands
 	client *client.Client
 	query  kms.LookupEventsRequest
 	table  eventTable
 
-	ownRequestIDs []string // request ids of the latest polls, whose own records are not shown
+	ownRequestIDs []string // ids of this command's recent requests, whose audit records are hidden
 	nodes         map[string]nodeCursor
-	begun         time.Time // for a node that was unknown at the start, earlier records are not shown
+	begun         time.Time // for a node that is not in nodes yet, only records after this time are new
 	newest        time.Time // time of the newest record seen
 	completeUpTo  time.Time // value of newest when all nodes last responded
-	silentNodes   int       // number of nodes that were silent in the last poll
+	silentNodes   int       // number of nodes whose records may be missing from the last poll
 	failed        bool      // no node responded to the last poll
 }
 
@@ -104,8 +104,8 @@ func (t *follower) run(ctx context.Context, lines int, interval time.Duration) e
 	}
 }
 
-// isTransient reports whether err is caused by the state of the cluster and not by the request. This includes any error
-// that is not a *kms.Error, because such an error did not come from a node.
+// isTransient reports whether err is caused by the state of the cluster and not by the request. An error that is not
+// a *kms.Error, such as a network error, also counts as transient.
 func isTransient(err error) bool {
 	switch kms.CodeOf(err).Class() {
 	case kms.ClassUnavailable, kms.ClassThrottled, kms.ClassUnknown, kms.ClassInternal:
@@ -114,7 +114,7 @@ func isTransient(err error) bool {
 	return false
 }
 
-// start shows the most recent records, and records each node's current position.
+// start shows the most recent records, and remembers the latest record seen from each node.
 func (t *follower) start(ctx context.Context, lines int) error {
 	var last []event
 	silent, err := t.pages(ctx, func(events []event) bool {
@@ -208,8 +208,8 @@ func (t *follower) markSeen(e *event) {
 	}
 }
 
-// noteSilentNodes records how many nodes were silent. Until all nodes respond again, polls search back far enough to
-// find the records of the silent nodes.
+// noteSilentNodes records how many nodes failed to deliver their records in a poll. It advances completeUpTo only if
+// there were none. Later polls search back to completeUpTo, and so find the records that were missed.
 func (t *follower) noteSilentNodes(silent int) {
 	if silent > t.silentNodes {
 		warnSilentNodes(t.Err, silent)

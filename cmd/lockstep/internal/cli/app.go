@@ -1,8 +1,8 @@
 // Package cli holds the code that the client commands share: flags, the connection, and the printing of responses.
 //
-// Every command reads the same flags and environment variables, and prints tables or JSON as requested. An error in the
-// command line is distinguishable from a refusal by the cluster. The output always reflects the node's response: "it
-// would succeed" means a dry run, and "done" means that the change was made.
+// Every command reads the same flags and environment variables, and prints tables or JSON as requested. IsUsageError
+// tells an error in the command line from a refusal by the cluster. A command reports a change as made only if the
+// node's response says so. After a dry run it prints "It would succeed" instead.
 package cli
 
 import (
@@ -40,7 +40,8 @@ type App struct {
 // KeyHelp is the help text for the argument KEY.
 const KeyHelp = "KEY is a key id, key ARN, alias name (alias/NAME) or alias ARN."
 
-// OperationKey is the annotation that lists the operations that a command calls, separated by spaces.
+// OperationKey is the key of the cobra annotation that lists the API operations that a command calls, separated by
+// spaces.
 const OperationKey = "operations"
 
 // HasIdentity reports whether an access key, a session token or a client certificate is given.
@@ -54,7 +55,8 @@ func (a *App) ByCertificate() bool {
 	return a.Env("LOCKSTEP_ACCESS_KEY_ID") == "" && a.Env("LOCKSTEP_SESSION_TOKEN") == "" && a.HasIdentity()
 }
 
-// Calls annotates cmd with the operations that it calls.
+// Calls records in cmd's annotations which API operations the command calls, and returns cmd. Tests read the
+// annotation.
 func Calls(cmd *cobra.Command, operations ...string) *cobra.Command {
 	cmd.Annotations = map[string]string{OperationKey: strings.Join(operations, " ")}
 	return cmd
@@ -75,7 +77,7 @@ func (a *App) ClientFlags(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// WriteFlags adds the flags for writes to a command that changes something.
+// WriteFlags adds --wait, --wait-timeout and --idempotency-key to a command that changes the cluster's state.
 func (a *App) WriteFlags(cmd *cobra.Command) *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&a.wait, "wait", "", "all: return when every node honours the change; none: do not wait for the others")
@@ -127,7 +129,8 @@ func (a *App) Addrs() []string {
 	return all
 }
 
-// CheckOutput rejects an invalid --output value. A command that connects need not call it.
+// CheckOutput rejects an invalid --output value. Connect does the same check, so only a command that does not connect
+// has to call CheckOutput.
 func (a *App) CheckOutput() error {
 	if a.output != "table" && a.output != "json" {
 		return UsageErrorf("--output is table or json, not %q", a.output)

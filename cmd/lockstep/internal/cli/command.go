@@ -41,7 +41,8 @@ func Command[Request, Answer any](a *App, cmd *cobra.Command, o Operation[Reques
 	return a.finishCommand(cmd, o.op)
 }
 
-// Show is like Command, for a response that is a document. Without -o json the document is printed unchanged.
+// Show is like Command, for a response that contains a JSON document such as a policy. Without -o json, the command
+// prints the document itself instead of a table.
 func Show[Request, Answer any](a *App, cmd *cobra.Command, o Operation[Request, Answer], r *Request, fill func(args []string) error, document func(*Answer) string) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := fill(args); err != nil {
@@ -77,12 +78,14 @@ func (a *App) finishCommand(cmd *cobra.Command, op *kms.Operation) *cobra.Comman
 	return Calls(cmd, op.Name)
 }
 
-// Say returns a table function that prints a sentence, for an operation with an empty response.
+// Say returns a function that prints one sentence. Pass it as the table argument of Command for an operation whose
+// response is empty.
 func Say(sentence func() string) func(io.Writer, *kms.Empty) {
 	return func(w io.Writer, _ *kms.Empty) { fmt.Fprintln(w, sentence()) }
 }
 
-// Into returns a fill function that stores the arguments, in order, in the given request fields.
+// Into returns a function that stores a command's arguments, in order, in the given request fields. Pass it as the
+// fill argument of Command.
 func Into(to ...*string) func(args []string) error {
 	return func(args []string) error {
 		for i, p := range to {

@@ -12,7 +12,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// completionTimeout limits how long shell completion waits for names. After that, typing the name is faster.
+// completionTimeout limits how long shell completion waits for the cluster to list keys and aliases. If it took
+// longer, the user could type the name faster.
 const completionTimeout = 2 * time.Second
 
 const aliasName = "alias/NAME"

@@ -23,7 +23,8 @@ func CredentialsVar(cmd *cobra.Command, file *string) {
 	cmd.PersistentFlags().StringVar(file, "credentials", "", "`file` with LOCKSTEP_* lines, or the output of 'access-key create -o json'")
 }
 
-// WithCredentials returns an App for which the variables in file take precedence over the environment. Without a file it returns a.
+// WithCredentials returns an App for which the variables in file take precedence over the environment. If file is "",
+// it returns the receiver.
 func (a *App) WithCredentials(file string) (*App, error) {
 	if file == "" {
 		return a, nil
@@ -50,7 +51,8 @@ func (a *App) WithCredentials(file string) (*App, error) {
 // parseCredentials parses a credentials file. Its errors quote nothing from the file, because any part of it may be a
 // secret.
 func parseCredentials(content []byte) (map[string]string, error) {
-	// The identity comes from the file alone. A session token left in the environment would otherwise win over its access key.
+	// Start with empty values, so that the file hides all credentials in these environment variables. A session token
+	// left in the environment would otherwise take precedence over the file's access key.
 	variables := map[string]string{idVariable: "", secretVariable: "", tokenVariable: ""}
 	if bytes.HasPrefix(bytes.TrimSpace(content), []byte("{")) {
 		var created kms.AccessKeyAnswer

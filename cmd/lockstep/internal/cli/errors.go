@@ -23,7 +23,7 @@ type usageError struct{ error }
 // Unwrap returns the wrapped error.
 func (e usageError) Unwrap() error { return e.error }
 
-// UsageErrorf returns a formatted error in the command line.
+// UsageErrorf formats an error that reports a mistake in the command line. Such an error causes exit status 2.
 func UsageErrorf(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
 
 // AsUsageError marks err as an error in the command line.
@@ -35,8 +35,8 @@ func IsUsageError(err error) bool {
 	return wrong
 }
 
-// WithRemedy adds advice to an error that comes from a library but is caused by a setting of this program, which the
-// library cannot know.
+// WithRemedy adds advice to TLS and HTTP errors that a wrong flag or environment variable causes, such as a missing
+// CA certificate. It returns other errors unchanged.
 func (a *App) WithRemedy(err error) error {
 	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		if errors.As(e.Err, new(x509.HostnameError)) {

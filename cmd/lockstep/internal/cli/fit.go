@@ -75,7 +75,7 @@ func fitTable(lines []string, width int) {
 	for i, row := range rows {
 		left := width
 		for j := range row {
-			// The next column would start beyond the edge of the terminal.
+			// If the next column would start beyond the edge of the terminal, end the row here with an ellipsis.
 			if after := left - widths[j] - columnGap; after < 1 && j+1 < len(widths) {
 				row[j] = truncate(row[j], left-1)
 				row[j], row = strings.TrimSuffix(row[j], ellipsis)+ellipsis, row[:j+1]

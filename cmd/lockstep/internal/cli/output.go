@@ -26,8 +26,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Print writes v as JSON, or calls table. User-supplied text is escaped before it reaches the terminal (see package
-// text).
+// Print prints a command's result. With -o json it writes v as JSON. Otherwise it calls table, and aligns the
+// tab-separated columns that table writes. Invisible characters are escaped before they reach the terminal.
 func (a *App) Print(v any, table func(w io.Writer)) error {
 	if a.output == "json" {
 		return PrintJSON(a.Out, v)
@@ -73,8 +73,8 @@ func PrintJSON(w io.Writer, v any) error {
 	return err
 }
 
-// PrintChanged is like Print, for the result of a change. It also returns an error if some nodes may still honour the
-// old state.
+// PrintChanged is like Print, for the result of a change. After printing, it returns an error if meta says that some
+// nodes have not confirmed the change, and so may still serve from the old state.
 func (a *App) PrintChanged(v any, meta *client.Meta, table func(w io.Writer)) error {
 	if err := a.Print(v, table); err != nil {
 		return err
@@ -132,7 +132,7 @@ func formatCell(c any) string {
 	}
 }
 
-// Pairs writes NAME value lines.
+// Pairs writes a table of two columns. The cells alternate between a name and its value.
 func Pairs(w io.Writer, cells ...any) {
 	for i := 0; i+1 < len(cells); i += 2 {
 		Row(w, cells[i], cells[i+1])
@@ -204,7 +204,8 @@ func (a *App) Ask(question string) (string, error) {
 	return strings.TrimSpace(typed), nil
 }
 
-// Text is like Input, for text that people write (see package text). PEM does the same for PEM blocks.
+// Text is like Input, but converts the content to UTF-8 and removes byte order marks. PEM is like Text for a file of
+// PEM blocks, and rejects a damaged block.
 func (a *App) Text(file string) ([]byte, error) { return a.readDecoded(file, text.Decode) }
 func (a *App) PEM(file string) ([]byte, error)  { return a.readDecoded(file, text.WholePEM) }
 

@@ -81,7 +81,7 @@ func call[Request, Answer any](ctx context.Context, a *App, c *client.Client, me
 	return done(answer, meta)
 }
 
-// Page points to the limit and marker that select a part of a listing.
+// Page points to the Limit and Marker fields of a list request. The marker says where a listing continues.
 type Page struct {
 	Limit  *int
 	Marker *string

@@ -7,8 +7,8 @@ import (
 	"unicode"
 )
 
-// sharePrefix matches the start of a key share. The prefix cannot occur inside a share, because the share alphabet has
-// neither o nor 1.
+// sharePrefix matches the start of a key share. The prefix cannot occur in the rest of a share, whose encoding uses
+// neither the letter "o" nor the digit "1".
 var sharePrefix = regexp.MustCompile(`(?i)lockstep1`)
 
 // shareAnnotations matches comments and the labels that init and rekey print next to shares.
@@ -32,7 +32,8 @@ func SplitShares(text string) (all []string) {
 	return all
 }
 
-// maxShareWords is larger than any set of shares. It limits the work for a file that holds something else.
+// maxShareWords limits the number of words that SplitShares returns, in case it is given a large file that holds no
+// shares. No real set of shares comes near the limit.
 const maxShareWords = 1024
 
 // HasShare reports whether a text appears to contain a key share.

@@ -102,7 +102,7 @@ func printBytes[Request, Answer any](ctx context.Context, a *cli.App, c *client.
 	return cli.Call(ctx, a, c, method, r, func(w io.Writer, answer *Answer) { cli.Row(w, of(answer)) })
 }
 
-// runBytes is like printBytes, but creates its own client.
+// runBytes connects to the cluster, calls an operation that returns bytes, and prints them as printBytes does.
 func runBytes[Request, Answer any](ctx context.Context, a *cli.App, method cli.Method[Request, Answer], r *Request, raw bool, of func(*Answer) []byte) error {
 	c, err := a.Connect()
 	if err != nil {

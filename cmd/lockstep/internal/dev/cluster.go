@@ -23,7 +23,8 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 )
 
-// secrets is the content of dev.json, which a persistent dev cluster needs in order to start again.
+// secrets holds the key shares and the root access key of a dev cluster. They are stored in dev.json, so that a
+// cluster with a --data folder can be unsealed again at its next start.
 type secrets struct {
 	Shares          []string `json:"shares"`
 	Threshold       int      `json:"threshold"`
@@ -201,13 +202,13 @@ func (d *cluster) start(i int) error {
 	return nil
 }
 
-// inheritedEnvPrefixes lists the groups of settings that can be the same on all nodes, which the nodes therefore
-// inherit from the environment.
+// inheritedEnvPrefixes lists the LOCKSTEP_* variables, by prefix, that the nodes inherit from this process. These are
+// settings that can have the same value on every node.
 var inheritedEnvPrefixes = []string{"LOCKSTEP_BACKUP_", "LOCKSTEP_LEAN_HTTP", "LOCKSTEP_LIMITS_", "LOCKSTEP_LOG_",
 	"LOCKSTEP_RAFT_"}
 
-// nodeEnvironment returns this process's environment without the LOCKSTEP_* variables outside inheritedEnvPrefixes.
-// Those variables would override the nodes' configuration.
+// nodeEnvironment returns the environment for a node. It is this process's environment without the LOCKSTEP_*
+// variables, which would override the node's configuration file. Variables that match inheritedEnvPrefixes are kept.
 func nodeEnvironment() []string {
 	return slices.DeleteFunc(os.Environ(), func(variable string) bool {
 		return strings.HasPrefix(variable, "LOCKSTEP_") && !slices.ContainsFunc(inheritedEnvPrefixes,
@@ -295,7 +296,7 @@ func (d *cluster) close() error {
 	}
 	d.spawn.close()
 	var errs []error
-	if d.wroteEnv.Load() { // Do not remove an env file that another dev cluster wrote to signal that it is ready.
+	if d.wroteEnv.Load() { // If this cluster never wrote the env file, the file may belong to another dev cluster.
 		if err := os.Remove(d.opts.envFile); err != nil && !errors.Is(err, os.ErrNotExist) {
 			errs = append(errs, err)
 		}
@@ -367,8 +368,9 @@ func (d *cluster) notReadyReasons() string {
 	return strings.Join(parts, ", ")
 }
 
-// spawner starts children from one OS thread that lives as long as the cluster. This is needed because the kernel sends
-// the parent-death signal when the forking thread exits, not when the process does.
+// spawner starts child processes from one OS thread that lives as long as the cluster. On Linux, a child asks to be
+// signaled when its parent dies. The kernel sends that signal when the thread that forked the child exits, even if
+// the parent process lives on.
 type spawner struct {
 	requests chan func()
 }

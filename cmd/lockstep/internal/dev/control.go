@@ -16,10 +16,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// controlPath returns the path of the control socket for a base port. The socket is in a folder that only this user can
-// access. Each connection carries one request, "restart N\n" or "unseal SHARE...\n", and one response line that starts
-// with "ok " or "error ".
-
+// controlPath returns the path of the Unix socket through which 'dev restart' and 'dev unseal' reach the dev cluster
+// that runs on basePort. The socket is in a folder that only this user can access. Each connection carries one
+// request, "restart N\n" or "unseal SHARE...\n", and one response line that starts with "ok " or "error ".
 func controlPath(basePort int) (string, error) {
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("lockstep-dev-control-%d", os.Getuid()))
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -31,10 +30,12 @@ func controlPath(basePort int) (string, error) {
 	return filepath.Join(dir, fmt.Sprintf("%d.sock", basePort)), nil
 }
 
-// maxRequest is large enough for a full threshold of shares.
+// maxRequest is the size limit of a request on the control socket, in bytes. It leaves room for a full threshold of
+// key shares.
 const maxRequest = 8 << 10
 
-// openControl starts serving the control socket. This cluster must already own the API port.
+// openControl starts serving the control socket. Call it only after the nodes have bound their API ports, because it
+// replaces any existing socket for the same base port.
 func (d *cluster) openControl(ctx context.Context) error {
 	if d.controlOpen {
 		return nil
@@ -125,8 +126,9 @@ func (d *cluster) control(ctx context.Context, line string) (string, error) {
 	return answer, nil
 }
 
-// unsealNode waits until node n can serve, and submits shares whenever it is sealed. If less than a majority is
-// running, the node can be unsealed but not ready. unsealNode then returns the reason when ctx ends.
+// unsealNode waits until node n can serve, and submits shares whenever the node is sealed. Without a running
+// majority, even an unsealed node cannot serve. In that case unsealNode waits until ctx ends, and returns an error
+// with the reason that the node gives.
 func (d *cluster) unsealNode(ctx context.Context, n int) error {
 	for {
 		h, err := d.client(n).Health(ctx)

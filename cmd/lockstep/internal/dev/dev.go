@@ -31,7 +31,7 @@ const defaultPort = 8200 // API port of the first node
 
 // options are the flags of 'lockstep dev'.
 type options struct {
-	nodes     int // includes the replicas, once the options have been validated
+	nodes     int // number of voters, until runDev adds the replicas to it
 	replicas  int
 	basePort  int
 	data      string
@@ -164,8 +164,8 @@ func (d *cluster) bringUp(parent context.Context, out io.Writer) error {
 		}
 	}
 	for {
-		// The shares go to one node, which relays them to the others, including nodes that were not up yet. A node that
-		// misses the attempt gets them in the next round.
+		// The shares go to one node, which relays them to the others, including nodes that were not up yet. If a node
+		// stays sealed anyway, the next iteration sends the shares again.
 		if n, sealed := d.firstSealed(ctx); sealed {
 			err := d.unseal(ctx, n)
 			if err != nil && ctx.Err() != nil {
@@ -209,8 +209,8 @@ func (d *cluster) initialize(ctx context.Context) error {
 	}
 }
 
-// unseal submits a threshold of shares to node n. It ignores the error for a share that an earlier round already
-// submitted.
+// unseal submits a threshold of shares to node n. It is not an error if the node already has a share from an earlier
+// call.
 func (d *cluster) unseal(ctx context.Context, n int) error {
 	c, s := d.client(n), d.secrets.Load()
 	for _, share := range s.Shares[:s.Threshold] {

@@ -16,11 +16,11 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// sharePrefix starts every key share. After a rekey the shares in dev.json are obsolete, and only the user has the new
-// shares. 'lockstep dev unseal' passes them to the running cluster, which stores them.
-
+// sharePrefix is the text with which every key share begins.
 const sharePrefix = "lockstep1"
 
+// unsealCommand returns 'lockstep dev unseal'. After a rekey the shares in dev.json are obsolete, and only the user
+// has the new shares. The command passes the new shares to the running dev cluster, which stores them.
 func unsealCommand(o *options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "unseal [SHARE...]",
@@ -64,8 +64,8 @@ func (d *cluster) supersededAdvice() string {
 	return "a rekey has replaced the key shares in dev.json. Give a threshold of the new ones: " + d.command("unseal")
 }
 
-// applyNewShares unseals every running node with new shares and stores them. Even a node that is already unsealed
-// reports whether the shares are valid.
+// applyNewShares unseals every running node with the shares from a rekey, and stores them in dev.json. It first
+// checks the shares by submitting them to one node, which rejects wrong shares even if it is already unsealed.
 func (d *cluster) applyNewShares(ctx context.Context, shares []string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 45*time.Second)
 	defer cancel()

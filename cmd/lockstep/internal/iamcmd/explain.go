@@ -118,7 +118,9 @@ accounts that the key policy names come last: they also need permission from the
 	return cli.Listing(a.App, cmd, cli.NewOperation(kms.OpWhoCan, (*client.Client).WhoCan), r,
 		cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(&r.KeyID, &r.Action),
 		func(all *kms.WhoCanAnswer) (*[]kms.Verdict, *string) {
-			others = append(others, all.Others...) // Each page has its own Others, so accumulate them.
+			// Others lists principals outside the account. cli.List joins only the Allowed entries of the pages, so
+			// join Others here.
+			others = append(others, all.Others...)
 			all.Others = others
 			return &all.Allowed, &all.NextMarker
 		},

@@ -14,8 +14,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// identityKind describes users, groups or roles: their name in help texts and their common operations. Groups have no
-// operations for tags or permissions boundaries.
+// identityKind describes one kind of identity (users, groups or roles), so that the three can share their commands.
+// It holds the kind's name for help texts and its API operations. For groups, the operations for tags and permissions
+// boundaries are unset.
 type identityKind struct {
 	noun, sample string // sample is the name used in examples
 

@@ -64,7 +64,7 @@ func (a commands) readOptionalFile(file string) (string, error) {
 	if file == "" {
 		return "", nil
 	}
-	b, err := a.PEM(file) // JSON has no PEM blocks and passes through.
+	b, err := a.PEM(file) // A file without PEM blocks, such as a JWK Set or a token, is read as plain text.
 	return string(b), err
 }
 
@@ -249,7 +249,8 @@ func parseMappings(given []string) (all []kms.CertificateMapping, err error) {
 	return all, nil
 }
 
-// mappingParts returns pointers to the fields of a mapping, with the names that --map uses for them.
+// mappingParts returns pointers to the fields of m, which maps client certificates to a role. Each pointer comes with
+// the field's name in the --map flag.
 func mappingParts(m *kms.CertificateMapping) []struct {
 	name  string
 	value *string

@@ -1,8 +1,9 @@
 // Package keycmd holds the commands that create and manage keys: their lifecycle, aliases, policies, tags, rotation,
 // imported material, regions, grants and key stores.
 //
-// Imported material leaves this machine only in wrapped form, and is never written to disk. The most important
-// invariant is that a command that destroys or revokes something names a single key and requests a single operation.
+// Key material for an import leaves this machine only in encrypted form, and is never written to disk. The most
+// important invariant is that a destructive command, such as a deletion or a revocation, acts on exactly one key and
+// calls exactly one operation.
 package keycmd
 
 import (
@@ -93,7 +94,7 @@ func (a commands) oneKey(name, short string, o cli.Operation[kms.KeyRequest, kms
 	return cli.Command(a.App, cmd, o, r, cli.Into(&r.KeyID), describeKey)
 }
 
-// describeOne calls DescribeKey without grant tokens, which the command does not need.
+// describeOne adapts DescribeKey to take a plain KeyRequest, like the other operations on a single key.
 func describeOne(c *client.Client, ctx context.Context, r *kms.KeyRequest, opts ...client.Option) (*kms.KeyAnswer, error) {
 	return c.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: r.KeyID}, opts...)
 }

@@ -54,8 +54,8 @@ it asks for ids and ARNs alone, which is quicker where there are many keys.`}
 	return cmd
 }
 
-// keyDetails holds the information that the table shows in addition to key ids. Information that cannot be read is left
-// out and does not fail the listing.
+// keyDetails holds the aliases and metadata that 'key list' shows next to the key ids. Details that cannot be read
+// are left out and do not fail the listing.
 type keyDetails struct {
 	aliases  map[string][]string // by key id; nil until the aliases have been read
 	aliasErr error               // the error from reading aliases, if any
@@ -71,7 +71,7 @@ type describeFailures struct {
 	why  error // the error for one of those keys
 }
 
-// read fetches as many details of the keys as it can. It returns only ctx's error.
+// read fetches the aliases and metadata of the keys. It records failures in d, and returns an error only if ctx ends.
 func (d *keyDetails) read(ctx context.Context, c *client.Client, keys []kms.KeyEntry) error {
 	if d.aliases == nil {
 		d.aliasErr = d.readAliases(ctx, c)

@@ -14,7 +14,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// The default wrapping, which works for every kind of material.
+// By default, key material is encrypted for import with this algorithm and this type of wrapping key. The pair works
+// for every kind of material.
 const (
 	defaultWrapping    = kms.WrapRSAAESSHA256
 	defaultWrappingKey = kms.RSA4096

@@ -20,8 +20,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Wrap encrypts key material for import, using the wrapping key spki. It either encrypts the material directly with
-// RSA-OAEP, or wraps it with a new AES key (RFC 5649) and prepends that key, encrypted with RSA-OAEP:
+// Wrap encrypts key material for import. spki is the cluster's public wrapping key, as a DER SubjectPublicKeyInfo.
+// Depending on the algorithm, Wrap either encrypts the material directly with RSA-OAEP, or wraps it with a new AES
+// key (RFC 5649) and prepends that key, encrypted with RSA-OAEP:
 //
 //	RSAES_OAEP_*:        OAEP(material)
 //	RSA_AES_KEY_WRAP_*:  OAEP(AES key, 32 bytes) || AES-KWP(material)

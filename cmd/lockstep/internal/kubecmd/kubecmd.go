@@ -2,8 +2,10 @@
 // the objects that it stores.
 //
 // The plugin responds before the API server's timeout, using whichever node can serve the call, and returns a gRPC
-// error if no node can. It holds no key and stores nothing on disk. The most important invariant is that only Status
-// changes the key_id, and never to a value that this process has reported before.
+// error if no node can. It holds no key and stores nothing on disk.
+//
+// The plugin reports a key_id, by which Kubernetes tells which key material is current. The most important invariant
+// is that only the Status call changes the key_id, and never to a value that this process has reported before.
 package kubecmd
 
 import (
@@ -28,7 +30,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// maxRequest leaves room for the 32 KiB of annotations that the API allows.
+// maxRequest is the size limit of a gRPC request, in bytes. It leaves room for the 32 KiB of annotations that the
+// Kubernetes KMS API allows.
 const maxRequest = 64 << 10
 
 // Command returns 'lockstep kubernetes'.

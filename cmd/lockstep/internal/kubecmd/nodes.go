@@ -21,9 +21,11 @@ const (
 	minPause, maxPause = 100 * time.Millisecond, 400 * time.Millisecond
 )
 
-// nodes finds a node that responds in time. The client's own failover tries nodes one after another, so within three
-// seconds it would have to give up on either the slow nodes or the last nodes. Here, a request to a slow node keeps
-// running while the next node is tried.
+// nodes sends each call to the cluster's nodes until one responds. If a node is slow, its request keeps running while
+// the next node is tried.
+//
+// The failover in package client does not suit the API server's timeout of three seconds, because it tries one node
+// at a time. It would have to cut slow nodes short, or it would never reach the last nodes.
 type nodes struct {
 	load func() (client.Config, error)
 	log  *slog.Logger
@@ -54,14 +56,14 @@ func (n *nodes) config() client.Config {
 	return cfg
 }
 
-// ask runs f against the nodes, in the region of key, and returns the first response or final refusal. label is added
-// to the user agent, so that it appears in the audit trail.
+// ask runs f against the nodes until one of them succeeds, or refuses the call as every node would. If key is an ARN,
+// the requests go to its region. label is added to the user agent, so that it appears in the audit trail.
 func ask[T any](ctx context.Context, n *nodes, key, label string, f func(context.Context, *client.Client) (T, error)) (T, error) {
 	timeout := defaultTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = time.Until(deadline)
 	}
-	// Stop early, so that the caller gets the plugin's error instead of its own timeout.
+	// Give up after 90% of the timeout, so that the API server gets the plugin's error instead of timing out.
 	ctx, cancel := context.WithTimeout(ctx, timeout/10*9)
 	defer cancel()
 	cfg := n.config()
@@ -82,12 +84,15 @@ func ask[T any](ctx context.Context, n *nodes, key, label string, f func(context
 	}
 }
 
-// race makes one round of attempts, starting them on successive nodes at short intervals.
+// race runs f against one node after another, and starts the next attempt after a short delay even if the previous
+// one is still running. It returns the first success or the first refusal that no other node would change.
 func race[T any](ctx context.Context, n *nodes, cfg client.Config, timeout time.Duration,
 	f func(context.Context, *client.Client) (T, error)) (T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	defer running.Wait() // No losing attempt may touch the key state or the plaintext after race returns.
+	// Wait for the canceled attempts too, because f may use the plugin's state or a plaintext that the caller is
+	// about to wipe.
+	defer running.Wait()
 	defer cancel()
 
 	type result struct {
@@ -138,8 +143,9 @@ func askOne[T any](ctx context.Context, cfg client.Config, node int, f func(cont
 	return f(ctx, c)
 }
 
-// isFinalRefusal reports whether every node would return err. A node confirms its refusals with the leader. An error
-// page from a proxy does not count, and is recognized by its missing request id.
+// isFinalRefusal reports whether err is a refusal that every node would repeat, so that trying another node is
+// pointless. One node's refusal is enough, because a node checks with the leader before it refuses. An error page
+// from a proxy is not final. Such a page is recognized by its missing request id.
 func isFinalRefusal(err error) bool {
 	e, ok := errors.AsType[*client.Error](err)
 	if !ok || e.RequestID == "" {

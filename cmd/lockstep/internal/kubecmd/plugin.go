@@ -19,8 +19,9 @@ import (
 // maxCiphertext is the largest ciphertext, in bytes, that the API server accepts.
 const maxCiphertext = 1024
 
-// encryptionContext keeps the socket from decrypting data that other clients encrypted under the same key. It must not
-// change, because stored objects depend on it.
+// encryptionContext is sent with every encryption and decryption. It prevents a user of the plugin's socket from
+// decrypting data that other clients encrypted under the same key. It must not change, because the objects that
+// Kubernetes has stored could not be decrypted any more.
 var encryptionContext = map[string]string{"lockstep:purpose": "kubernetes"}
 
 // refusals maps the error classes that are not retried on another node to gRPC codes. All other errors become
@@ -47,8 +48,9 @@ type plugin struct {
 	logged atomic.Value // the key_id last logged as ready; "" after a failure
 }
 
-// Status checks that the key works. It reports a failure as a gRPC error, because an unhealthy healthz text with a
-// valid key_id would let the API server keep writing indefinitely.
+// Status checks that the key works, and returns the current key_id. It reports a failure as a gRPC error, not in the
+// response's Healthz field. Given an unhealthy Healthz and a valid key_id, the API server would keep writing
+// indefinitely.
 func (p *plugin) Status(ctx context.Context, _ *kmsv2.StatusRequest) (*kmsv2.StatusResponse, error) {
 	_, err := ask(ctx, p.nodes, p.key, "Status", func(ctx context.Context, c *client.Client) (struct{}, error) {
 		_, seen, err := roundTrip(ctx, c, p.key, []byte("status"))
@@ -68,9 +70,12 @@ func (p *plugin) Status(ctx context.Context, _ *kmsv2.StatusRequest) (*kmsv2.Sta
 	return &kmsv2.StatusResponse{Version: "v2", Healthz: "ok", KeyId: keyID}, nil
 }
 
-// Encrypt returns the key_id of the last Status, because the API server discards a response with any other key_id. If
-// the key was rotated in between, the material is newer than the key_id says, and the next Status makes the API server
-// replace its seed. The material is never older than the key_id says.
+// Encrypt encrypts the seed from which the API server derives its data keys. The response carries the key_id that the
+// last Status call reported, because the API server discards a response with any other key_id.
+//
+// If the key was rotated since that Status call, the ciphertext uses newer material than the key_id names. The next
+// Status call then reports a new key_id, and the API server replaces its seed. The ciphertext never uses older
+// material than the key_id names.
 func (p *plugin) Encrypt(ctx context.Context, r *kmsv2.EncryptRequest) (*kmsv2.EncryptResponse, error) {
 	if keyID, _ := p.state.current(); keyID == "" {
 		if _, err := p.Status(ctx, nil); err != nil {
@@ -114,9 +119,9 @@ func (p *plugin) Decrypt(ctx context.Context, r *kmsv2.DecryptRequest) (*kmsv2.D
 	return &kmsv2.DecryptResponse{Plaintext: answer.Plaintext}, nil
 }
 
-// roundTrip encrypts the plaintext and then decrypts the result. Decrypting reveals the material's id, and detects a
-// missing kms:Decrypt permission early. The API server caches its seed, so it would notice the missing permission only
-// after its next restart.
+// roundTrip encrypts the plaintext and then decrypts the result. It decrypts for two reasons. The response to Decrypt
+// names the key material that was used. It also detects a missing kms:Decrypt permission early: the API server caches
+// what it has decrypted, and would notice the missing permission only after its next restart.
 func roundTrip(ctx context.Context, c *client.Client, key string, plaintext []byte) ([]byte, observation, error) {
 	var meta client.Meta
 	encrypted, err := c.Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: plaintext,

@@ -6,7 +6,8 @@ import (
 	"sync"
 )
 
-// position is a point in the cluster's history, as given by the Lockstep-Index header.
+// position is a point in the cluster's history, as given by the Lockstep-Index response header. index is a Raft log
+// index, and epoch increases with every restore or recovery.
 type position struct{ epoch, index uint64 }
 
 func parsePosition(s string) (p position, err error) {
@@ -20,19 +21,22 @@ func (p position) after(q position) bool {
 	return p.epoch > q.epoch || p.epoch == q.epoch && p.index > q.index
 }
 
-// observation records which key material a node encrypted with, and the node's position at that time. It identifies the
-// material by id rather than by version number, because a restored cluster would reuse version numbers.
+// observation records which key material a node encrypted with, and how far the node had applied the Raft log at that
+// time. It identifies the material by id rather than by version number, because a restored cluster would reuse
+// version numbers.
 type observation struct {
 	arn, material string
 	at            position
 }
 
-// idSeparator follows the ARN in a key_id. It must not change, because stored objects contain it.
+// idSeparator separates the key's ARN from the material's id in the key_id that Kubernetes is given. It must not
+// change, because Kubernetes stores the key_id with every object.
 const idSeparator = "#"
 
 func (s observation) name() string { return s.arn + idSeparator + s.material }
 
-// behind reports whether s shows material that had already been replaced at the time of known.
+// behind reports whether s is outdated: it names other key material than known does, and it does not come from a
+// later point in the cluster's history.
 func (s observation) behind(known observation) bool {
 	return s.name() != known.name() && !s.at.after(known.at)
 }
@@ -62,7 +66,8 @@ func (v *keyState) advance(s observation) error {
 	}
 	if name := s.name(); name != v.latest.name() {
 		v.keyID = name
-		// An alias was moved back or a backup was restored. Kubernetes forbids reusing a key_id, so add a suffix.
+		// Material that was current before can become current again, if an alias is moved back or a backup is
+		// restored. Kubernetes forbids reusing a key_id, so add a suffix in that case.
 		if v.reported[name] {
 			v.keyID += fmt.Sprintf("%s%d.%d", idSeparator, s.at.epoch, s.at.index)
 		}

@@ -46,8 +46,9 @@ func (t *awsAccess) principal(s string) string {
 	return s
 }
 
-// resource replaces a pattern that matches the old key's ARN with "*", which in a key policy means the key itself.
-// Otherwise a Deny would stop applying.
+// resource translates a Resource or NotResource pattern of a key policy. A pattern that matches the key's ARN at AWS
+// becomes "*", which in a key policy means the key itself. The copy of the key has a different ARN, so a Deny with
+// the original pattern would stop applying.
 func (t *awsAccess) resource(s string) string {
 	pattern := strings.NewReplacer(`\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(s))
 	if matches, _ := regexp.MatchString("^"+pattern+"$", t.keyARN); matches {
@@ -105,7 +106,8 @@ func (t *awsAccess) policy(text string) (kms.PolicyDocument, error) {
 	if err := decoder.Decode(&document); err != nil {
 		return "", err
 	}
-	// A Deny that names the untranslated value would silently stop applying.
+	// Refuse a policy that names a principal which could not be translated. A Deny for that principal would silently
+	// stop applying.
 	if t.walk("", document); t.untranslatable != "" {
 		return "", kms.Errorf(kms.CodeMalformedPolicy, "its policy names %q, which matches nobody here",
 			t.untranslatable)
@@ -128,7 +130,8 @@ func (t *awsAccess) grant(g awsGrant) (*kms.CreateGrantRequest, error) {
 	if !awsIdentityARN.MatchString(g.GranteePrincipal) && !awsAccountID.MatchString(g.GranteePrincipal) {
 		return nil, fmt.Errorf("its grantee %s is an AWS service or a deleted identity", cmp.Or(g.GranteeServicePrincipal, g.GranteePrincipal))
 	}
-	// Always name the grant, because creating a named grant is idempotent.
+	// Always name the grant. Creating a named grant is idempotent, so a second run of the migration adds no
+	// duplicate.
 	r := &kms.CreateGrantRequest{Name: cmp.Or(g.Name, g.GrantID), GranteePrincipal: t.grantee(g.GranteePrincipal), Operations: slices.Sorted(slices.Values(g.Operations))}
 	if awsIdentityARN.MatchString(g.RetiringPrincipal) || awsAccountID.MatchString(g.RetiringPrincipal) {
 		r.RetiringPrincipal = t.grantee(g.RetiringPrincipal)

@@ -9,18 +9,20 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// awsTag is the tag, set when a key is created, that holds the ARN of the key's original at AWS. The tag is the
-// migration's only state, so there is no file to lose.
+// awsTag names the tag that the migration puts on each key that it creates. The tag's value is the ARN of the
+// original key at AWS. The migration keeps no other state, so there is no progress file to lose.
 const awsTag = "lockstep:migrated-from"
 
-// The stages of a key's migration. In the tag, the stage follows the ARN after a space.
+// These are the stages of a key's migration. The value of awsTag is the original's ARN, followed by a space and the
+// stage.
 const (
 	awsCreated = "unfinished"
-	// The original was disabled when the copy was created. An original that is disabled only later must not disable the
-	// copy.
+	// awsCreatedDisabled is like awsCreated, but the original was disabled when the copy was created. Only in this
+	// stage does the migration disable the copy. Disabling the original later has no effect on the copy.
 	awsCreatedDisabled = "unfinished-disabled"
-	awsNeedsAliases    = "needs-aliases" // The copy may be in use, so its grants and state are left alone.
-	awsFinished        = ""
+	// Only aliases are missing. The copy may be in use, so its grants and state are left alone.
+	awsNeedsAliases = "needs-aliases"
+	awsFinished     = ""
 )
 
 func awsTagValue(original, stage string) string { return strings.TrimSpace(original + " " + stage) }

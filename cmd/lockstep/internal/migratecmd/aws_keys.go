@@ -198,8 +198,8 @@ func (m *awsMigration) replicate(ctx context.Context, k *awsKey, r *kms.CreateKe
 	return made.Key.ARN, nil
 }
 
-// finish adds the aliases, grants and settings that the key still lacks, and returns the stage reached. Aliases are
-// created first, because the policy may deny access based on them.
+// finish adds the aliases, grants and settings that the copy of k still lacks, and returns the stage of the migration
+// that the copy has reached. Aliases are created first, because the key's policy may deny access based on them.
 func (m *awsMigration) finish(ctx context.Context, k *awsKey, grants []*kms.CreateGrantRequest, stage string, o *awsOutcome) string {
 	for _, alias := range m.missingAliases(ctx, o) {
 		_, err := m.cluster.CreateAlias(ctx, &kms.CreateAliasRequest{AliasName: alias, TargetKeyID: o.KeyID})

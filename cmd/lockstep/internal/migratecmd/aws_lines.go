@@ -57,8 +57,9 @@ func parseAWSRows(raw []byte) (rows []*awsRow, err error) {
 	return rows, nil
 }
 
-// record writes the outcome into the row's line. After a fatal error, such as an outage, the ciphertext from an earlier
-// run is kept, because the error does not show it to be wrong.
+// record writes the result of a re-encryption into the row's JSON line. An error normally removes the new_ciphertext
+// that an earlier run wrote. A fatal error, such as an outage, keeps it, because such an error says nothing about
+// that ciphertext.
 func (r *awsRow) record(moved []byte, key string, err error) {
 	var members map[string]json.RawMessage
 	_ = json.Unmarshal(r.line, &members) // parseAWSRows has already parsed the line as an object.

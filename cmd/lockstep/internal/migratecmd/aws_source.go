@@ -87,7 +87,7 @@ type (
 		GrantID, Name                                                string
 		GranteePrincipal, GranteeServicePrincipal, RetiringPrincipal string
 		Operations                                                   []kms.GrantOperation
-		// a map, so that an unknown constraint is noticed
+		// Constraints is a map and not a struct, so that decoding keeps constraints that Lockstep does not know.
 		Constraints map[string]any
 	}
 	awsMetadata struct {

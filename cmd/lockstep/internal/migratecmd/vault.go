@@ -113,7 +113,7 @@ func (a commands) migrateVault(ctx context.Context, o vaultOptions, names []stri
 	if err != nil {
 		return err
 	}
-	// Check access first, so that no key leaves Vault for a cluster that cannot accept it.
+	// Check that the cluster accepts our credentials before any key is exported from Vault.
 	if _, err := m.cluster.GetCallerIdentity(ctx); err != nil {
 		return err
 	}

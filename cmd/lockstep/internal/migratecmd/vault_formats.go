@@ -19,7 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// This file never returns a decoder's error, because it could quote key material.
+// The functions in this file return these errors in place of a decoder's own error, which could quote key material.
 var (
 	errVaultFile     = errors.New("not a transit key's backup, export or description; save those with 'vault read -format=json'")
 	errVaultMaterial = errors.New("the key material is damaged")
@@ -47,7 +47,7 @@ func (e *vaultExport) versions(keyType string) (vaultVersions, error) {
 	return all, nil
 }
 
-// vaultEntry is one version in a backup.
+// vaultEntry is one version of a key in a backup from Vault's transit engine.
 type vaultEntry struct {
 	Key  kms.Sensitive `json:"key"`
 	HMAC kms.Sensitive `json:"hmac_key"`
@@ -110,7 +110,8 @@ type vaultBackup struct {
 	Archive struct{ Keys []vaultEntry } `json:"archived_keys"` // starts at min_available_version
 }
 
-// vaultTypes maps type numbers to names, for the numbers on which Vault and OpenBao agree.
+// vaultTypes lists the names of the key types, indexed by the number that a backup stores. It has only the numbers
+// that mean the same in Vault and OpenBao.
 var vaultTypes = []string{kms.VaultAES256, "ecdsa-p256", vaultEd25519, "rsa-2048", "rsa-4096", kms.VaultChaCha, "ecdsa-p384", "ecdsa-p521", kms.VaultAES128, "rsa-3072"}
 
 // keyType returns the name of the key's type. Type 10 is an HMAC key in OpenBao and a managed key in Vault; type 11 is
@@ -186,8 +187,9 @@ func parseVaultFile(file []byte) (*vaultKey, error) {
 	return &vaultKey{Name: k.Name, Type: k.Type, Material: material}, err
 }
 
-// vaultFiles reads keys from files and returns them by name. An export must come with the key's description, because it
-// does not say whether the key is derived.
+// vaultFiles reads keys from files with saved Vault responses, and returns them by name. A response of transit/export
+// does not say whether the key uses key derivation. It must therefore come with a second file that holds the key's
+// description from transit/keys.
 func (a commands) vaultFiles(files []string) (map[string]*vaultKey, error) {
 	keys, exports := map[string]*vaultKey{}, map[string]*vaultKey{}
 	for _, file := range files {

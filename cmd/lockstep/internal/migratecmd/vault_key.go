@@ -58,8 +58,8 @@ var vaultSpecs = map[string]kms.KeySpec{
 func (k *vaultKey) symmetric() bool { return vaultSpecs[k.Type] == kms.SymmetricDefault }
 func (k *vaultKey) rsa() bool       { return strings.HasPrefix(k.Type, "rsa-") }
 
-// firstVersion returns the oldest version to move. Versions below min_decryption_version were retired on purpose, so
-// they are included only if retired is true.
+// firstVersion returns the oldest version of the key to migrate. Vault's operator has disabled the versions below
+// min_decryption_version on purpose, so they are included only if retired is true.
 func (k *vaultKey) firstVersion(retired bool) int {
 	if retired {
 		return max(1, k.MinAvailable)
@@ -77,7 +77,7 @@ func (k *vaultKey) checkMovable(first int) error {
 	case k.Derived && k.KDF != kms.VaultHKDF && k.KDF != kms.VaultCounterKDF:
 		return fmt.Errorf("the key derivation %q is not supported", k.KDF)
 	case k.Convergent && (k.ConvergentVersion == 0 || k.ConvergentVersion == 1):
-		// Version 0 predates the numbering of versions.
+		// Convergent version 0 is treated like version 1. It marks a key from before Vault numbered these schemes.
 		return errors.New("ciphertexts of convergent encryption version 1 lack their nonce: decrypt them with Vault and encrypt them here")
 	case k.Type == vaultHMAC && k.Size > vaultLongestHMAC:
 		return fmt.Errorf("it has %d bytes, and HMAC keys here have at most %d", k.Size, vaultLongestHMAC)

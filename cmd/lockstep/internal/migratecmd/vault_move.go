@@ -15,9 +15,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// vaultMove is one run of 'migrate vault'. It keeps no record of its progress. Every run imports every version, and the
-// cluster rejects a version that differs from its own copy, so a second run also proves that both sides have the same
-// key.
+// vaultMove is one run of 'migrate vault'. It keeps no record of its progress: every run imports every version again.
+// The cluster rejects a version that differs from the copy it already has. A second run therefore also proves that
+// Vault and the cluster have the same key.
 type vaultMove struct {
 	vaultOptions
 	cluster *client.Client
@@ -32,7 +32,7 @@ type vaultTarget struct {
 	spec        kms.KeySpec
 	usage       kms.KeyUsage
 	first, last int
-	material    vaultVersions // nil if Vault will wrap the material
+	material    vaultVersions // nil if Vault will encrypt the material directly for the cluster
 }
 
 const vaultPrefixHint = "To copy the key under another name, use --prefix"
@@ -76,7 +76,8 @@ func (m *vaultMove) move(ctx context.Context, o *vaultOutcome) error {
 	if err != nil {
 		return err
 	}
-	// If Vault has a key with one of these generated names, its clients would get the wrong key.
+	// The extra targets have generated names, such as NAME-v1 and NAME-hmac. If Vault has another key with such a
+	// name, the clients of that key would get the wrong key from the cluster.
 	for _, t := range targets[1:] {
 		name := k.Name + strings.TrimPrefix(t.alias, targets[0].alias)
 		if _, err := m.describe(ctx, name); err == nil && (m.prefix == "" || slices.Contains(m.chosen, name)) {
@@ -110,8 +111,8 @@ func (m *vaultMove) describe(ctx context.Context, name string) (*vaultKey, error
 	return nil, errors.New("none of the files has this key")
 }
 
-// fetch gets the material for the methods that export it in plaintext. It never makes a key exportable, because that
-// cannot be undone.
+// fetch checks that Vault allows k to be exported. With --by export or --by backup, it also downloads the plaintext
+// material into k. It never makes a key exportable, because that cannot be undone.
 func (m *vaultMove) fetch(ctx context.Context, k *vaultKey) (err error) {
 	const forbidden = "it may not leave Vault. This allows it, for good: vault write %s/keys/%s/config exportable=true%s"
 	switch {
@@ -130,8 +131,8 @@ func (m *vaultMove) fetch(ctx context.Context, k *vaultKey) (err error) {
 	return err
 }
 
-// plan returns the cluster keys that a transit key becomes. The first of them has the transit key's name. Only
-// symmetric keys can have more than one version in the cluster.
+// plan returns the keys to create in the cluster for the transit key k. The first of them has k's name. Only a
+// symmetric key can have several versions in the cluster, so each version of any other key becomes a key of its own.
 func (m *vaultMove) plan(k *vaultKey) ([]vaultTarget, error) {
 	t := vaultTarget{kms.TransitAlias(m.prefix + k.Name), vaultSpecs[k.Type], kms.SignVerify, k.firstVersion(m.retired),
 		k.Latest, k.Material}
@@ -177,8 +178,8 @@ func (t vaultTarget) splitVersions() (all []vaultTarget) {
 	return all
 }
 
-// find returns the ID of a target's key, or "" if it does not exist yet, and the target's versions that the key already
-// has.
+// find looks up the target t in the cluster. It returns the key's ID, and those of t's versions that the key already
+// has. The ID is "" if the key does not exist yet.
 func (m *vaultMove) find(ctx context.Context, t vaultTarget) (id string, versions []int, err error) {
 	a, err := m.cluster.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: t.alias})
 	switch {
@@ -243,9 +244,10 @@ func (m *vaultMove) importTarget(ctx context.Context, k *vaultKey, t vaultTarget
 	return nil
 }
 
-// importOrder returns the versions in the order in which to import them. Versions that are already present come first,
-// so that a different key with the same name is detected before anything is added to it. The newest version comes next,
-// so that an interrupted run does not leave an old version as the encrypting version.
+// importOrder returns the versions in the order in which to import them. Versions that the cluster already has come
+// first. If the cluster's key is a different key with the same name, their import fails before anything is added. The
+// other versions follow, newest first, so that an interrupted run does not leave the key encrypting with an old
+// version.
 func (t vaultTarget) importOrder(present []int) []int {
 	all := slices.Clone(present)
 	for n := t.last; n >= t.first; n-- {

@@ -97,7 +97,8 @@ func (s *vaultServer) call(ctx context.Context, method, path string, in map[stri
 		return errors.New("the certificate of Vault is not trusted: set VAULT_CACERT to the file of its CA")
 	}
 	if err != nil {
-		// Do not wrap err, because the CLI's hints for network errors refer to the cluster.
+		// Use %v and not %w. The CLI adds advice to the network errors that it recognizes, and that advice is about
+		// reaching the cluster, not Vault.
 		return fmt.Errorf("cannot reach Vault: %v", err)
 	}
 	defer r.Body.Close()
@@ -137,8 +138,8 @@ func (s *vaultServer) describe(ctx context.Context, name string) (*vaultKey, err
 	return k, err
 }
 
-// export returns the material of a key of the given type. For the type hmac, it returns the HMAC keys, which keys of
-// every type have.
+// export returns the plaintext material of a key of the given type. Vault keeps an HMAC key with every key, whatever
+// its type. Pass the type "hmac" to get that HMAC key.
 func (s *vaultServer) export(ctx context.Context, name, keyType string) (vaultVersions, error) {
 	part := "signing-key"
 	switch vaultSpecs[keyType] {
