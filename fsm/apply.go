@@ -9,23 +9,26 @@ import (
 // Limits on the cleanup work of one command, so that no command is slow after an idle period. The next command
 // continues the remaining work.
 const (
-	maxExpire = 4096 // memos expired per command
-	maxDrop   = 4096 // tombstones dropped per command
+	maxExpire = 4096 // remembered transactions that one command forgets
+	maxDrop   = 4096 // tombstones that one command drops
 )
 
-// begin starts a command: it advances the state's index and log time, and expires old memos.
+// begin starts applying a command. It advances the state's index and log time, and forgets the transactions that are
+// too old to be retried.
 func (s *state) begin(index uint64, stamp int64) {
 	s.index = index
 	if s.level >= ClockLevel && stamp-s.logTime > ClockSlack {
-		// The clocks may have jumped. Restamp the memos, because no time has passed for a caller who retries.
+		// Log time is about to advance by a large step, which may be a jump of the clocks. In that case callers are
+		// still retrying recent transactions. Give all remembered transactions the new timestamp, so that they do not
+		// expire at once.
 		s.restampMemos(func(int64) int64 { return stamp })
 	}
 	s.logTime = max(s.logTime, stamp)
 	s.expire()
 }
 
-// expire removes the memos whose retry window has ended, oldest first. An expired memo that has not been removed yet is
-// still honored, which is harmless.
+// expire forgets the remembered transactions that are too old to be retried, oldest first. It removes at most maxExpire
+// of them. Any that are left over still deduplicate retries, which is harmless.
 func (s *state) expire() {
 	left := maxExpire
 	for i := range s.queues {
@@ -117,9 +120,9 @@ func (s *state) checkApplicable(t *Txn) (Status, string) {
 	return Applied, ""
 }
 
-// memoLimit returns the number of memos at which t is refused. Transactions with a long retry window leave an eighth of
-// the memos free for the others. Membership changes are never refused, because they are rare and must always be
-// possible.
+// memoLimit returns how many transactions the state may already remember before t is refused as Full. The limit is an
+// eighth lower if t.Long is set, which keeps room for the transactions that are remembered only briefly. Membership
+// changes have no limit, because they are rare and must always be possible.
 func (s *state) memoLimit(t *Txn) int {
 	switch {
 	case len(t.Writes) > 0 && !slices.ContainsFunc(t.Writes, func(w Write) bool { return w.Kind != KindNode }):
@@ -160,8 +163,8 @@ func (s *state) updateScope(id ScopeID, delta int) {
 	s.putScope(id, scope{revision: s.index, members: sc.members + uint64(delta)})
 }
 
-// dropTombstones drops the tombstones that are old enough, oldest first. It raises the revision floor of their kinds,
-// so that a recreated id never reuses a revision.
+// dropTombstones drops the tombstones that are older than TombstoneAge, oldest first. It raises each kind's floor (see
+// View.Floor) to the dropped revisions, so that a record that is created again never reuses a revision.
 func (s *state) dropTombstones() Dropped {
 	var d Dropped
 	for {

@@ -90,7 +90,8 @@ func (r *reader) fail(err error) {
 	}
 }
 
-// head reads the head of a value of the given major type and returns the number in it, which must not exceed max.
+// head reads the head of a CBOR value of the given major type. It returns the head's argument, which is an integer's
+// value or the length of a string or array. An argument above max is an error.
 func (r *reader) head(major byte, max uint64) uint64 {
 	if len(r.data) == 0 {
 		r.fail(errTruncated)

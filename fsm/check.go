@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// check returns an error if the transaction is malformed, so that no state could apply it. The result depends only on
-// the transaction, so the node that builds it, the leader that batches it and every node that applies it all agree.
+// check returns an error if the transaction is malformed. It does not look at the state, so it gives the same result on
+// the node that builds the transaction, on the leader and on every node that applies the transaction.
 func (t *Txn) check() error {
 	if t.ID == (TxnID{}) {
 		return fmt.Errorf("fsm: the transaction has no id")

@@ -2,7 +2,8 @@ package fsm
 
 import "slices"
 
-// ClockID is the id of the record that holds the Clock. The record has kind KindNode, so a restore does not replace it.
+// ClockID is the id of the record that holds the Clock. The record has kind KindNode, because a restore does not
+// replace records of that kind.
 const ClockID ID = "*clock"
 
 // ClockLevel is the first format level at which the Clock is stored and log time can be set back.
@@ -12,7 +13,8 @@ const ClockLevel = 3
 const (
 	// ClockStep is the interval at which the leader records the time.
 	ClockStep = 5 * 60_000
-	// ClockSlack is the longest interval that counts as elapsed even though no leader observed it.
+	// ClockSlack is how much time may pass unobserved by a leader and still count toward a waiting period. A longer
+	// interval is recorded as a Gap.
 	ClockSlack = 15 * 60_000
 
 	maxGaps = 100
@@ -25,18 +27,19 @@ const (
 //	[seen, recovered, agreed, [[from, to]...]]
 type Clock struct {
 	Seen int64 // when an unsealed leader last recorded the time; 0 if there is no record yet
-	// Recovered is 0 unless the cluster was recovered. Waits that began up to this time may have been canceled by
-	// changes that the recovery lost.
+	// Recovered is the time of the last recovery of the cluster from a single node, or 0 if there was none or an
+	// operator has reviewed it. A recovery can lose changes, including the cancellation of a waiting period. Waiting
+	// periods that began up to this time therefore need an operator's approval.
 	Recovered int64
-	Agreed    int64 // an operator has approved everything that was due up to this time
+	Agreed    int64 // an operator has approved the actions, such as deletions, that were due up to this time
 	Gaps      []Gap // in the order in which they were detected
 }
 
 // Gap is an interval by which the clocks advanced while no unsealed leader observed it.
 type Gap struct{ From, To int64 }
 
-// Clock returns the state's Clock. If the record cannot be decoded, the returned Clock holds every wait until an
-// operator releases it.
+// Clock returns the state's Clock. If the record cannot be decoded, it returns a Clock in which every earlier waiting
+// period needs an operator's approval to end.
 func (v *View) Clock() Clock {
 	e, ok := v.t.records[KindNode].Get(ClockID)
 	if !ok || e.deleted() {
@@ -56,10 +59,10 @@ func (v *View) Clock() Clock {
 	return c
 }
 
-// ClockAt is like Clock, but if there is no Clock record it derives a Clock for time now from the rest of the state. A
-// due date more than ClockSlack in the past counts as missed by the scheduler. The record of the log's first epoch
-// gives the time of the last recovery, and the record of the last release gives the time up to which an operator has
-// approved.
+// ClockAt is like Clock, but if there is no Clock record, it derives a Clock for the time now from other records. In
+// that Clock, a waiting period that ended more than ClockSlack ago counts as unobserved. Recovered comes from the
+// record that marks the start of a new log (see Began). Agreed comes from the record of an operator's last approval
+// (see ReleasedID).
 func (v *View) ClockAt(now int64) Clock {
 	c := v.Clock()
 	if c.Seen > 0 {
@@ -92,8 +95,8 @@ func (v *View) PutClock(c Clock) (Write, Guard) {
 		Guard{Kind: KindNode, ID: ClockID, Revision: revision}
 }
 
-// Noted returns the Clock after a leader has read the time now from the clocks. If now is more than ClockSlack later
-// than the leader expected, the difference is recorded as a gap.
+// Noted returns c updated for a leader that has just read the time now from the clocks. If now is more than ClockSlack
+// later than expected, the interval between the two times is recorded as a gap.
 func (c Clock) Noted(expected, now int64) Clock {
 	c.Seen, c.Agreed = now, min(c.Agreed, now)
 	if now-expected <= ClockSlack {
@@ -107,9 +110,9 @@ func (c Clock) Noted(expected, now int64) Clock {
 	return c
 }
 
-// Released returns the Clock after an operator has approved everything that is due at now. Gaps that end later are
-// dropped, because they were clock jumps that have since been corrected. The other gaps still extend the waits that are
-// not over.
+// Released returns c updated for an operator who has approved all actions that are due at now. It drops the gaps that
+// end more than ClockSlack in the future, because they come from clock jumps that have since been corrected. The
+// remaining gaps still extend the waiting periods that are not over.
 func (c Clock) Released(now int64) Clock {
 	c.Recovered, c.Agreed = 0, now
 	c.Gaps = slices.DeleteFunc(slices.Clone(c.Gaps), func(g Gap) bool { return g.To > now+ClockSlack })
@@ -119,8 +122,9 @@ func (c Clock) Released(now int64) Clock {
 	return c
 }
 
-// Holds reports whether the wait between from and until needs an operator's approval to end. This is the case if the
-// wait began before a recovery, or if its end fell into a gap.
+// Holds reports whether the waiting period between from and until needs an operator's approval to end. That is so if
+// the period began before a recovery. It is also so if the period was due to end before the end of a gap, unless an
+// operator has already approved it.
 func (c Clock) Holds(from, until int64) bool {
 	if c.Recovered > 0 && from <= c.Recovered {
 		return true
@@ -128,7 +132,8 @@ func (c Clock) Holds(from, until int64) bool {
 	return until > c.Agreed && slices.ContainsFunc(c.Gaps, func(g Gap) bool { return until <= g.To })
 }
 
-// End returns the time at which the wait between from and until is over, once it is extended by the gaps.
+// End returns the time at which the waiting period between from and until is over. Gaps do not count toward the period,
+// so each gap after from postpones the end by the gap's length.
 func (c Clock) End(from, until int64) int64 {
 	for _, g := range c.Gaps {
 		until += max(0, g.To-max(g.From, from))
@@ -142,11 +147,12 @@ func (c Clock) Elapsed(from, until int64) bool {
 	return c.Seen == 0 || c.End(from, until) <= c.Seen+ClockSlack
 }
 
-// holdAfterRecovery puts every wait in the state on hold. It adds BasedAhead because a date chosen by a proposer can be
-// that much later than the transaction's stamp.
+// holdAfterRecovery records a recovery in the Clock, so that every waiting period in the state needs an operator's
+// approval to end. It adds BasedAhead to the log time, because the start date that a node chose for a waiting period
+// can be that much later than the timestamp of its transaction.
 func (s *state) holdAfterRecovery() {
 	if s.level < ClockLevel {
-		return // Below ClockLevel, ClockAt derives the hold from other records.
+		return // No Clock is stored at this level. ClockAt derives the time of the recovery from other records.
 	}
 	v := s.snapshot()
 	c := v.Clock()

@@ -22,7 +22,8 @@ import (
 //	write       [kind, id, revision, term, delete, body, [scope 16...]]
 //
 // Payloads use the CBOR subset of cbor.go, and stamps are milliseconds since 1970 UTC. The format allows no unknown
-// fields. Adding a field requires a new version or a new kind, at which an older node stops.
+// fields. Adding a field requires a new version or a new kind of command. An older node stops when it reads such a
+// command.
 const commandVersion = 1
 
 // CommandKind says what a command does.
@@ -33,7 +34,7 @@ const (
 	CommandBatch          CommandKind = 1 // applies transactions in order, each atomically
 	CommandCheckpoint     CommandKind = 2 // records the state digest at this index
 	CommandDropTombstones CommandKind = 3 // drops tombstones older than TombstoneAge
-	CommandShortBatch     CommandKind = 4 // a batch that does not repeat guards
+	CommandShortBatch     CommandKind = 4 // a batch that omits guards equal to the previous transaction's
 )
 
 // String returns the kind's name.
@@ -77,9 +78,10 @@ func EncodeBatch(stamp int64, txns []Txn) ([]byte, error) {
 	return encodeBatch(CommandBatch, stamp, txns)
 }
 
-// EncodeShortBatch is like EncodeBatch, but omits guards that repeat those of the previous transaction. Release 1
-// cannot read this form. One caller's changes usually have the same guards, and guards make up a quarter of the bytes
-// needed to create a key. Size limits still apply to the long form.
+// EncodeShortBatch is like EncodeBatch, but omits a transaction's guards if they equal those of the previous
+// transaction. This saves space: one caller's changes usually have the same guards, and guards make up a quarter of the
+// bytes needed to create a key. The size limits apply as if no guards were omitted. Release 1 cannot read this
+// encoding.
 func EncodeShortBatch(stamp int64, txns []Txn) ([]byte, error) {
 	return encodeBatch(CommandShortBatch, stamp, txns)
 }
@@ -232,7 +234,8 @@ func (g *ScopeGuard) operand() uint64 {
 
 const txnFields, shortTxnFields = 8, 6
 
-// fieldCount returns the number of fields in t's encoding when t follows the transaction before, which may be nil.
+// fieldCount returns the number of fields in the encoding of t. The two guard lists are omitted if they equal those of
+// before, which is the previous transaction in a short batch, or nil.
 func (t *Txn) fieldCount(before *Txn) int {
 	same := func(a, b ScopeGuard) bool {
 		return a.Scope == b.Scope && a.Exact == b.Exact && a.operand() == b.operand()

@@ -72,8 +72,9 @@ func (t *tables) appendMeta(b []byte) []byte {
 	return appendUint(b, uint64(t.memos.Len()))
 }
 
-// appendFloors appends the revision floor of each kind. Trailing zero floors of kinds added after the first release are
-// omitted, so that releases that know different kinds encode the same state identically.
+// appendFloors appends the revision floor of each kind (see View.Floor). It omits zeros at the end of the list, but
+// always includes the kinds of the first release. A newer release, which knows more kinds, thus encodes a state in the
+// same way as an older release.
 func (t *tables) appendFloors(b []byte) []byte {
 	n := numKinds
 	for n > numKindsRelease1 && t.floors[n-1] == 0 {

@@ -1,7 +1,8 @@
 // Package fsm is the replicated state machine. Its only job is to turn the Raft log into records.
 //
-// A record maps (kind, id) to (revision, encrypted body). A transaction writes its records only if all of its guards
-// still hold, and otherwise does nothing. Guards cover the data that the transaction's decision read.
+// A record maps (kind, id) to (revision, encrypted body). A transaction carries guards, which are conditions that the
+// data on which the transaction was based has not changed. If all guards hold, the transaction writes its records.
+// Otherwise it does nothing.
 //
 // The package guarantees that:
 //   - The same log produces the same state and the same digest on every node.
@@ -12,8 +13,8 @@
 //   - A snapshot is restored only if all of it has been verified.
 //
 // The package does not provide confidentiality: bodies arrive already encrypted. It does not interpret records, so it
-// knows nothing of keys, names or policies. It does not keep time: log time is the leader's timestamp, and it never
-// goes back.
+// knows nothing of keys, names or policies. It does not read a clock. Its only time is the log time, which is the
+// highest timestamp that a leader has put on a command. Log time goes back only on request (see SetBackID).
 //
 // The most important invariant is that applying a command depends only on the state and the command. It must not use a
 // clock, randomness, map order, configuration or anything else local to the node. determinism_test.go scans the source

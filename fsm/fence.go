@@ -2,9 +2,9 @@ package fsm
 
 import "slices"
 
-// FenceID is the id of the KindRestore record that fences the state before a restore. While the record is live, no key
-// material or secret value can be written. A backup taken after the fence is set therefore contains all the material
-// and secret values that the restore will undo. Other changes, most importantly revocations, are still allowed.
+// FenceID is the id of the KindRestore record that is written to prepare for a restore. While the record exists, no key
+// material or secret value can be written. A backup taken during that time therefore contains all the key material and
+// secret values that the restore will discard. Other changes, most importantly revocations, are still allowed.
 const FenceID ID = "fence"
 
 // Fences reports whether the state refuses the transaction because a restore is about to replace it.
@@ -23,8 +23,9 @@ func (t *tables) fences(txn *Txn) bool {
 // has its tombstone.
 func (v *View) DeletionsKnownSince(kind Kind) int64 {
 	since := v.t.logTime - TombstoneAge
-	// An epoch begins with equal floors, and accounts are never deleted. A floor above the floor of accounts therefore
-	// means that a record was deleted in this epoch and its tombstone was dropped.
+	// Find out whether a tombstone of this kind has been dropped since the last restore or recovery. At that time all
+	// encrypted kinds got the same floor, and only dropping a tombstone raises a floor. Accounts are never deleted, so
+	// their floor still has the initial value and serves for comparison.
 	if v.Floor(kind) > v.Floor(KindAccount) {
 		return since
 	}

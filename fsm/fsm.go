@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// DefaultRetryLimit is the number of transactions that the retry memory holds. The limit affects outcomes, so it must
-// be the same on every node of a cluster.
+// DefaultRetryLimit is the maximum number of applied transactions that the state remembers in order to recognize
+// retries. Further transactions are refused as Full, so the limit must be the same on every node of a cluster.
 const DefaultRetryLimit = 1 << 20
 
 // Options configures an FSM.

@@ -10,9 +10,9 @@ import (
 // any other data that nodes write for each other. Package level has the table of levels.
 //
 // A state begins at FirstLevel. The cluster moves to a higher level by writing a KindLevel record whose id is the
-// level's number and whose body is ignored. Such a record is never deleted, so the level never decreases. A release
-// that does not know the level stops at that record, in a log or in a snapshot, before it sees any data of that level.
-// The first release stops there because it does not know the kind.
+// level's number and whose body is ignored. Such a record is never deleted, so the level never decreases. A node whose
+// release does not know the level stops when it reads that record, in the log or in a snapshot. It thus never sees any
+// data of that level. A node of the first release stops too, because it does not know KindLevel.
 const (
 	FirstLevel  = 1
 	NewestLevel = 3 // the highest level that this release supports

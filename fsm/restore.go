@@ -14,15 +14,15 @@ import (
 // nothing reads them yet. Then one transaction writes the record (KindRestore, SwitchID), whose body is a Switch. Each
 // node that applies this transaction either replaces its state with the staged state or refuses the transaction.
 //
-// Data about the machines is kept: node records, format levels, and Raft's configuration, which is not part of the
-// state. The retry memory is discarded, and so is any rekey that was pending when the snapshot was taken. Everything
-// else comes from the staged state.
+// A restore keeps the data about the machines: node records, format levels, and Raft's configuration, which is not part
+// of the state. It discards the transactions that are remembered for retries, and any rekey that was pending when the
+// snapshot was taken. Everything else comes from the staged snapshot.
 
 // SwitchID is the id of the KindRestore record whose write replaces the state.
 const SwitchID ID = "switch"
 
-// StageID identifies a staged snapshot. The record id of each part is the StageID followed by a 4-byte part number,
-// counted from 0.
+// StageID identifies a staged snapshot, that is, a snapshot that is stored in parts as KindStaged records before a
+// restore. The record id of each part is the StageID followed by a 4-byte part number, counted from 0.
 type StageID [16]byte
 
 // PartID returns the id of the record that holds the given part.
@@ -30,7 +30,8 @@ func (s StageID) PartID(number uint32) ID {
 	return ID(append(s[:len(s):len(s)], byte(number>>24), byte(number>>16), byte(number>>8), byte(number)))
 }
 
-// Switch selects the staged snapshot that becomes the new state. It is encoded as
+// Switch is the body of the record that completes a restore. It selects the staged snapshot that becomes the new state.
+// It is encoded as
 //
 //	[epoch, stage 16, parts, hash 32]
 type Switch struct {
@@ -61,12 +62,12 @@ func DecodeSwitch(body []byte) (Switch, error) {
 	return s, r.end()
 }
 
-// An epoch's high bits are the time of the restore, in seconds since 1970. Its low bits are random, so that two
-// clusters restored from the same backup get different epochs.
+// An epoch is a number that increases with each restore or recovery. Its high bits are the time of the restore, in
+// seconds since 1970. Its low bits are random, so that two clusters restored from the same backup get different epochs.
 //
-// After a restore, revisions continue above the epoch. They thus exceed any revision written by the original cluster or
-// by an earlier restore, since no record is written a million times a second. As a result, the same (kind, id,
-// revision) never has two different bodies.
+// After a restore, every new revision is greater than the epoch. Epochs grow by about a million per second, which is
+// faster than any revision grows. New revisions therefore exceed all revisions written by the original cluster or after
+// an earlier restore. As a result, the same (kind, id, revision) never has two different bodies.
 const (
 	FirstEpoch      = 1 // the epoch of a state that was never restored
 	epochRandomBits = 20
@@ -80,17 +81,17 @@ func NextEpoch(at int64, random uint32, epochs ...uint64) uint64 {
 	return max(next, slices.Max(epochs)+1)
 }
 
-// logEpochID is the id of the record that holds the epoch in which the log began, unless that is FirstEpoch. The record
-// has kind KindNode, because a restore does not replace that kind. The id is not a valid node name, so release 1 keeps
-// the record and ignores it.
+// logEpochID is the id of the record that holds the epoch in which the Raft log began. There is no such record if the
+// log began in FirstEpoch. The record has kind KindNode, because a restore does not replace that kind. Its id is not a
+// valid node name, so release 1 keeps the record and ignores it.
 const logEpochID ID = "*epoch"
 
 // Began returns the epoch in which the state's log began. Two states of one cluster whose logs began in different
 // epochs belong to different histories.
 //
-// Restoring into a cluster that has no keys begins a new log, because the backup's cluster then continues in a
-// different log than before. Recovering a cluster from a single node does the same. Restoring into a cluster that has
-// keys does not begin a new log, and the nodes follow the restore through their existing log.
+// A new log begins when a backup is restored into a cluster that has no keys, because the backed-up state moves to the
+// Raft log of another cluster. A new log also begins when a cluster is recovered from a single node. Restoring into a
+// cluster that has keys does not begin a new log: the nodes apply the restore as an entry of their existing log.
 func (v *View) Began() uint64 {
 	e, ok := v.t.records[KindNode].Get(logEpochID)
 	if !ok || e.deleted() {
@@ -112,8 +113,9 @@ func (t *tables) hasKeys() (has bool) {
 	return has
 }
 
-// BeginEpoch makes the state the start of a new log in the given epoch. It is used when a stopped node is turned into a
-// cluster of its own. As in a restore, revisions continue above any that the abandoned nodes can have written.
+// BeginEpoch makes the state the start of a new log in the given epoch. It is used to recover a cluster from a single
+// stopped node. As after a restore, new revisions are higher than any that the other nodes of the old cluster can have
+// written.
 func (f *FSM) BeginEpoch(epoch uint64) {
 	s := f.state
 	s.epoch = epoch
@@ -132,7 +134,8 @@ func (f *FSM) BeginEpoch(epoch uint64) {
 // EpochTime returns the time at which an epoch began, in seconds since 1970, or 0 for FirstEpoch.
 func EpochTime(epoch uint64) int64 { return int64(epoch >> epochRandomBits) }
 
-// Restored returns the switch of the latest restore and the revision of its record, which is 0 if there was no restore.
+// Restored returns the Switch that completed the latest restore, and the revision of its record. The revision is 0 if
+// there was no restore.
 func (v *View) Restored() (Switch, uint64) {
 	r, ok := v.Get(KindRestore, SwitchID)
 	if !ok {
@@ -151,10 +154,11 @@ func (v *View) RestoredAt() int64 {
 	return e.stamp
 }
 
-// ReleasedID identifies the restore record that marks a restored state as reviewed, which lets overdue scheduled work run.
+// ReleasedID is the id of the KindRestore record that is written when an operator has reviewed a restored state.
+// Overdue scheduled work, such as deleting keys, waits for this record.
 const ReleasedID ID = "released"
 
-// Held reports whether the state was restored and not released since.
+// Held reports whether the state was restored and still awaits an operator's review (see ReleasedID).
 func (v *View) Held() bool {
 	if _, restored := v.Revision(KindRestore, SwitchID); !restored {
 		return false
@@ -163,7 +167,8 @@ func (v *View) Held() bool {
 	return !released
 }
 
-// StagedAt returns the log time, in ms, at which the latest part of a snapshot was staged, or 0 if nothing is staged.
+// StagedAt returns the log time, in ms, at which the newest KindStaged record was written. Such records hold the parts
+// of a backup that is about to be restored. It returns 0 if there are none.
 func (v *View) StagedAt() (last int64) {
 	v.t.records[KindStaged].All(func(_ ID, e *entry) bool {
 		if !e.deleted() {
@@ -174,12 +179,12 @@ func (v *View) StagedAt() (last int64) {
 	return last
 }
 
-// BroughtID is the id of the KindRestore record that is written when staged parts are dropped. Its stamp preserves that
-// time after the parts' tombstones are gone.
+// BroughtID is the id of the KindRestore record that is written when the KindStaged records with the parts of a backup
+// are deleted. Its timestamp lets BroughtAt report that time even after the parts' tombstones have been dropped.
 const BroughtID ID = "brought"
 
-// BroughtAt returns the latest log time, in ms, at which records of a backup entered the log, for a restore or a drill.
-// It returns 0 if that never happened.
+// BroughtAt returns the latest log time, in ms, at which the contents of a backup were written to the Raft log, for a
+// restore or for a trial run of a restore. It returns 0 if that never happened.
 func (v *View) BroughtAt() int64 {
 	last := max(v.RestoredAt(), v.StagedAt())
 	if e, ok := v.t.records[KindRestore].Get(BroughtID); ok {
@@ -188,7 +193,8 @@ func (v *View) BroughtAt() int64 {
 	return last
 }
 
-// WithoutStaged returns a copy of the view without the staged parts, which only the log needs.
+// WithoutStaged returns a copy of the view without the KindStaged records. They hold the parts of a backup that is
+// about to be restored, and serve only to carry that backup to all nodes.
 func (v *View) WithoutStaged() *View {
 	parts := v.t.records[KindStaged]
 	if parts.Len() == 0 {
@@ -237,7 +243,7 @@ func (r *stagedReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// switchBody returns the body of the switch record that the transaction writes, or nil if it writes none.
+// switchBody returns the encoded Switch if the transaction completes a restore, and otherwise nil.
 func (t *Txn) switchBody() []byte {
 	for i := range t.Writes {
 		if w := &t.Writes[i]; w.Kind == KindRestore && w.ID == SwitchID && !w.Delete {
@@ -268,7 +274,8 @@ func (t *tables) highestRevision() uint64 {
 	return top
 }
 
-// replacement builds the state that replaces s when the switch record with this body is applied.
+// replacement builds the restored state that replaces s. The argument is an encoded Switch, which names the snapshot to
+// restore.
 func (s *state) replacement(body []byte) (*state, error) {
 	w, err := DecodeSwitch(body)
 	if err != nil {

@@ -56,7 +56,7 @@ func (s *section) read(r io.Reader, number uint32) *section {
 	return s
 }
 
-// decode verifies the section's hash and decodes its records or memos.
+// decode verifies the section's hash, and decodes the records or remembered transactions in the section.
 func (s *section) decode() *section {
 	switch end := len(s.raw) - sha256.Size; {
 	case s.err != nil:

@@ -2,9 +2,10 @@ package fsm
 
 import "slices"
 
-// SetBackID is the id of the KindRestore record whose write resets log time to the stamp of its command. Writing a
-// switch record does the same. Both take effect only from ClockLevel on, because earlier releases would otherwise
-// compute a different state.
+// SetBackID is the id of the KindRestore record that corrects a log time that is too far ahead. Writing the record
+// lowers log time to the timestamp of the command that writes it. Completing a restore (see SwitchID) does the same.
+// Log time is never lowered below the format level ClockLevel, because nodes of earlier releases would not lower theirs
+// and the states would diverge.
 const SetBackID ID = "set back"
 
 // TimeAhead is how far log time may be ahead of the clocks, in ms, before it counts as wrong.
@@ -17,8 +18,9 @@ func (t *Txn) setsBack() bool {
 	})
 }
 
-// setBack lowers log time to now, along with every later stamp in the state. A transaction that has already left the
-// retry memory still cannot be applied twice, because its revisions are already used.
+// setBack lowers log time to now, and also lowers every timestamp in the state that is later than now. An old
+// transaction that the state has already forgotten may then look recent again. It still cannot be applied twice,
+// because the revisions that it writes are already used.
 func (s *state) setBack(now int64) {
 	if s.level < ClockLevel || s.logTime-now <= TimeAhead {
 		return

@@ -162,7 +162,7 @@ func (s *sectionWriter) flush(kind byte) {
 type restorer struct {
 	*state
 	keep    func(Kind, *entry) *entry // returns the part of a verified record that is kept in memory
-	members map[ScopeID]uint64        // records counted in each scope; drained as the scopes sections are read
+	members map[ScopeID]uint64        // records counted in each scope; an entry is deleted once it is verified
 
 	recordCount, scopeCount, memoCount uint64 // counts from the meta section, decremented as items are read
 	digest                             [32]byte
@@ -328,8 +328,9 @@ func (rs *restorer) memo(m *decodedMemo) error {
 	return nil
 }
 
-// indexMemos inserts the queued memos into the memo tree, and reports whether their ids are all distinct. It sorts them
-// first, because loading in order is faster than searching for each position.
+// indexMemos inserts the remembered transactions from rs.queues into the tree rs.memos, and reports whether their ids
+// are all distinct. It sorts the transactions first, because loading a tree in order is faster than searching for each
+// position.
 func (rs *restorer) indexMemos() bool {
 	type ranked struct {
 		head uint64 // first 8 bytes of the id

@@ -12,22 +12,22 @@ import (
 type tables struct {
 	epoch   uint64 // FirstEpoch until the state is restored or recovered
 	index   uint64 // index of the last applied command
-	logTime int64  // the highest stamp, ms
+	logTime int64  // the highest timestamp of any command, in ms
 
 	records [numKinds]*storage.Tree[ID, *entry] // includes tombstones; slot 0 is empty
 	floors  [numKinds]uint64                    // for each kind, the highest revision of a dropped tombstone
 	scopes  *storage.Tree[ScopeID, scope]       // only scopes that contain records
-	memos   *storage.Tree[TxnID, *memo]         // the retry memory: recently applied transactions, by id
-	queues  [2]queue                            // the same memos ordered by stamp: short retention, then long
+	memos   *storage.Tree[TxnID, *memo]         // recently applied transactions by id, to recognize retries
+	queues  [2]queue                            // the same transactions by age; see queueIndex
 
 	// The following fields are derived from the fields above.
 	terms          *storage.Tree[uint32, uint64]      // number of live records by keyring term
 	tombstoneTerms *storage.Tree[uint32, uint64]      // number of encrypted tombstones by keyring term
 	tombstones     *storage.Tree[tombstone, struct{}] // oldest first
-	sum            sum                                // see digest.go
+	sum            sum                                // sum of the hashes of all elements; see digest.go
 	// the highest format level recorded; 0 if there is no level record
 	level uint32
-	// oldest remaining keyring term (see terms.go); 0 if no term has retired
+	// oldest keyring term that may still be used (see terms.go); 0 if none has been retired
 	oldestTerm uint32
 
 	// checkpoint is the last checkpoint that this node has computed since it started. It is not part of the replicated
@@ -119,10 +119,10 @@ func (e *entry) append(b []byte, kind Kind, id ID) []byte {
 	return b
 }
 
-// scope holds the revision and size of a scope. An empty scope is not stored, and guards remain correct without it. A
-// transaction that scanned an empty scope would read the same empty result again, however often the scope was filled
-// and emptied in between. A transaction that scanned a non-empty scope holds a revision that cannot recur, because
-// indexes only increase.
+// scope holds the revision and size of a scope (see ScopeID). An empty scope is not stored, and counts as revision 0.
+// This is safe for guards. A guard that expects revision 0 passes only if the scope is empty, as it was when it was
+// read, even if it held records in between. Any other revision is a Raft index, so it never recurs after the scope has
+// changed.
 type scope struct {
 	revision uint64 // index of the last command that wrote a record in the scope
 	members  uint64 // number of live records in the scope
@@ -136,7 +136,7 @@ func (s scope) append(b []byte, id ScopeID) []byte {
 	return appendUint(b, s.members)
 }
 
-// memo is an applied transaction in the retry memory. It is immutable.
+// memo is what the state remembers of an applied transaction, so that a retry is not applied again. It is immutable.
 type memo struct {
 	id      TxnID
 	request [32]byte
@@ -163,7 +163,8 @@ func (m *memo) append(b []byte) []byte {
 	return b
 }
 
-// repeatOutcome returns the outcome for a transaction at index that has the same id as m.
+// repeatOutcome returns the outcome for a later transaction, at index, that reuses the id of m. The status is Repeated
+// if the request is the same, and otherwise Mismatch.
 func (m *memo) repeatOutcome(request [32]byte, index uint64) Outcome {
 	if m.request != request {
 		return Outcome{Status: Mismatch, Index: index, Detail: "the transaction id was used for another request"}
@@ -204,11 +205,11 @@ func less16(a, b [16]byte) bool {
 	return binary.BigEndian.Uint64(a[8:]) < binary.BigEndian.Uint64(b[8:])
 }
 
-// queueChunk is how many memos share one allocation of a queue.
+// queueChunk is the number of elements in each chunk of a queue.
 const queueChunk = 128
 
-// queue is a persistent first-in-first-out list, so a copy of the struct is a snapshot of the queue. This works because
-// push writes only to slots that earlier copies never read, and pop does not modify the chunks.
+// queue is a first-in-first-out list of remembered transactions. A copy of the struct is an unchanging snapshot of the
+// queue, because push writes only to slots that earlier copies never read, and pop does not modify the chunks.
 type queue struct {
 	head, tail *chunk
 	at         int // index of the first memo in head
@@ -266,8 +267,8 @@ func (q queue) all(visit func(*memo) bool) {
 type state struct {
 	tables
 	hasher
-	limit    int  // capacity of the retry memory
-	replaced bool // a switch has replaced the state, and subscribers have not been told yet
+	limit    int  // maximum number of transactions remembered for retries
+	replaced bool // whether a restore has replaced the state since subscribers were last notified
 }
 
 func newState(limit int) *state {
@@ -298,7 +299,8 @@ func (t *tables) snapshot() *View {
 	return v
 }
 
-// addDerived updates the derived data, except the scopes, for a record that has been added to its table.
+// addDerived accounts for a record that has been added to s.records. It updates the digest, the list of tombstones, the
+// counts by keyring term, the level and the oldest term. It does not update the scopes.
 func (s *state) addDerived(kind Kind, id ID, e *entry) {
 	s.addDerivedHashed(kind, id, e, s.hashRecord(kind, id, e))
 }
@@ -341,18 +343,20 @@ func (s *state) putScope(id ScopeID, sc scope) {
 	}
 }
 
-// remember adds a memo to the retry memory. The memo's stamp must not be lower than the last stamp in its queue.
+// remember stores an applied transaction, so that its retries are recognized. m.stamp must not be lower than the stamp
+// of the last transaction in its queue, because the queues are ordered by age.
 func (s *state) remember(m *memo) {
 	s.memos.Set(m.id, m)
 	s.enqueue(m, s.hashMemo(m))
 }
 
-// enqueue is like remember, but does not add the memo to the memo tree.
+// enqueue adds m to its queue and to the digest. Unlike remember, it does not add m to the tree s.memos.
 func (s *state) enqueue(m *memo, hash [32]byte) {
 	s.queues[queueIndex(m.long)].push(m)
 	s.sum.add(hash)
 }
 
+// queueIndex returns the index in tables.queues for a transaction with the given value of Txn.Long.
 func queueIndex(long bool) int {
 	if long {
 		return 1

@@ -7,10 +7,10 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// Keyring terms retire oldest first, once nothing is encrypted under them. The record (KindOldestTerm, OldestTermID)
-// holds the oldest remaining term in 4 bytes. It can be written only when no record or tombstone has an older term.
-// From then on, a transaction that was encrypted under a retired term is refused as a conflict, however late it
-// arrives.
+// A keyring term is the number of one key in the keyring. Terms are retired oldest first, once nothing is encrypted
+// under them. The record (KindOldestTerm, OldestTermID) holds the oldest remaining term in 4 bytes. That record can be
+// written only when no record or tombstone has an older term. From then on, a transaction that was encrypted under a
+// retired term is refused as a conflict, however late it arrives.
 
 // OldestTermID is the id of the record that says which keyring term is the oldest.
 const OldestTermID ID = "oldest"

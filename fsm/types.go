@@ -9,8 +9,8 @@ import (
 // digest, and in the associated data of every encrypted body.
 type Kind uint8
 
-// These are the kinds of records. The kinds for the seal configuration, nodes, levels, restores and the oldest term are
-// stored in clear text (term 0). All other kinds are encrypted. A new kind must be added to the table in package level.
+// These are the kinds of records. A few kinds are stored unencrypted (see Kind.Clear), and all others are encrypted. A
+// new kind must be added to the table in package fsm/level.
 const (
 	KindSealConfig    Kind = 1
 	KindNode          Kind = 2
@@ -97,7 +97,7 @@ func (r Ref) String() string { return r.Kind.String() + " " + hex.EncodeToString
 // Record is a record as returned by a View. It is a copy that the caller owns.
 type Record struct {
 	Revision uint64 // chosen by the writer; increases with every write to this id
-	Term     uint32 // keyring term that encrypted Body; 0 for clear text
+	Term     uint32 // number of the keyring's key that encrypted Body; 0 for clear text
 	Deleted  bool   // the record is a tombstone
 	Stamp    int64  // log time of the last write, in ms
 	Body     []byte
@@ -123,7 +123,7 @@ type ScopeGuard struct {
 type Write struct {
 	Kind     Kind
 	ID       ID
-	Revision uint64 // must exceed the record's old revision (even a tombstone's) and the kind's floor
+	Revision uint64 // must exceed the record's old revision (even a tombstone's) and View.Floor(Kind)
 	Term     uint32 // 0 if and only if the kind is stored in clear text
 	Delete   bool   // replace the record with a tombstone that holds Body
 	Body     []byte // 1 to MaxBody bytes
@@ -136,10 +136,10 @@ type Txn struct {
 	Request [32]byte // keyed hash of the request, which distinguishes a retry from a different request with the same id
 	Event   string   // unencrypted name of the event, 1 to MaxEvent bytes of [a-z._]
 
-	// Based is the log time in ms at which the proposer built this transaction: the later of View.LogTime() and its own
-	// clock. A transaction is refused as Stale if Based is so old that an earlier application of the transaction may
-	// have been forgotten, or if Based is more than BasedAhead in the future. A transaction that is proposed again
-	// because its outcome is unknown keeps its original Based.
+	// Based is the time, in ms, at which the proposing node built this transaction: the later of View.LogTime() and the
+	// node's clock. A transaction whose Based is too old is refused as Stale, because the state may have applied it
+	// before and forgotten it since. It is also refused if Based is more than BasedAhead in the future. A transaction
+	// that is proposed again because its outcome is unknown keeps its original Based.
 	Based int64
 
 	Long        bool // remember the transaction for LongMemory, not ShortMemory
@@ -148,12 +148,12 @@ type Txn struct {
 	Writes      []Write
 }
 
-// These are durations of log time, in milliseconds. A transaction id is remembered for BasedAhead longer than the
-// maximum age of a transaction. A proposer whose clock is ahead by up to BasedAhead therefore cannot cause a
-// transaction to be applied twice.
+// These are durations of log time, in milliseconds. The state remembers the id of an applied transaction in order to
+// recognize retries. It stops accepting the transaction BasedAhead earlier than it forgets the id. With this margin, a
+// transaction is not applied twice even if the clock of the proposing node is ahead by up to BasedAhead.
 const (
-	ShortMemory = 120_000 // how long an id is remembered
-	LongMemory  = 630_000 // how long an id is remembered if Txn.Long is set
+	ShortMemory = 120_000 // how long a transaction id is remembered
+	LongMemory  = 630_000 // how long a transaction id is remembered if Txn.Long is set
 	BasedAhead  = 30_000  // how far ahead of log time Txn.Based may be
 
 	// TombstoneAge is the age, in log time, at which DropTombstones drops a tombstone.
@@ -183,9 +183,10 @@ const (
 	Conflict                   // a guard failed; the caller should decide again on a fresh view
 	Mismatch                   // the id was already used for a different request
 	Full                       // no more transactions can be remembered for retries
-	// A revision does not exceed the old revision or the floor, or Based is out of range. Handle it like Conflict.
+	// Stale means that a written revision is too low (see Write.Revision), or that Txn.Based is out of range. Handle it
+	// like Conflict.
 	Stale
-	Invalid // Apply never returns Invalid, but stops the node instead. See DecodeTxn.
+	Invalid // the transaction is malformed; Apply never returns this status, but stops the node instead
 )
 
 var statusNames = [...]string{

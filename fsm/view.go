@@ -6,7 +6,8 @@ type View struct{ t tables }
 // Index returns the Raft index of the last command applied; other log entries do not move it.
 func (v *View) Index() uint64 { return v.t.index }
 
-// Epoch returns the number of the cluster's current history. Indexes are comparable only within one epoch.
+// Epoch returns a number that increases with each restore or recovery of the cluster. Indexes are comparable only
+// within one epoch.
 func (v *View) Epoch() uint64 { return v.t.epoch }
 
 // LogTime returns the highest timestamp in the log so far, in ms. It decreases only when it is explicitly set back (see
@@ -73,8 +74,8 @@ func (v *View) Scope(id ScopeID) (revision, members uint64) {
 	return sc.revision, sc.members
 }
 
-// Floor returns the highest revision among the dropped tombstones of the kind. Every write of the kind must have a
-// higher revision.
+// Floor returns the revision that every write of the kind must exceed. The floor rises to the revision of each
+// tombstone that is dropped, so that revisions are never reused. A restore or recovery also raises it.
 func (v *View) Floor(kind Kind) uint64 {
 	if !kind.valid() {
 		return 0
@@ -83,15 +84,16 @@ func (v *View) Floor(kind Kind) uint64 {
 }
 
 // NextRevision returns a valid revision for the next write of a record: higher than the record's revision, the kind's
-// floor and the view's index. It does not replace a Guard, because a node that is behind may concurrently write the
-// record with a lower revision.
+// floor and the view's index. The transaction still needs a Guard to detect concurrent writes. A lagging node may write
+// the same record with a lower revision, and this write would then overwrite that change unnoticed.
 func (v *View) NextRevision(kind Kind, id ID) uint64 {
 	old, _ := v.Revision(kind, id)
 	return max(old, v.Index(), v.Floor(kind)) + 1
 }
 
-// Txn looks up a transaction id in the retry memory. It returns Repeated with the original outcome if the request
-// matches, or Mismatch if the id was used for a different request. It reports false if the id is not remembered.
+// Txn looks up an id among the recently applied transactions. It returns Repeated with the original outcome if the
+// request matches, or Mismatch if the id was used for a different request. It reports false if the id is not
+// remembered.
 func (v *View) Txn(id TxnID, request [32]byte) (Outcome, bool) {
 	m, ok := v.t.memos.Get(id)
 	if !ok {
@@ -100,12 +102,12 @@ func (v *View) Txn(id TxnID, request [32]byte) (Outcome, bool) {
 	return m.repeatOutcome(request, v.t.index), true
 }
 
-// Remembered returns the number of transactions in the retry memory.
+// Remembered returns the number of applied transactions that the state remembers in order to recognize retries.
 func (v *View) Remembered() int { return v.t.memos.Len() }
 
-// Checkpoint returns the index of the last checkpoint command that this node applied since it started or restored a
-// snapshot, and the digest of this node's state at that index. The index is 0 if there was no such command, because a
-// node never takes a digest from another node.
+// Checkpoint returns the index of the last checkpoint command that this node applied, and the digest of this node's
+// state at that index. The index is 0 if the node has applied no such command since it started or restored a snapshot.
+// Snapshots do not carry the checkpoint, because each node must compute its own digest.
 func (v *View) Checkpoint() (index uint64, digest [32]byte) {
 	return v.t.checkpoint.Index, v.t.checkpoint.Digest
 }

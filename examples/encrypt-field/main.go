@@ -1,7 +1,8 @@
 // Command encrypt-field encrypts one field of a record, such as a database row.
 //
-// The encryption context says which record the field belongs to. It is not secret, is written to the audit trail, and must be the
-// same when the field is decrypted: a ciphertext that somebody copies to another record fails to decrypt there.
+// The encryption context says which record the field belongs to. The context is not secret, and is written to the audit
+// trail. Decryption needs the same context, so a ciphertext that somebody copies to another record fails to decrypt
+// there.
 package main
 
 import (

@@ -3,7 +3,8 @@
 //	sign-release sign release.tar > release.tar.sig
 //	sign-release verify release.tar release.tar.sig release.pem
 //
-// Only the digest of the file is sent to be signed. The public key, release.pem, comes from 'lockstep key public-key alias/release'.
+// Only the digest of the file is sent to be signed. The public key, release.pem, comes from 'lockstep key public-key
+// alias/release'.
 package main
 
 import (

@@ -28,8 +28,8 @@ import (
 // Newest is the highest level that this release knows.
 const Newest = fsm.NewestLevel
 
-// Feature is a user-visible addition, with lists of its parts that nodes of an earlier level do not know. List entries
-// are named as in the source code: package, type and field.
+// Feature is something that a release adds. Its lists name the data and calls that belong to the feature and that nodes
+// of an earlier level do not know. List entries are named as in the source code: package, type and field.
 type Feature struct {
 	Name  string // starts a sentence and takes a plural verb, such as "Session tags"
 	Level uint32
@@ -71,8 +71,9 @@ func Allow(s State, f *Feature) error {
 		"'lockstep operator level' says when it will be taken; 'lockstep operator level take' takes it now.", f.Name, f.Level)
 }
 
-// AllowWrites is like Allow, for the kinds of records that a transaction writes. Every proposal goes through it, so
-// that a missing call of Allow cannot stop an older node.
+// AllowWrites is like Allow, for the kinds of records that a transaction writes. It is called for every proposed
+// transaction, as a safeguard. If some code forgot to call Allow, a record of a new kind would otherwise reach an older
+// node and stop it.
 func AllowWrites(s State, t *fsm.Txn) error {
 	for i := range t.Writes {
 		if f := byKind[t.Writes[i].Kind]; f != nil && !Taken(s, f) {

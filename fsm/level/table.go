@@ -32,14 +32,15 @@ var (
 	// Levels is the record in which a cluster stores the level that it has taken.
 	Levels = &Feature{Name: "Levels", Level: 2, Records: []fsm.Kind{fsm.KindLevel}}
 
-	// SessionTags covers the tags that OpenID Connect tokens ask for, and the transitive tags of role chaining. Only
-	// transitive tags need a new field, but both wait for the level, so that no node honours only a part of a token.
+	// SessionTags covers the session tags from OpenID Connect tokens, and transitive tags, which are passed on when one
+	// role assumes another. Only transitive tags need a new field. Both kinds need the level, so that no node applies
+	// only some of a token's tags.
 	SessionTags = &Feature{Name: "Session tags of tokens and transitive session tags", Level: 2, Fields: []string{"auth.Session.Transitive"}}
 
-	// LongMacKeys covers stored HMAC material that release 1 treats as damaged.
+	// LongMacKeys covers imported HMAC keys that are longer than their digest. Release 1 treats them as damaged.
 	LongMacKeys = &Feature{Name: "Imported HMAC keys that are longer than their digest", Level: 2, Schemas: []string{"catalog.Material of HMAC keys"}}
 
-	// Rekeying changes the keys of unsealed nodes, which nodes of release 1 cannot follow.
+	// Rekeying replaces the keyring while nodes are unsealed. Nodes of release 1 cannot switch to the new keys.
 	Rekeying = &Feature{Name: "New key shares", Level: 2, Records: []fsm.Kind{fsm.KindRekey}}
 
 	// Votes lets operators demote nodes. It needs a level because a leader of release 1 would give every node a vote
@@ -54,7 +55,7 @@ var (
 	// Restores replace the cluster's state with the state of a backup.
 	Restores = &Feature{Name: "Restores of backups", Level: 2, Records: []fsm.Kind{fsm.KindStaged, fsm.KindRestore}}
 
-	// Retirement removes old keyring terms, together with the data that is encrypted under them.
+	// Retirement removes old keys from the keyring, once no record is encrypted under them.
 	Retirement = &Feature{Name: "Retired keyring terms", Level: 2, Records: []fsm.Kind{fsm.KindOldestTerm}}
 
 	// Secrets is the feature that Vault's clients know as KV.
@@ -66,19 +67,20 @@ var (
 	// ShortKeys are key records in the format of package compact, which release 1 cannot read.
 	ShortKeys = &Feature{Name: "Shorter records of keys", Level: 2, Schemas: []string{"kms.Key in the short form"}}
 
-	// ShortBatches are log entries that do not repeat guards.
+	// ShortBatches are log entries that omit a transaction's guards if they equal the previous transaction's.
 	ShortBatches = &Feature{Name: "Shorter log entries", Level: 2, Commands: []fsm.CommandKind{fsm.CommandShortBatch}}
 
-	// UseCounts are stored with the last uses of a key.
+	// UseCounts are the daily counts of a key's uses. They are stored in the key's usage record.
 	UseCounts = &Feature{Name: "Uses of keys by day", Level: 2, Fields: []string{"kms.Usage.Days", "kms.UseCount.Day", "kms.UseCount.Counter", "kms.UseCount.Uses"}}
 
-	// AccountAliases are stored with the account.
+	// AccountAliases are readable names for accounts. They add a field to the account's record.
 	AccountAliases = &Feature{Name: "Aliases of accounts", Level: 2, Fields: []string{"kms.Account.Alias"}}
 
 	// MinVersions disable old versions of a key, which release 1 would keep using.
 	MinVersions = &Feature{Name: "Minimum versions of keys", Level: 2, Fields: []string{"kms.Key.MinDecryption", "kms.Key.MinEncryption"}}
 
-	// AutoUnseal stores the providers' keys in the seal configuration, which release 1 then rejects.
+	// AutoUnseal adds the keys of the auto-unseal providers to the seal configuration. Release 1 rejects a
+	// configuration that has them.
 	AutoUnseal = &Feature{Name: "Nodes that unseal by themselves", Level: 2, Calls: []string{"seal.held", "seal.peer.look", "seal.peer.apply", "seal.peer.prove"},
 		Fields: []string{"seal.Config.Wrappers", "seal.Wrapper.Name", "seal.Wrapper.Made", "seal.Wrapper.Epoch", "seal.Wrapper.Key", "seal.Wrapper.Root"}}
 )
@@ -90,8 +92,8 @@ var SeenTime = &Feature{Name: "Waiting periods that outlast wrong clocks", Level
 // RestoreFence is the record that blocks new key material while the state before a restore is being saved.
 var RestoreFence = &Feature{Name: "Restores that pause new keys", Level: 3, Schemas: []string{"fsm.FenceID"}}
 
-// MergedMaterial is the material that a key keeps from another history of the cluster, in which the key was rotated
-// differently.
+// MergedMaterial covers key versions that are merged in from a backup in which the same key was rotated differently,
+// for example before a restore.
 var MergedMaterial = &Feature{Name: "Key versions merged from another history", Level: 3,
 	Fields: []string{"kms.Key.Merged"}}
 

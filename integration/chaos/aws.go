@@ -20,15 +20,17 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// awsRefusals maps the AWS exceptions that the checker distinguishes to error codes. Signature errors are not listed,
-// because a wrong clock can cause them too.
+// awsRefusals maps AWS exceptions to error codes, for the exceptions that package check must tell apart. Signature
+// errors are not listed: a wrong clock can cause them too, so they do not prove that an access key was revoked.
 var awsRefusals = map[string]kms.Code{
 	"NotFoundException": kms.CodeNotFound, "DisabledException": kms.CodeKeyDisabled,
 	"AccessDeniedException": kms.CodeAccessDenied, "InvalidCiphertextException": kms.CodeInvalidCiphertext,
-	"KMSInternalException": kms.CodeInternal, // The users make no changes through this door, so no outcome is unknown.
+	// No changes are made through the AWS door, so this exception never stands for an unknown outcome.
+	"KMSInternalException": kms.CodeInternal,
 }
 
-// code returns the error code that the REST door would use, as far as the checker needs it.
+// code returns the error code that the REST door would use for the same error. Exceptions that are not in awsRefusals
+// become CodeUnavailable.
 func (a AWSAnswer) code() kms.Code {
 	if strings.Contains(a.Message, "audit record") { // AWS has no exception for a blocked audit trail.
 		return kms.CodeAuditBlocked

@@ -29,8 +29,8 @@ func daysPass(r *run, _ *node, days int) error {
 	})
 }
 
-// daysOff switches all machines off for the given number of days. Nothing runs in the meantime, so the simulation can
-// actually sleep through them.
+// daysOff switches all machines off for the given number of days. Unlike daysPass, it really sleeps in simulated time,
+// which is fast because nothing runs in the meantime.
 func daysOff(r *run, _ *node, days int) error {
 	if _, can := r.world.(Simulation); !can || !r.levelTaken(ThisRelease) {
 		return errSkip

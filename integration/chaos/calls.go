@@ -56,8 +56,8 @@ func codeOf(err error) kms.Code {
 	return ""
 }
 
-// outcome classifies the result of a call. Any error code that is not listed promises that the call had no effect and
-// never will, and the checker holds the cluster to that.
+// outcome classifies the result of a call. For an error code that is not listed here, the API promises that the call
+// had no effect and never will. Such a call counts as Failed, and package check verifies the promise.
 func outcome(err error) check.Outcome {
 	if err == nil {
 		return check.Done
@@ -82,8 +82,8 @@ func isFinal(err error) bool {
 // postAuthCodes lists the error codes that can occur only after authentication.
 var postAuthCodes = []kms.Code{kms.CodeOutcomeUnknown, kms.CodeNoQuorum, kms.CodeConflict, kms.CodeLimitExceeded}
 
-// recordResponse records how a call ended. The audit trail must contain every response from a node, except the response
-// that says that auditing is blocked.
+// recordResponse adds a node's response to the history, so that package check can look for its audit record. It leaves
+// out the error that auditing is blocked, because that response can have no audit record.
 func (r *run) recordResponse(n *node, begin time.Duration, requestID string, err error) {
 	if err != nil {
 		r.tracef("%s, asked at %.4f: %v", n.name, begin.Seconds(), err)
@@ -131,7 +131,7 @@ type change func(context.Context, *client.Client, ...client.Option) error
 // retryChange makes a change as a careful client would. It repeats the call with the same idempotency key, on any node,
 // up to attempts times.
 func (r *run) retryChange(ctx context.Context, rng *mathrand.Rand, attempts int, op *check.Op, f change) error {
-	// The second option is a no-op, which leaves the default wait.
+	// Choose at random between not waiting and the default wait. MinIndex("") is an option that changes nothing.
 	wait := pick(rng, client.WaitNone(), client.MinIndex(""))
 	if op.WaitAll {
 		wait = client.WaitAll(20 * time.Second)

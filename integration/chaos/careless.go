@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Careless generates a schedule in which the operator slips, that is, makes a mistake. The schedule has one such story,
-// often alongside a fault or a second slip.
+// Careless generates a schedule in which the operator makes mistakes. The schedule has one scenario that is built
+// around a mistake, and often a fault or a second mistake at the same time.
 func Careless(seed uint64) Schedule {
 	s := Schedule{Seed: seed, Nodes: 3, Release: ThisRelease}
 	a := &author{Rand: newRand(seed, 7)}
@@ -35,7 +35,8 @@ func (a *author) then(action string, node int, amount ...int) {
 	a.steps = append(a.steps, Step{a.now, action, node, append(amount, 0)[0]})
 }
 
-// slipOf returns the action name of a random slip for a ceremony, excluding the slips in but.
+// slipOf returns the name of an action that performs the ceremony with a random mistake, such as "restore-twice". It
+// never picks a mistake that is listed in but.
 func (a *author) slipOf(ceremony string, but ...slip) string {
 	for _, row := range slips {
 		if row.ceremony == ceremony {
@@ -53,7 +54,7 @@ func (a *author) sometimes(oneIn int, story func()) {
 	}
 }
 
-// work appends some key operations, such as those that occur between two ceremonies.
+// work appends one to three random steps that create, rotate or delete a key.
 func (a *author) work() {
 	for range 1 + a.IntN(3) {
 		action, key := pick(a.Rand, "new-key", "rotate-key", "rotate-key", "rotate-key", "delete-key"), a.IntN(3)
@@ -70,6 +71,8 @@ func (a *author) anySlip() {
 	a.then(a.slipOf(pick(a.Rand, "rekey", "root-access-key", "release", "demote", "remove")), a.anyNode())
 }
 
+// aftermath appends the steps that follow a restore or recovery. The operator changes some keys, and may also release
+// held deletions and merge the previous state.
 func (a *author) aftermath() {
 	a.sometimes(2, func() { a.then(pick(a.Rand, "release", a.slipOf("release")), a.anyNode()) })
 	a.work()
@@ -79,7 +82,7 @@ func (a *author) aftermath() {
 	})
 }
 
-// rollback restores a backup into a running cluster and continues working in the new history.
+// rollback appends steps that restore a backup into the running cluster, and then change keys in the restored state.
 func (a *author) rollback() {
 	a.then("new-key", 0)
 	a.sometimes(4, a.work)
@@ -100,8 +103,8 @@ func (a *author) rollback() {
 	a.sometimes(6, func() { a.then(pick(a.Rand, "lose-all", a.slipOf("restore", wrongBackup)), a.anyNode()) })
 }
 
-// recovery recovers the cluster from an old copy of a data directory, as if the copy were current. The copy may contain
-// a scheduled deletion but not its cancellation.
+// recovery appends steps that recover the cluster from an outdated copy of a data directory. The copy may contain a
+// scheduled deletion but not its cancellation.
 func (a *author) recovery() {
 	a.then("new-key", 0)
 	if a.IntN(3) > 0 {
@@ -119,7 +122,8 @@ func (a *author) recovery() {
 	a.then(pick(a.Rand, "release", a.slipOf("release")), a.anyNode())
 }
 
-// badTimeServer shifts all clocks while a deletion is pending: briefly, for a while, or permanently.
+// badTimeServer appends steps that shift all clocks while a key deletion is pending. The clocks are repaired sooner,
+// later or never.
 func (a *author) badTimeServer() {
 	a.then("new-key", 0)
 	a.then("delete-key", 0)
@@ -138,7 +142,7 @@ func (a *author) badTimeServer() {
 	a.sometimes(3, func() { a.then("cancel-deletion", 0) })
 }
 
-// holidays switches the cluster off until after a deletion date.
+// holidays appends steps that schedule a key's deletion, and switch the cluster off until after the deletion date.
 func (a *author) holidays() {
 	a.then("new-key", 0)
 	a.then("delete-key", 0)
@@ -149,7 +153,8 @@ func (a *author) holidays() {
 	a.waitForScheduler()
 }
 
-// deletion waits for all or part of a deletion's waiting period. Afterwards an older backup is merged or restored.
+// deletion appends steps that schedule a key's deletion and let all or part of the waiting period pass. Afterwards an
+// older backup is merged or restored.
 func (a *author) deletion() {
 	a.then("new-key", 0)
 	a.then("backup", a.anyNode())
@@ -160,13 +165,15 @@ func (a *author) deletion() {
 	a.then(pick(a.Rand, "merge-wrong-backup", a.slipOf("restore", wrongBackup)), a.anyNode())
 }
 
+// hastyChore appends a step in which the operator makes a mistake while removing, demoting, replacing or recovering a
+// node.
 func (a *author) hastyChore() {
 	a.then("new-key", 0)
 	a.then(pick(a.Rand, a.slipOf("remove"), a.slipOf("demote"), "remove-out-of-order", "demote-out-of-order",
 		a.slipOf("replace"), "recover-for-drill"), a.anyNode(), a.IntN(pick(a.Rand, 50, 1500)))
 }
 
-// custody makes slips with key shares, and then runs an operation that needs the shares.
+// custody appends steps in which the operator makes mistakes with key shares, followed by a step that needs the shares.
 func (a *author) custody() {
 	a.then("new-key", 0)
 	a.sometimes(2, func() { a.then("backup", a.anyNode()) })
@@ -176,7 +183,7 @@ func (a *author) custody() {
 	a.then(pick(a.Rand, "seal-cluster", "seal", "restore-wrong-shares", a.slipOf("restore", wrongBackup)), a.anyNode())
 }
 
-// hastyUpgrade tries to raise the format level after upgrading each node.
+// hastyUpgrade appends steps that upgrade the nodes one by one, and try to raise the format level after each node.
 func (a *author) hastyUpgrade() {
 	a.then("new-key", 0)
 	for _, node := range a.shuffled() {

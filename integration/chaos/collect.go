@@ -7,8 +7,10 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// collectingHolders returns holders who submit their shares one by one, each to any node, and pass the resulting ticket
-// to the call. The first holder submits twice. The second holder first agrees to different terms.
+// collectingHolders simulates holders of key shares who submit their shares one by one, each to any node. The cluster
+// returns a ticket for the collected shares, and the ticket is passed to the call in their place. Both holders make a
+// mistake: the first submits the same share twice, and the second first submits a share for a rekey with other
+// parameters.
 func (r *run) collectingHolders(ctx context.Context, terms ceremony.CollectRequest) holders {
 	rng := fork(r.rng)
 	submit := func(q ceremony.CollectRequest, share kms.SensitiveString) (*ceremony.CollectAnswer, error) {
@@ -34,7 +36,8 @@ func (r *run) collectingHolders(ctx context.Context, terms ceremony.CollectReque
 	}
 }
 
-// orCollected wraps do so that it uses collectingHolders, if how is the slip "collected".
+// orCollected returns do unchanged, unless how is collected. In that case it returns a command that runs do with the
+// key shares of collectingHolders.
 func (r *run) orCollected(how slip, terms ceremony.CollectRequest, do command) command {
 	if how != collected {
 		return do

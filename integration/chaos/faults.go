@@ -8,10 +8,12 @@ import (
 	"time"
 )
 
-// action is a schedule step that acts on a node or makes a call through it.
+// action performs one step of a schedule. n is the node that the step names, and the meaning of amount depends on the
+// action.
 type action func(r *run, n *node, amount int) error
 
-// actions holds every action that a schedule can name. The careless operator's actions are added from the slips table.
+// actions holds every action that a schedule can name. An init function adds the actions in which the operator makes a
+// mistake (see slips).
 var actions = map[string]action{
 	"find-leader": findLeader, // renumbers the nodes so that the leader is node 1
 	"mend":        func(r *run, _ *node, _ int) error { return r.healAll() },
@@ -36,9 +38,9 @@ var actions = map[string]action{
 	"heal":  func(r *run, n *node, _ int) error { return r.link(Link{}, touches(n)) },
 	"reset": func(_ *run, n *node, _ int) error { return n.Reset() },
 
-	// cuts the link between the node and the node numbered by the amount
+	// "cut-link" cuts the link between two nodes. The step's amount is the number of the second node.
 	"cut-link": cutByPair(func(from, to bool) bool { return from && to }),
-	"split":    cutByPair(func(from, to bool) bool { return from != to }), // cuts those two nodes off from the rest
+	"split":    cutByPair(func(from, to bool) bool { return from != to }), // cuts two nodes off from the rest
 
 	"disk-slow": disk(DiskSlow), "disk-hang": disk(DiskHangs), "disk-low": disk(DiskLow), "disk-full": disk(DiskFull),
 	"disk-fail": disk(DiskFailing), "disk-repair": disk(DiskWell),
@@ -88,7 +90,9 @@ func endNode(how Ending) action {
 func disk(d Disk) action {
 	return func(_ *run, n *node, _ int) error {
 		if (d == DiskFull || d == DiskFailing || d == DiskHangs) && n.ending == Stop {
-			n.ending = Kill // The node may exit before it can write again, or during the repair.
+			// Count this as a crash: the node may exit before its disk accepts writes again, or be killed by the
+			// repair.
+			n.ending = Kill
 		}
 		return n.Disk(d)
 	}
@@ -109,7 +113,9 @@ func touches(n *node) func(from, to *node) bool {
 	return func(from, to *node) bool { return from == n || to == n }
 }
 
-// cutByPair returns an action that cuts links, depending on whether each end is one of two chosen nodes.
+// cutByPair returns an action that picks two nodes, the step's node and the node whose number is the step's amount. The
+// action cuts each link for which cuts returns true. The arguments of cuts say whether each end of the link is one of
+// the two nodes.
 func cutByPair(cuts func(from, to bool) bool) action {
 	return func(r *run, n *node, other int) error {
 		if other < 1 || other > len(r.seats) || r.seats[other-1] == n {
@@ -146,9 +152,9 @@ func (r *run) repair() error {
 	return err
 }
 
-// trySacrifice reports whether a majority would keep its data and votes without n. If so, it counts n as lost until the
-// cluster is fully healthy again. It returns false below format level 2, because release 1 cannot survive disks that
-// lose data.
+// trySacrifice reports whether a step may take away the data or the vote of n. That is allowed if a majority of the
+// nodes would still have both. If it is allowed, n counts as lost until the cluster is fully healthy again. It is never
+// allowed below format level 2, because release 1 cannot survive disks that lose data.
 func (r *run) trySacrifice(n *node) bool {
 	others := len(r.spent)
 	if r.spent[n] {
@@ -178,7 +184,8 @@ func wipeDataDir(r *run, n *node, _ int) error {
 }
 
 func takeImage(r *run, n *node, _ int) (err error) {
-	// The image of a recovered node would form a separate cluster.
+	// Take no image while a majority is lost. The node may have been through 'operator recover', and its image would
+	// then form a separate cluster.
 	if len(r.spent) > r.schedule.Nodes/2 || !r.levelTaken(2) {
 		return errSkip
 	}
@@ -187,7 +194,8 @@ func takeImage(r *run, n *node, _ int) (err error) {
 	return err
 }
 
-// oldCopy restores the image as new files, as if from an archive.
+// oldCopy replaces a node's data directory with the earlier copy in n.image. It creates new files, as unpacking an
+// archive would.
 func oldCopy(r *run, n *node, _ int) error {
 	if n.image == nil {
 		return errSkip
@@ -195,8 +203,8 @@ func oldCopy(r *run, n *node, _ int) error {
 	return r.damage(n, func() error { return errors.Join(os.RemoveAll(n.data()), n.image.Put(n.data())) })
 }
 
-// oldImage rolls the disk back, as a virtual machine snapshot would. Only the other nodes' records of this node can
-// detect that.
+// oldImage rolls a node's data directory back to n.image in place, as a virtual machine snapshot would. The node cannot
+// detect that by itself. Only the other nodes can, because they store how far the node had progressed.
 func oldImage(r *run, n *node, _ int) error {
 	if n.image == nil || !n.outdated {
 		return errSkip
@@ -206,7 +214,8 @@ func oldImage(r *run, n *node, _ int) error {
 
 // flip flips one bit in one file, preferring a byte that is not zero.
 func flip(r *run, n *node, _ int) error {
-	rng := newRand(r.schedule.Seed, 3) // A separate generator picks the same bit even if other steps are dropped.
+	// Use a separate generator, so that the same bit is picked when Shorten drops other steps.
+	rng := newRand(r.schedule.Seed, 3)
 	return r.damage(n, func() error {
 		files, err := ReadFiles(n.data())
 		names := slices.DeleteFunc(slices.Sorted(maps.Keys(files)), func(name string) bool { return len(files[name]) == 0 || name == "lock" })

@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// touch makes a change that is not recorded in the history.
+// touch makes a trivial change through n: it updates a key's description. The change is not recorded for package check.
 func (u *users) touch(ctx context.Context, n *node) error {
 	q := &kms.UpdateKeyDescriptionRequest{KeyID: u.probe, Description: u.unique()}
 	_, err := u.root.at(n).UpdateKeyDescription(ctx, q)
@@ -34,7 +34,8 @@ func (u *users) finalCheck(ctx context.Context) error {
 	errs := []error{u.compareStates(ctx)}
 	for _, r := range u.rights {
 		errs = append(errs, u.finalUse(ctx, r))
-		if r.kind == "key-state" { // Enable the key, or its ciphertexts would not decrypt.
+		// The key may be disabled. Enable it, so that decryptAll can decrypt its ciphertexts.
+		if r.kind == "key-state" {
 			errs = append(errs, u.retryChange(ctx, u.rng, 1, &check.Op{Object: r.kind, Verb: check.Write,
 				Value: check.Granted}, r.set(true)))
 		}
@@ -57,7 +58,8 @@ func (u *users) finalCheck(ctx context.Context) error {
 	return errors.Join(append(errs, err)...)
 }
 
-// compareStates collects the state digests of all members at the same index.
+// compareStates records the state digest of every member, for package check to compare. It returns an error if the
+// members are not all at the same index.
 func (u *users) compareStates(ctx context.Context) error {
 	indexes := map[uint64]bool{}
 	for _, n := range u.members() {
@@ -73,7 +75,8 @@ func (u *users) compareStates(ctx context.Context) error {
 	return nil
 }
 
-// finalUse tests whether a permission is in effect by using it, on a node that has just confirmed its state.
+// finalUse records whether the permission r is in effect, by trying to encrypt with it. It first reads from the node,
+// which makes the node confirm that its state is current.
 func (u *users) finalUse(ctx context.Context, r *right) error {
 	n := u.seats[0]
 	op := check.Op{Object: r.kind, Verb: check.Read, Node: n.name, Begin: u.now(), Final: true}
@@ -84,7 +87,7 @@ func (u *users) finalUse(ctx context.Context, r *right) error {
 	if op.Outcome = outcome(err); op.Outcome == check.Done {
 		op.Value = check.Granted
 	} else if op.Outcome != check.Refused {
-		return err // The call proved nothing, so the check is repeated.
+		return err // The call neither succeeded nor was refused. The error causes finalCheck to be retried.
 	}
 	u.record(&op)
 	return nil
@@ -121,8 +124,8 @@ func (u *users) decryptAll(ctx context.Context, n *node) error {
 	return err
 }
 
-// decryptEach returns a node's result for each ciphertext. It stops at the first ciphertext for which the node gives no
-// final result.
+// decryptEach asks n to decrypt each ciphertext, and returns the results. It stops at the first error that a retry
+// might resolve.
 func (u *users) decryptEach(ctx context.Context, n *node, all []ciphertext) (verdicts []check.Decryption, _ error) {
 	for some := range slices.Chunk(all, 100) {
 		var q kms.DecryptBatchRequest

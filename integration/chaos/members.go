@@ -20,8 +20,8 @@ func demoteMember(ctx context.Context, c *client.Client, n *node) error {
 	return countCall(&n.demotions, func() error { return c.DemoteMember(ctx, &kms.MemberRequest{Name: n.name}) })
 }
 
-// countCall increments calls before it makes the call, and decrements it again if the response says that the call had
-// no effect.
+// countCall makes a call, and counts it in calls unless the response says that it had no effect. The call is already
+// counted while it is in progress.
 func countCall(calls *atomic.Int32, call func() error) error {
 	calls.Add(1)
 	err := call()
@@ -34,8 +34,9 @@ func countCall(calls *atomic.Int32, call func() error) error {
 // oustFunc demotes or removes a node.
 type oustFunc func(context.Context, *client.Client, *node) error
 
-// oust returns the actions that demote or remove a healthy member. With the slip outOfOrder, the action does so after
-// other voters have died, with the step's amount as the delay in milliseconds.
+// oust returns a function that builds, for a given operator mistake, the action that demotes or removes a healthy
+// member. If the mistake is outOfOrder, the action first kills other voters, and then waits for the step's amount in
+// milliseconds.
 func oust(ceremony string, call oustFunc) func(slip) action {
 	return func(how slip) action {
 		return func(r *run, n *node, ms int) error {
@@ -89,7 +90,8 @@ func (r *run) oustAfterFailures(ceremony string, call oustFunc, n *node, after t
 	return err
 }
 
-// replaceCarelessly lets a successor join, and removes the old node without waiting for the successor's vote.
+// replaceCarelessly returns an action that lets a new node join, and removes the old node without waiting until the new
+// node is a voter.
 func replaceCarelessly(how slip) action {
 	return func(r *run, n *node, ms int) error {
 		after := time.Duration(ms) * time.Millisecond

@@ -15,9 +15,9 @@ import (
 	"github.com/lockstep-kms/lockstep/server/offline"
 )
 
-// pastHistories holds the remains of the histories that the cluster has abandoned.
+// pastHistories holds what is left of the states that the cluster abandoned in restores and recoveries.
 type pastHistories struct {
-	forked  bool // at least one history was abandoned
+	forked  bool // whether a restore or recovery has taken place
 	copies  []*directoryCopy
 	sources []*mergeSource // in the order in which the operator obtained them
 }
@@ -44,12 +44,12 @@ func (s *mergeSource) open() (err error) {
 	return err
 }
 
-// savedStates is the pattern that the manual gives for finding saved states on the receiving node, if the response to a
-// restore is lost.
+// savedStates matches the backups that a node saves of its current state before it performs a restore. The manual tells
+// operators to look for these files if the response to a restore is lost.
 const savedStates = "before-restore/*.backup"
 
-// noteSavedState records the name of the file in which a restore saved the previous state. The file is not copied yet,
-// so it has to survive power cuts and later restores.
+// noteSavedState records the name of the file in which a restore saved the previous state. It does not copy the file
+// yet, so the run also tests that the file survives power cuts and later restores.
 func (r *run) noteSavedState(asked *node, a *ceremony.RestoreSnapshotAnswer, err error) {
 	r.withLock(func(*check.History) {
 		if outcome(err) == check.Unknown {
@@ -63,8 +63,9 @@ func (r *run) noteSavedState(asked *node, a *ceremony.RestoreSnapshotAnswer, err
 	})
 }
 
-// copySavedStates copies saved states off the nodes. It is called when they are needed, before a disk is damaged, and
-// before days pass, because a node keeps the file only for the period stated in the restore's response.
+// copySavedStates reads the backups that the nodes saved before restores, and keeps them for later merges. It is called
+// before a merge and before a disk is damaged. It is also called before days pass, because a node deletes such a backup
+// after the period stated in the restore's response.
 func (r *run) copySavedStates(nodes ...*node) error {
 	for _, n := range nodes {
 		for _, pattern := range n.saved {
@@ -85,8 +86,8 @@ func (r *run) copySavedStates(nodes ...*node) error {
 	return nil
 }
 
-// merge returns an action that merges the latest source while the users are working. With the slip wrongBackup, it
-// merges a random backup instead.
+// merge returns an action that merges the most recently abandoned state into the cluster while the users are working.
+// If how is wrongBackup, the action merges a random backup instead.
 func merge(how slip) action {
 	return func(r *run, n *node, _ int) error {
 		var s *mergeSource
@@ -122,7 +123,7 @@ func (r *run) merge(ctx context.Context, n *node, s *mergeSource, h holders, key
 	// The merge may take effect at any time from now on.
 	r.record(&check.Op{Verb: check.Merge, Outcome: check.Done, Node: n.name, Begin: r.now()})
 	return h(func(shares []kms.SensitiveString) error {
-		// Stage on every attempt, because a rejected merge discards the staged backup.
+		// Upload the backup on every attempt, because a rejected merge discards the upload.
 		stage, err := stageBackup(ctx, c, s.file)
 		if err != nil {
 			return err
@@ -139,7 +140,8 @@ func (r *run) merge(ctx context.Context, n *node, s *mergeSource, h holders, key
 	})
 }
 
-// mergeByAdvice merges a source, either as a whole or one key at a time, and follows the advice in any rejection.
+// mergeByAdvice merges the given keys from s one at a time, or all of s if keys is empty. If the cluster rejects the
+// merge, mergeByAdvice does what the error advises, and returns the error so that the caller retries.
 func (r *run) mergeByAdvice(ctx context.Context, s *mergeSource, keys []string) error {
 	if err := s.open(); err != nil {
 		return err

@@ -34,9 +34,9 @@ type node struct {
 	member atomic.Bool                   // whether the node is supposed to be in the cluster
 	health atomic.Pointer[client.Health] // last health response; nil if the node did not respond
 
-	removals, demotions atomic.Int32 // numbers of such calls that may have taken effect
+	removals, demotions atomic.Int32 // calls to remove or demote this node that may have taken effect
 
-	// Only the director goroutine uses the fields below.
+	// Only the goroutine that performs the schedule's steps uses the fields below.
 	replica      bool
 	leaving      bool // The node will be removed once its successor is a voter.
 	off          bool // The schedule keeps the node down.
@@ -47,11 +47,11 @@ type node struct {
 	skew         time.Duration // offset of the node's wall clock
 	drift        int           // clock drift in parts per million
 	image        Files
-	outdated     bool // Every other node knows that the image is outdated.
+	outdated     bool // whether all other nodes know that this node has progressed beyond image
 	advice       *advice
-	advisedSince time.Duration // time since which the node has given that advice
+	advisedSince time.Duration // when the node's messages first gave the advice above
 	trail        check.Trail
-	saved        []string // patterns of the files in which the node saved a state before a restore
+	saved        []string // glob patterns for the backups that the node saved before restores
 }
 
 func (n *node) data() string { return filepath.Join(n.Dir(), DataDir) }
@@ -130,8 +130,8 @@ func (r *run) init(ctx context.Context) error {
 	if h, err := r.nodes[0].anonymous.Health(ctx); err != nil || h.LeaderName == "" {
 		return errors.Join(errors.New("no leader"), err)
 	} else if r.schedule.Release > 1 && (h.Level == nil || int(h.Level.Taken) < r.schedule.Release) {
-		// Wait for the level before init. Afterwards, raising it takes the soak time, during which steps that need it
-		// would be skipped.
+		// Wait until the cluster has taken its release's level. After init, the cluster would first wait for the
+		// level-soak period, and steps that need the level would be skipped in the meantime.
 		return errors.New("no level")
 	}
 	a, err := r.nodes[0].anonymous.Init(ctx, client.InitRequest{Shares: 3, Threshold: 2, InitToken: initToken,
@@ -260,7 +260,7 @@ func (r *run) readTrail(n *node) error {
 		return err
 	}
 	for line := range bytes.Lines(lines) {
-		if !bytes.HasSuffix(line, []byte("}}\n")) { // Skip a torn line.
+		if !bytes.HasSuffix(line, []byte("}}\n")) { // Skip a line that was only partly written.
 			continue
 		}
 		if _, rest, ok := bytes.Cut(line, []byte(`"requestID":"`)); ok {

@@ -69,7 +69,8 @@ func transfer(r *run, n *node, _ int) error {
 	})
 }
 
-// remove removes a node by mistake. The robot has to work out how to bring it back.
+// remove removes a node from the cluster by mistake. The simulated operator in robot.go must bring the node back by
+// following its messages.
 func remove(r *run, n *node, _ int) error {
 	if !r.trySacrifice(n) {
 		return errSkip
@@ -92,7 +93,7 @@ func (r *run) spare() *node { return r.seats[r.schedule.Nodes] }
 
 func (n *node) used() bool { return n.leaving || n.replica }
 
-// replace starts the spare machine in place of n. n is removed once the new node is a voter.
+// replace starts the spare machine in place of n. The node n is removed later, once the new node is a voter.
 func replace(r *run, n *node, _ int) error {
 	next := r.spare()
 	if next.used() || !r.trySacrifice(n) {
@@ -141,7 +142,8 @@ func takeLevel(r *run, n *node, _ int) error {
 	})
 }
 
-// sharesObject is the history object whose value is the number of the share set that currently unseals.
+// sharesObject is the name under which package check tracks the key shares. Each rekey creates a new set of shares, and
+// the object's value is the number of the set that currently unseals.
 const sharesObject = "key shares"
 
 func (r *run) keepShares(shares []kms.SensitiveString) (set int) {
@@ -149,8 +151,8 @@ func (r *run) keepShares(shares []kms.SensitiveString) (set int) {
 	return set
 }
 
-// withShares calls f with each set of key shares, newest first. It returns the first set that is not rejected as
-// superseded.
+// withShares calls f with each set of key shares, newest first, for as long as f fails because the shares are
+// superseded. It returns the index of the last set that it tried, and the error from f.
 func (r *run) withShares(f func([]kms.SensitiveString) error) (set int, err error) {
 	var sets [][]kms.SensitiveString
 	r.withLock(func(*check.History) { sets = r.shares })

@@ -9,16 +9,15 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// ownedKey is a key that the schedule itself creates, rotates and deletes. The simulated users do not touch it. A step
-// selects it with its amount: 0 is the newest key, 1 the one before.
+// ownedKey is a key that the schedule's steps create, rotate and delete. The simulated users do not touch it.
+// Step.Amount selects the key: 0 is the newest such key, 1 the second newest, and so on.
 type ownedKey struct {
 	id          string
 	ciphertexts []ciphertext // one for each version of the key
-	unwanted    bool         // The owner's most recent request was to delete the key.
+	unwanted    bool         // whether the key's deletion was requested and not canceled since
 }
 
-// fromLast returns the element that is back positions before the last one. It stops at the first element, and returns
-// nil for an empty list.
+// fromLast returns list[len(list)-1-back], or the first element if back is too large. It returns nil for an empty list.
 func fromLast[T any](list []*T, back int) *T {
 	if len(list) == 0 {
 		return nil
@@ -26,7 +25,7 @@ func fromLast[T any](list []*T, back int) *T {
 	return list[max(0, len(list)-1-max(0, back))]
 }
 
-// tryChange makes a change on behalf of the director, with a few retries because faults may be active.
+// tryChange makes a change for a step of the schedule. It retries a few times, because faults may be active.
 func (r *run) tryChange(f change) error {
 	return r.retryChange(context.Background(), r.rng, someAttempts, &check.Op{}, f)
 }
@@ -55,8 +54,8 @@ func (r *run) encryptUnder(k *ownedKey) {
 	}
 }
 
-// onOwnedKey turns a change to an owned key into an action. The step counts as skipped unless the change is
-// acknowledged.
+// onOwnedKey returns an action that calls f on the ownedKey that the step's amount selects. The step counts as skipped
+// if f fails.
 func onOwnedKey(f func(*run, *ownedKey) error) action {
 	return func(r *run, _ *node, which int) error {
 		if k := fromLast(r.owned, which); k == nil || f(r, k) != nil {

@@ -8,8 +8,8 @@ import (
 )
 
 // Random generates the schedule for a seed. Independently drawn faults rarely combine into anything dangerous, so
-// Random draws stories instead. A story is a realistic failure or maintenance task, and up to four of them overlap.
-// Every fifth seed uses the careless operator.
+// Random draws stories instead. A story is a sequence of steps for a realistic failure or maintenance task, and up to
+// four stories overlap. For every fifth seed, Random returns the schedule of Careless.
 func Random(seed uint64) Schedule {
 	if seed%5 == 0 {
 		return Careless(seed)
@@ -57,14 +57,15 @@ func (a *author) stories() []func() {
 	all := []func(){pick(a.Rand, a.randomFault, a.badDay, a.badDay, a.worstDay, a.worstDay, a.worstDay, a.blackout,
 		a.blackout,
 		a.staleLeader, a.isolation, a.isolation, a.maintenance, a.maintenance, a.disaster)}
-	for range pick(a.Rand, 0, 1, 1, 2, 2, 3) { // With too many faults, no majority would be left that could misbehave.
+	// Add only a few faults. Without a working majority the cluster would do nothing, and no bug could show.
+	for range pick(a.Rand, 0, 1, 1, 2, 2, 3) {
 		all = append(all, pick(a.Rand, a.randomFault, a.randomFault, a.randomFault, a.maintenance))
 	}
 	return all
 }
 
-// together adds the first story, and starts the other stories at random times within it. Node 1 is the leader at the
-// start.
+// together adds several overlapping stories, which are functions that each append a sequence of steps. All stories but
+// the first start at a random time during the first. An initial step renumbers the nodes so that node 1 is the leader.
 func (a *author) together(stories ...func()) {
 	a.add("find-leader", 0)
 	from := a.now
@@ -168,7 +169,7 @@ func (a *author) prepareDataLoss(nodes []int) (lose func()) {
 	}
 }
 
-// badDay ends some nodes, makes some of them lose data, and restarts all of them in random order.
+// badDay adds steps that stop or crash some nodes, make some of those lose data, and then restart them in random order.
 func (a *author) badDay() {
 	down := a.shuffled()[:1+a.IntN(a.nodes)]
 	lose := a.prepareDataLoss(down[:min(len(down), 1+a.IntN(a.nodes/2))])
@@ -178,8 +179,9 @@ func (a *author) badDay() {
 	a.wait(4000)
 }
 
-// worstDay lets a bare majority continue without the other nodes, and then ends that majority. All but one of its nodes
-// lose their data. They rejoin the nodes that were down before the only node with the data returns.
+// worstDay adds steps that leave only one node with the newest data. A minority of the nodes is killed, and the rest go
+// on working. Then the rest go down too, and all but one of them lose their data. The node that kept its data is
+// restarted last, so the others first have a chance to form a majority without it.
 func (a *author) worstDay() {
 	order, few := a.shuffled(), a.nodes/2
 	away, forget, remember := order[:few], order[few:2*few], order[2*few:]
@@ -187,7 +189,7 @@ func (a *author) worstDay() {
 	a.each(away, "kill")
 	a.waitAtLeast(1000)
 	a.each(order[few:], endings...)
-	a.waitAtLeast(700) // Some endings wait for a trigger, such as a write.
+	a.waitAtLeast(700) // "torn-write" and "kill-at-answer" take effect only at a later write or response.
 	lose()
 	a.each(order[:2*few], "start")
 	a.waitAtLeast(1500)
@@ -205,8 +207,8 @@ func (a *author) blackout() {
 	a.each(a.shuffled(), "start")
 }
 
-// staleLeader keeps a leader from noticing that it was deposed. Its disk hangs, so Raft's main loop blocks at the next
-// change.
+// staleLeader adds steps that keep a leader from noticing that another node was elected. The leader's disk hangs, which
+// blocks Raft's main loop at the next change, and then its network is cut.
 func (a *author) staleLeader() {
 	a.add("disk-hang", 1)
 	a.waitAtLeast(200)
@@ -216,8 +218,9 @@ func (a *author) staleLeader() {
 	a.add("disk-repair", 1)
 }
 
-// isolation makes a node fall behind for longer than its lease, sometimes just after the revocation bound was lowered.
-// If the cause is a bad disk, the node still hears from the leader.
+// isolation adds steps that make a node fall behind for longer than its lease, sometimes just after the revocation
+// bound was lowered. The cause is a cut network or a bad disk. With a bad disk, the node still receives the leader's
+// messages.
 func (a *author) isolation() {
 	node := 1 + a.IntN(a.nodes)
 	if a.IntN(3) == 0 {

@@ -15,7 +15,7 @@ import (
 type directoryCopy struct {
 	of    *node
 	files Files
-	name  string // name of the copy in the history
+	name  string // identifies the copy in the operations recorded for package check
 	begun time.Duration
 }
 
@@ -56,9 +56,10 @@ func copyDirectory(r *run, n *node, _ int) error {
 	})
 }
 
-// recoverCarelessly recovers from the last copy of a directory, which is older than the cluster's own directories.
-// Those directories are moved aside and kept, as the manual instructs. An amount above 0 simulates a disaster: the
-// directories are lost, and the recovery starts that many days later.
+// recoverCarelessly returns an action that recovers the cluster from the latest copy of a data directory, although the
+// nodes' own directories are newer. If the step's amount is 0, the nodes' directories are moved aside and kept, as the
+// manual instructs. A higher amount simulates a disaster: the directories are lost, and the recovery starts that many
+// days later.
 func recoverCarelessly(how slip) action {
 	if how == forDrill {
 		return recoverNeedlessly
@@ -124,7 +125,8 @@ func (r *run) recoverFrom(n *node, how slip) error {
 	return recover()
 }
 
-// recoverNeedlessly simulates an operator who forgets --dry-run on one stopped node of a healthy cluster.
+// recoverNeedlessly simulates an operator who tries 'operator recover' on one stopped node of a healthy cluster, and
+// forgets --dry-run.
 func recoverNeedlessly(r *run, n *node, _ int) error {
 	if err := r.healAll(); err != nil {
 		return err

@@ -21,8 +21,8 @@ func release(r *run, _ *node, _ int) error {
 	return nil
 }
 
-// reviewAndRelease reads the list of keys that a release would destroy. For each key, the owner either cancels the
-// deletion or agrees to it. No other key may be destroyed.
+// reviewAndRelease releases the held deletions as a careful operator would. It first lists the keys that would be
+// destroyed, and for each key either cancels the deletion or agrees to it. Only the agreed keys may then be destroyed.
 func (r *run) reviewAndRelease(ctx context.Context) error {
 	if err := r.cancelRevivedDeletions(ctx); err != nil {
 		return err
@@ -50,7 +50,8 @@ func (r *run) reviewAndRelease(ctx context.Context) error {
 	}
 }
 
-// overdue returns the owned keys that the release would destroy, according to the response.
+// overdue returns the keys in r.owned that the answer a lists as held and past their deletion date. Releasing the held
+// deletions would destroy these keys.
 func (r *run) overdue(a *ceremony.ReleaseAnswer) []*ownedKey {
 	return slices.DeleteFunc(slices.Clone(r.owned), func(k *ownedKey) bool {
 		return !slices.ContainsFunc(a.Keys, func(held ceremony.HeldKey) bool {
@@ -59,8 +60,8 @@ func (r *run) overdue(a *ceremony.ReleaseAnswer) []*ownedKey {
 	})
 }
 
-// releaseCarelessly releases without reviewing any key, either as a script written for release 2 would or with the
-// current command.
+// releaseCarelessly returns an action that tries to release the held deletions without reviewing the keys. The action
+// uses either the current API call or the call that a script written for Lockstep's release 2 would make.
 func releaseCarelessly(how slip) action {
 	return func(r *run, n *node, _ int) error {
 		if !r.allCurrent() {
@@ -78,8 +79,8 @@ func releaseCarelessly(how slip) action {
 	}
 }
 
-// releaseByAdvice releases if a node advises it, which also corrects the cluster's time. It succeeds only once no node
-// gives that advice.
+// releaseByAdvice releases the held deletions if a node's warning advises that. Doing so also corrects the cluster's
+// time if it is ahead. It returns nil only if no node gives the advice, so a caller retries until the warning is gone.
 func (r *run) releaseByAdvice(ctx context.Context) error {
 	for _, n := range r.members() {
 		h, err := n.anonymous.Health(ctx)

@@ -19,7 +19,7 @@ import (
 // savedBackup is a backup that the operator has taken.
 type savedBackup struct {
 	*archive.File
-	name  string // name of the backup in the history
+	name  string // identifies the backup in the operations recorded for package check
 	begun time.Duration
 }
 
@@ -55,8 +55,8 @@ func openBackup(content []byte) (*archive.File, error) {
 	return archive.Open(bytes.NewReader(content), int64(len(content)))
 }
 
-// rollBack restores the last backup into the running cluster. It first tries with the active faults, and if that fails,
-// again without them.
+// rollBack restores the last backup into the running cluster. The first attempt runs while the faults are active. If it
+// fails, rollBack ends all faults and tries again.
 func rollBack(r *run, n *node, _ int) error {
 	return r.restoreByManual(func(b *savedBackup) error {
 		if r.restore(context.Background(), n, b, r.rightShares, true) == nil {
@@ -90,7 +90,7 @@ func (r *run) disaster(lastBackup time.Duration) {
 	})
 }
 
-// restoreByManual restores the last backup as the manual instructs, including the final release.
+// restoreByManual restores the last backup as the manual instructs, and then reviews and releases the held deletions.
 func (r *run) restoreByManual(restore func(*savedBackup) error) error {
 	return r.withUsersPaused(func() error {
 		b, begin := fromLast(r.backups, 0), r.now()
@@ -114,7 +114,7 @@ func (r *run) recordRestore(name string, begin time.Duration) {
 	r.past.forked = true
 }
 
-// resetBound sets the revocation bound again, because the checker does not know its value after a restore.
+// resetBound sets the revocation bound again, because package check does not know the bound's value after a restore.
 func (r *run) resetBound(ctx context.Context) error {
 	return r.users.setBound(ctx, r.rng, r.users.bound, true)
 }
@@ -151,8 +151,9 @@ func stageBackup(ctx context.Context, c *client.Client, f *archive.File) (stage 
 	return stage, c.StageSnapshot(ctx, &ceremony.StageSnapshotRequest{Stage: stage, Data: state, InitToken: initToken})
 }
 
-// restoreCarelessly restores into the running cluster and leaves the release to a later step. It uses the state's epoch
-// to determine whether the restore took place, regardless of the response.
+// restoreCarelessly returns an action that restores a backup into the running cluster, with the given mistake. The
+// action does not release held deletions. To find out whether the restore took place, it does not trust the response
+// but compares the state's epoch, which every restore increases.
 func restoreCarelessly(how slip) action {
 	return func(r *run, n *node, _ int) error {
 		return r.withUsersPaused(func() error {
@@ -188,8 +189,8 @@ func restoreCarelessly(how slip) action {
 	}
 }
 
-// epoch asks a node for the state's epoch. If the node cannot respond, or a recovery is needed, all faults are ended
-// first.
+// epoch asks a node for the state's epoch, a number that increases with each restore. If the node cannot respond, or a
+// majority has lost its data, epoch first ends all faults and waits for the cluster to recover.
 func (r *run) epoch(n *node) (epoch uint64, _ error) {
 	ask := func(ctx context.Context) error {
 		f, err := r.save(ctx, n)

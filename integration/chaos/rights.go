@@ -47,8 +47,8 @@ func (u *users) addRight(kind string) error {
 	if err != nil {
 		return err
 	}
-	// Grant the right on all nodes before the first fault, because a node that never knew of a right cannot honor it
-	// for too long.
+	// Wait until all nodes know of the permission, before the first fault. The run looks for nodes that still honor a
+	// revoked permission, and a node that never learned of it could not show that bug.
 	return u.retryChange(context.Background(), newRand(0, 0), manyAttempts, &check.Op{Object: kind, Verb: check.Write,
 		Value: check.Granted, WaitAll: true}, r.set(true))
 }
@@ -93,8 +93,8 @@ func (r *right) set(granted bool) change {
 	}
 }
 
-// keepRevoking repeatedly grants and revokes the right. It tries to use the right at every node at the moment when the
-// revocation must take effect.
+// keepRevoking repeatedly grants and revokes the permission r. After each revocation, it waits until every node must
+// honor the revocation, and then tries to use the permission at every node.
 func (u *users) keepRevoking(ctx context.Context, rng *rand.Rand, r *right) {
 	for transport.Pause(ctx, 50*time.Millisecond) {
 		err := u.retryChange(ctx, fork(rng), manyAttempts, &check.Op{Object: r.kind, Verb: check.Write,
@@ -121,8 +121,9 @@ func (u *users) keepRevoking(ctx context.Context, rng *rand.Rand, r *right) {
 	}
 }
 
-// use encrypts with the key of a right. A node may allow this for a short time after a revocation, but it refuses only
-// based on the latest state. A refusal is therefore recorded as a read.
+// use tries to encrypt at n with the permission r, and records the result. A success is recorded as check.Use, because
+// a node may still allow the call shortly after a revocation. A refusal is recorded as a check.Read of the permission,
+// which is checked more strictly, because a node refuses only on the basis of the latest state.
 func (u *users) use(ctx context.Context, rng *rand.Rand, n *node, r *right) {
 	op := check.Op{Object: r.kind, Verb: check.Use, Node: n.name, Begin: u.now()}
 	if op.Outcome = outcome(u.encrypt(ctx, rng, n, r.user, r.key)); op.Outcome == check.Refused {

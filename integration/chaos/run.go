@@ -21,11 +21,12 @@ import (
 type Result struct {
 	Violations []check.Violation
 	Counts     map[string]int // event counts, keyed by "GROUP NAME"
-	Length     time.Duration  // duration in the world's time
+	Length     time.Duration  // how long the run took, in simulated time if the world is simulated
 }
 
-// run is the execution of one schedule. One goroutine, the director, performs the steps and follows the nodes' advice
-// between them. The users, the holders of the key shares and the operator's calls run in their own goroutines.
+// run is the execution of one schedule. One goroutine performs the steps. Between steps, it also does what the nodes'
+// warnings advise an operator to do. The users, the holders of the key shares and the operator's calls run in their own
+// goroutines.
 type run struct {
 	world    World
 	schedule Schedule
@@ -42,8 +43,8 @@ type run struct {
 	ceremony           chan struct{} // holds a token while a ceremony is running
 	pendingActions     atomic.Int32  // number of operator actions in progress
 
-	// Only the director goroutine uses the fields below.
-	seats []*node // indexed by the node numbers used in steps
+	// Only the goroutine that performs the schedule's steps uses the fields below.
+	seats []*node // the nodes, indexed by Step.Node minus 1
 	// spent holds the nodes that have lost their data or their vote since the cluster last fully recovered. After a
 	// disaster it holds all nodes.
 	spent map[*node]bool
@@ -53,7 +54,7 @@ type run struct {
 
 	skipped      time.Duration // calendar time that was skipped instead of simulated
 	slept        time.Duration // time that passed with all nodes down
-	shift        time.Duration // offset of all wall clocks from the calendar
+	shift        time.Duration // offset of all wall clocks from the correct time
 	rootReplaced bool          // The root's access key was, or may have been, replaced.
 	paused       bool          // Users and operators are paused.
 
@@ -109,7 +110,8 @@ func (r *run) play() error {
 	return r.salvage()
 }
 
-// errSkip marks a step that does not apply now, or that would exceed the failures that the cluster promises to survive.
+// errSkip is returned by an action that was not performed. Either the action does not apply in the current situation,
+// or it would cause more failures than the cluster promises to survive.
 var errSkip = errors.New("skipped")
 
 func (r *run) runStep(s Step) error {
@@ -160,7 +162,8 @@ const (
 	recoveryTimeout = 2 * time.Minute        // how long to wait for a cluster that has no faults left
 )
 
-// runFor lets time pass while the robot supervises the nodes.
+// runFor waits for d. In the meantime it starts the nodes that should be running, and follows the advice in their
+// warnings.
 func (r *run) runFor(d time.Duration) error {
 	for end := time.Now().Add(d); time.Now().Before(end); {
 		time.Sleep(min(pollInterval, time.Until(end)))
@@ -210,7 +213,7 @@ func newRand(seed, stream uint64) *rand.Rand { return rand.New(rand.NewPCG(seed,
 
 func fork(rng *rand.Rand) *rand.Rand { return newRand(rng.Uint64(), 0) }
 
-// taskGroup is a group of goroutines that the director starts and stops together. It can be reused after stop.
+// taskGroup is a group of goroutines that are stopped together. It can be reused after stop.
 type taskGroup struct {
 	sync.WaitGroup
 	ctx    context.Context

@@ -9,16 +9,17 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// salvage simulates a user who finds that ciphertexts no longer decrypt and follows the product's advice. The user
-// cancels deletions and enables keys. Next the user merges the states that restores saved and the directories that
-// recoveries put aside, newest first, and repeats that with the names of the keys that are still missing. Finally held
-// deletions are released, and every member tries to decrypt all ciphertexts.
+// salvage simulates a user who finds that ciphertexts fail to decrypt, and follows the product's advice to get the keys
+// back. The user first cancels deletions and enables keys. Next the user merges the states that were abandoned in
+// restores and recoveries, newest first. If keys are still missing, the user merges again and names those keys. Finally
+// the user releases held deletions, and every member tries to decrypt all ciphertexts.
 func (r *run) salvage() error {
 	all := slices.Clone(r.users.ciphertexts)
 	for _, k := range r.owned {
 		all = append(all, k.ciphertexts...)
 	}
-	// The final check has already tried all ciphertexts, with no exceptions allowed.
+	// Without deleted keys, restores or recoveries there is nothing to get back. finalCheck has already tried every
+	// ciphertext.
 	if len(r.owned) == 0 && !r.past.forked {
 		return nil
 	}

@@ -29,8 +29,8 @@ const ThisRelease = int(fsm.NewestLevel)
 type Step struct {
 	After  time.Duration // delay since the previous step
 	Action string
-	// Node is the number of the node, starting at 1. The number after the last node is the replica. It is 0 if the
-	// action needs no node.
+	// Node is the number of the node that the action applies to, starting at 1, or 0 if the action needs no node.
+	// Schedule.Nodes+1 stands for the spare machine, which may run a replica.
 	Node   int
 	Amount int // meaning depends on the action
 }

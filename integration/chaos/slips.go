@@ -58,7 +58,7 @@ func init() {
 var commandDurations = map[string]time.Duration{"restore": 30 * time.Millisecond, "merge": 25 * time.Millisecond,
 	"remove": 10 * time.Millisecond, "demote": 10 * time.Millisecond, "replace": 10 * time.Millisecond}
 
-// holders supplies key shares to a call.
+// holders stands for the people who hold key shares. It runs call with the shares that they supply.
 type holders func(call func([]kms.SensitiveString) error) error
 
 func (r *run) rightShares(call func([]kms.SensitiveString) error) error {
@@ -79,7 +79,8 @@ func (r *run) wrongShares() holders {
 	return func(call func([]kms.SensitiveString) error) error { return call(shares) }
 }
 
-// command is one operator command, sent to one node. It may run concurrently with the director.
+// command is one operator command, sent to one node. It may run concurrently with the goroutine that performs the
+// schedule's steps.
 type command func(context.Context, holders) error
 
 // callResults holds the errors with which the calls of a ceremony ended.
@@ -89,9 +90,9 @@ func (e callResults) any(o check.Outcome) bool {
 	return slices.ContainsFunc(e, func(err error) bool { return outcome(err) == o })
 }
 
-// perform runs a command with one of the slips that all ceremonies share. It counts the slip only if it really
-// happened; for example, a command that finishes before its interruption was not interrupted. The returned error comes
-// from the world, not from the command.
+// perform runs a command and makes the mistake how, if that is twice, wrongShares or interrupted. Any other mistake is
+// up to the caller. The statistics count a mistake only if it really happened; for example, a command may finish before
+// it can be interrupted. The command's errors are returned in calls, while err reports a failure of the run itself.
 func (r *run) perform(ceremony string, how slip, n *node, do command) (calls callResults, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 4*timeout)
 	defer cancel()
@@ -133,7 +134,8 @@ func (r *run) perform(ceremony string, how slip, n *node, do command) (calls cal
 	return calls, err
 }
 
-// wasDecided reports whether the cluster decided on a call, as opposed to the call failing because of a fault.
+// wasDecided reports whether the cluster accepted or rejected the call that returned err. It returns false if the call
+// failed because of a fault.
 func wasDecided(err error) bool {
 	faults := []kms.Code{kms.CodeSealed, kms.CodeNoLease, kms.CodeNoQuorum, kms.CodeCannotConfirm, kms.CodeUnavailable}
 	return err == nil || codeOf(err) != "" && outcome(err) != check.Unknown && !slices.Contains(faults, codeOf(err))
@@ -149,8 +151,8 @@ func (r *run) misreport(format string, args ...any) {
 	r.withLock(func(h *check.History) { h.Misreport = fmt.Sprintf(format, args...) })
 }
 
-// withUsersPaused runs f while users and other operators are stopped. It is for ceremonies after which their retries
-// would legitimately be applied twice or be refused.
+// withUsersPaused runs f while the users and the operator's background calls are stopped. It is for steps such as a
+// restore. A call that was retried across such a step could legitimately be applied twice or be refused.
 func (r *run) withUsersPaused(f func() error) error {
 	r.operator.stop()
 	r.users.stop()

@@ -22,7 +22,7 @@ type users struct {
 	taskGroup
 	root   *identity
 	key    string // the key that is constantly described, rotated and used
-	probe  string // a key that only the robot changes
+	probe  string // a key that users.touch updates to test whether the cluster accepts changes
 	rights []*right
 	bound  time.Duration // the initial revocation bound
 	serial atomic.Int64
@@ -35,11 +35,12 @@ type ciphertext struct {
 	blob, plaintext []byte
 	key             string
 	made            time.Duration
-	byRoot          bool // whether root encrypted it, and so under a key that is never disabled
+	byRoot          bool // whether root encrypted it; root uses only keys that are never disabled
 	lasting         bool // whether its key was created at the start and is never rotated
 }
 
-// Names of the objects in the history, other than rights. The prefix created is for the names of new keys.
+// These are the names under which package check tracks the objects that the users change. Each key that a user creates
+// is an object too, and its name starts with the constant created.
 const (
 	description = "description"
 	rotations   = "rotations"
@@ -68,7 +69,7 @@ func (u *users) prepare() (err error) {
 	return err
 }
 
-// arrange makes a change that is not recorded in the history.
+// arrange makes a change that sets up the run. It retries many times, and does not record the change as a check.Op.
 func (u *users) arrange(f change) error {
 	return u.retryChange(context.Background(), newRand(0, 0), manyAttempts, &check.Op{}, f)
 }
@@ -103,7 +104,7 @@ func (u *users) start() {
 
 // arrive starts user operations at random times, often two at once, without waiting for earlier operations to finish.
 func (u *users) arrive(ctx context.Context, rng *rand.Rand) {
-	// Limit concurrent changes, because each doubles the orderings that the checker may have to try.
+	// Limit concurrent changes, because each doubles the orderings that the linearizability check may have to try.
 	changing := make(chan struct{}, 4)
 	for transport.Pause(ctx, time.Duration(pick(rng, 0, 1)*rng.IntN(400_000))*time.Microsecond) {
 		rng := fork(rng)
@@ -235,7 +236,8 @@ func (u *users) encrypt(ctx context.Context, rng *rand.Rand, n *node, who *ident
 	return err
 }
 
-// decrypt sends root's newest ciphertext to a node, which may not know of its key yet.
+// decrypt asks n to decrypt the newest ciphertext that root has made. The ciphertext's key may be so new that it has
+// not reached n yet.
 func (u *users) decrypt(ctx context.Context, rng *rand.Rand, n *node) {
 	var c ciphertext
 	u.withLock(func(*check.History) {

@@ -16,7 +16,7 @@ import (
 // returns errors.ErrUnsupported and the step is skipped.
 type World interface {
 	Machine(i int) Machine
-	// Link sets the faults for packets from one machine to another. Users can always reach every machine.
+	// Link sets the faults for packets from one machine to another. It does not affect the users' connections.
 	Link(from, to int, l Link) error
 	// Dial connects a user to host:port.
 	Dial(ctx context.Context, addr string) (net.Conn, error)
@@ -50,8 +50,8 @@ type Machine interface {
 	// Down reports whether the process has exited and released its files. If it exited by itself, why is its last
 	// message.
 	Down() (down bool, why string)
-	// Panic returns the first line in the machine's logs for which MentionsPanic is true, or "". A node survives some
-	// panics.
+	// Panic returns the first line in the machine's logs for which MentionsPanic is true, or "". Down does not reveal
+	// every panic, because a node recovers from some.
 	Panic() string
 	// End ends the node if it is running, even if it is frozen. Down reports when it has exited.
 	End(how Ending) error
@@ -79,7 +79,7 @@ const (
 // Ending is a way for a node to end.
 type Ending int
 
-// The ways to end a node. TornWrite and KillAtAnswer wait up to a second for their trigger.
+// The ways to end a node. TornWrite and KillAtAnswer wait up to a second for a write or a response to occur.
 const (
 	Stop         Ending = iota // SIGTERM
 	Kill                       // SIGKILL
@@ -96,7 +96,7 @@ const (
 	DiskWell    Disk = iota
 	DiskSlow         // a write takes up to a quarter of a second
 	DiskHangs        // writes block until the state changes
-	DiskLow          // free space is below the node's reserve
+	DiskLow          // free space is below the minimum that a node keeps in reserve
 	DiskFull         // ENOSPC
 	DiskFailing      // EIO; leaving this state may kill the node
 )

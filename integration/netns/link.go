@@ -42,8 +42,8 @@ func (n *Network) link(from, to *Host) Link {
 	return n.links[[2]*Host{from, to}]
 }
 
-// filter atomically replaces a host's packet filter rules. Packets are dropped on arrival, because a sender would get
-// an error for a drop on its own side.
+// filter atomically replaces the packet filter rules of the receiving host to. Packets are dropped at the receiver,
+// because a rule that dropped them at the sender would make the send call fail instead of losing them silently.
 func (n *Network) filter(to *Host) error {
 	rules := "add table ip faults\nadd chain ip faults arriving { type filter hook input priority 0; }\nflush chain ip faults arriving\n"
 	for _, from := range n.Hosts {
@@ -60,7 +60,8 @@ func (h *Host) openDelayTUN() (err error) {
 	if h.delayTUN, err = openTUN("lane"); err != nil {
 		return fmt.Errorf("%w (%w): load the kernel's module tun", ErrUnavailable, err)
 	}
-	for _, device := range []string{"all", "default", "lane"} { // A reply may take a different route than its request.
+	// Turn off reverse path filtering, because a reply may take a different route than its request.
+	for _, device := range []string{"all", "default", "lane"} {
 		err = errors.Join(err, os.WriteFile("/proc/sys/net/ipv4/conf/"+device+"/rp_filter", []byte("0"), 0))
 	}
 	return err

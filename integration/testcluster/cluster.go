@@ -75,7 +75,7 @@ type Node struct {
 	mu     sync.Mutex
 	cancel context.CancelFunc // guarded by mu; nil when not running
 	done   chan struct{}      // guarded by mu; closed when the node has exited
-	err    error              // result of Wait; valid once done is closed
+	err    error              // the node's exit error; valid once done is closed
 	child  *launch.Process    // guarded by mu; set if the node is a separate process
 	renew  func()             // guarded by mu; nil when not running
 }
@@ -390,7 +390,8 @@ func (c *Cluster) Stop() {
 	wg.Wait()
 }
 
-// Kill sends SIGKILL to every running process before it waits for any, so that none has time to react to the death of another.
+// Kill kills all nodes that run as processes, and waits until they are gone. It signals all of them before it waits, so
+// that no node has time to react to the death of another.
 func (c *Cluster) Kill() {
 	var dying []chan struct{}
 	for _, n := range c.Nodes {
@@ -468,7 +469,7 @@ func (n *Node) Unseal() {
 	})
 }
 
-// WaitServing waits until the node's health is 200.
+// WaitServing waits until the node reports that it can serve cryptographic operations.
 func (n *Node) WaitServing() {
 	n.c.TB.Helper()
 	n.c.Eventually(30*time.Second, n.Name+" serving", func(ctx context.Context) error {

@@ -25,7 +25,8 @@ var Commits = map[int]string{1: Release1, 2: Release2}
 // ErrNoHistory says that an earlier release cannot be built from this copy of the source.
 var ErrNoHistory = errors.New("the source of an earlier release is missing")
 
-// Release is BuildRelease for a test. If the git history is missing, the test is skipped, except in CI, where it fails.
+// Release is like BuildRelease, for use in a test. If the git history is missing, it skips the test. In CI it fails the
+// test instead.
 func Release(tb testing.TB, commit string) string {
 	tb.Helper()
 	path, err := BuildRelease(released.Source(tb), commit)
@@ -63,7 +64,7 @@ func BuildRelease(root, commit string) (string, error) {
 	if err := run(source, "go", "build", "-ldflags", "-X main.version="+commit[:12], "-o", built, "./cmd/lockstep"); err != nil {
 		return "", err
 	}
-	// The rename is atomic, because other test processes may be looking for the binary.
+	// Move the finished binary into place with a rename, so that other test processes never see a partly written file.
 	return path, os.Rename(built, path)
 }
 

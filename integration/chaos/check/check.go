@@ -16,7 +16,7 @@ const (
 	Decrypts     Rule = "decrypts"     // every ciphertext decrypts while its key exists
 	Kept         Rule = "kept"         // no operator mistake or wrong clock destroys a key
 	Linearizable Rule = "linearizable" // reads and changes have a single order that agrees with real time
-	Revocation   Rule = "revocation"   // a revoked right is not used after the revocation bound, or after wait=all
+	Revocation   Rule = "revocation"   // a revocation takes effect within the bound, or at once with wait=all
 	// every call that got a response has an audit record, or is counted in a summary record
 	Audited   Rule = "audited"
 	Agreement Rule = "agreement" // nodes at the same index have the same digest
@@ -58,7 +58,8 @@ func (h *History) undecrypted() string {
 	return ""
 }
 
-// rolledBack reports whether an event at time then had been undone by a restore at time now.
+// rolledBack reports whether a restore may have undone an event. The event happened at the time then, and only restores
+// that began by the time now count.
 func (h *History) rolledBack(then, now time.Duration) bool {
 	saved := map[string]time.Duration{}
 	for _, o := range h.Ops { // A single operator makes all backups and restores, so they are in order.
@@ -86,12 +87,13 @@ func (h *History) unrecorded() string {
 	return ""
 }
 
-// maxCountDelay is how long a node may take to write a count to its trail: one second, plus another second for a late
-// timer.
+// maxCountDelay is how long a node may take to write the summary audit record that counts an unauthenticated call: one
+// second, plus another second for a late timer.
 const maxCountDelay = 2 * time.Second
 
-// justBeforeACrash reports whether the node may have crashed before it wrote the count that covers a response. A trail
-// is written in order, so a much later record from before the crash proves that the count should be there.
+// justBeforeACrash reports whether the node may have crashed before it wrote the summary audit record that counts the
+// call a. It returns false if the trail has the record of a call that was made more than maxCountDelay after a, but
+// before the crash. A trail is written in order, so the summary would have been written before that record.
 func (h *History) justBeforeACrash(a Answer) bool {
 	t := h.Trails[a.Node]
 	next, _ := slices.BinarySearch(t.Crashes, a.Begin)

@@ -18,9 +18,9 @@ type History struct {
 	Disagreed   []string // messages from nodes that found that their states differ
 
 	Deletions []Deletion      // requests about key deletions, in order
-	Waits     []time.Duration // the calendar time at the end of each multi-day period through which the cluster ran
+	Waits     []time.Duration // for each time that the running cluster was left for days, when that period ended
 	Disasters []Disaster
-	Salvaged  []Decryption // results of the final decryptions, after all advice has been followed
+	Salvaged  []Decryption // results of decrypting again at the end, after the attempts to get lost keys back
 
 	Upgraded   time.Duration // when the last member first ran the new release
 	LevelTaken time.Duration // when a node first reported the new format level; 0 if none did
@@ -62,15 +62,15 @@ const (
 	Create Verb = "create" // sets Value, but is refused if the object exists
 	Change Verb = "change" // sets Value, but is refused if the object does not exist
 	Add    Verb = "add"    // increments a count, where "" means 0
-	// Use is a cryptographic operation that requires the object, a right, to be Granted. A node may lag by up to the
-	// Bound.
+	// Use is a cryptographic operation. Its object is a permission, whose value must be Granted. A node may still allow
+	// the operation for up to the revocation bound after the permission was revoked.
 	Use     Verb = "use"
 	Backup  Verb = "backup"  // backs up all objects under the name Value
 	Restore Verb = "restore" // restores the backup named Value
-	Merge   Verb = "merge"   // may bring back counts from another history, and changes nothing else
+	Merge   Verb = "merge"   // merges in a backup, which may bring back Adds that a restore has undone
 )
 
-// The values of a right.
+// The values of an object that stands for a permission.
 const (
 	Granted = "granted"
 	Revoked = ""
@@ -103,15 +103,19 @@ type Decryption struct {
 type Answer struct {
 	Node, RequestID string
 	Begin, End      time.Duration
-	Stranger        bool // whether the caller may have been unauthenticated, so that the trail may only count the call
+	// Stranger is true if the caller may have been unauthenticated. Such a call need not have its own audit record, and
+	// may only be counted in a summary record.
+	Stranger bool
 }
 
 // Trail summarizes a node's audit files at the end of the run.
 type Trail struct {
 	Recorded map[string]bool // request ids
 	Counted  int             // number of unauthenticated calls counted in summary records
-	Crashes  []time.Duration // times by which the node had crashed, in order; its last counts before each may be lost
-	Unsynced time.Duration   // time of the last power cut under 'durability: write'; earlier records may be lost
+	// Crashes holds, in order, a time just after each crash of the node. The summary records for the last calls before
+	// a crash may be missing.
+	Crashes  []time.Duration
+	Unsynced time.Duration // time of the last power cut under 'durability: write'; earlier records may be lost
 }
 
 // State is the digest that a node had at an index.

@@ -30,8 +30,8 @@ const (
 // recovered.
 type Disaster struct{ Backup, End time.Duration }
 
-// destroyed looks for a ciphertext that is still unreadable after all advice was followed, and whose loss has no valid
-// excuse.
+// destroyed describes a ciphertext that still fails to decrypt at the end of the run, or returns "" if there is none.
+// It ignores ciphertexts whose key was deleted on purpose or lost in a Disaster.
 func (h *History) destroyed() string {
 	for _, d := range h.Salvaged {
 		burnt := !d.Lasting && slices.ContainsFunc(h.Disasters, func(all Disaster) bool {

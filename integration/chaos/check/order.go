@@ -18,8 +18,8 @@ import (
 type object struct {
 	value  string
 	saved  string // a line "NAME=VALUE" for each backup
-	added  int    // number of Adds in all histories together
-	merged bool   // after a merge, a count is only known to lie between value and added
+	added  int    // number of Adds so far, including those that a restore has undone
+	merged bool   // whether a Merge has happened; the count may then be anywhere from value to added
 }
 
 // step reports whether o's outcome is possible in state s, and returns the next state.
@@ -100,8 +100,9 @@ func (h *History) objects() map[string][]Op {
 	return all
 }
 
-// checkOrder looks for objects whose history is not linearizable. It reports a lost write if the final value
-// contradicts the writes even when all earlier reads are ignored.
+// checkOrder looks for objects whose history is not linearizable, and describes the first finding of each of two kinds.
+// The result lost is for an object whose final value contradicts its writes, even if all earlier reads are ignored. The
+// result disordered is for any other contradiction.
 func (h *History) checkOrder() (lost, disordered string) {
 	objects := h.objects()
 	for _, name := range slices.Sorted(maps.Keys(objects)) {

@@ -9,7 +9,8 @@ import (
 // defaultBound is the revocation bound until an operator sets another. No run sets a longer bound.
 const defaultBound = time.Minute
 
-// usedTooLate looks for a use that began after a revocation had become binding, and that no later grant explains.
+// usedTooLate describes a successful use of a permission that began after every node had to honor its revocation. It
+// ignores a use if the permission may have been granted again or restored. It returns "" if there is no such use.
 func (h *History) usedTooLate() string {
 	objects := h.objects()
 	for _, use := range h.Ops {
@@ -32,8 +33,10 @@ func (h *History) usedTooLate() string {
 	return ""
 }
 
-// bindingTime returns the end of the last lease that a node can have taken before a revocation. A node that has not
-// learned of a lower bound keeps its existing lease, unless the operator used wait=all.
+// bindingTime returns the time from which every node must honor a revocation. That is when the last lease from before
+// the revocation ends. bounds holds the operations that changed the revocation bound. Lowering the bound does not
+// shorten the lease of a node that has not learned of the change, so the old bound still counts unless the operator
+// used wait=all.
 func bindingTime(revoked Op, bounds []Op) time.Duration {
 	from := revoked.End
 	if revoked.WaitAll {

@@ -1,6 +1,6 @@
 // Package plant puts known bugs into a build of the simulator, to show that the simulator finds them. A bug is a few
-// text replacements that only the compiler sees, through an overlay. No bug is in the product's source, and no build
-// tag or variable can enable one in a release.
+// text replacements, which are applied through 'go build -overlay' and never change the source files. No build tag or
+// variable can therefore enable a bug in a release.
 package plant
 
 import (
@@ -36,7 +36,8 @@ type edit struct{ file, old, new string }
 // longer than finding a bug.
 const Variable = "LOCKSTEP_PLANT"
 
-// switchFile is added to each package that has a bug.
+// switchFile is the template of a source file that is added to each package with a bug. The file reads the name of the
+// enabled bug from the environment.
 const switchFile = `//go:build plant
 
 package %s

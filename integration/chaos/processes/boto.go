@@ -110,8 +110,8 @@ func (b *boto) CallAWS(ctx context.Context, c chaos.AWSCall) (none chaos.AWSAnsw
 	}
 }
 
-// close kills the process. It returns an error if the process had already exited, because callers would have mistaken
-// that for unresponsive nodes.
+// close kills the boto.py process. It returns an error if the process had already exited, because the run would then
+// have mistaken the failed calls for unresponsive nodes.
 func (b *boto) close() error {
 	early := context.Cause(b.alive)
 	_ = b.cmd.Process.Kill()

@@ -38,8 +38,8 @@ const (
 // disk is an ext4 file system in the sparse file dir.img.
 type disk struct {
 	dir string
-	// Every ioctl uses root rather than a path. If the mount were missing, a path would refer to the host's own file
-	// system.
+	// root is the open top directory of the file system. Every ioctl uses it rather than a path: if the mount were
+	// missing, a path would refer to the host's own file system.
 	root   *os.File
 	state  chaos.Disk
 	repair func() error // ends the current fault; nil if the disk is healthy
@@ -123,7 +123,8 @@ func (d *disk) set(state chaos.Disk) (err error) {
 	return err
 }
 
-// release unblocks pending writes. A killed process cannot exit until they finish.
+// release unblocks the writes that a slow or hanging disk holds up. A killed process cannot exit until its writes
+// finish.
 func (d *disk) release() error {
 	if d.state == chaos.DiskSlow || d.state == chaos.DiskHangs {
 		return d.set(chaos.DiskWell)

@@ -21,7 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/netns"
 )
 
-const triggerTimeout = time.Second // how long an Ending waits for its trigger
+const triggerTimeout = time.Second // how long TornWrite waits for a write, and KillAtAnswer for a response
 
 // machine is a chaos.Machine. Its disk is faulty only while the node runs, so that the run can change the files while
 // the node is down.
@@ -32,8 +32,8 @@ type machine struct {
 	logs     *log.Logger
 	answered chan struct{}
 	running  sync.WaitGroup
-	// firstPanic holds the first log line that mentions a panic, as a string. It is not guarded by mu, because mu must
-	// not block a node that is logging.
+	// firstPanic holds the first log line that mentions a panic, as a string. It is not guarded by mu, because the
+	// goroutine that reads the node's log must not wait for mu, or the node's logging would block.
 	firstPanic atomic.Value
 
 	mu     sync.Mutex // guards the fields below
@@ -94,7 +94,8 @@ func (m *machine) Start(flags map[string]string, release int) error {
 	return nil
 }
 
-// waitForExit waits for the node to exit, and then leaves the disk in the state that this kind of ending would.
+// waitForExit waits for the node to exit. If the node was ended by a simulated power cut, it then discards the disk's
+// unsynced data. Finally it clears the disk's faults.
 func (m *machine) waitForExit(cmd *exec.Cmd, said io.Reader) {
 	last, crashed := m.forwardLogs(said)
 	_ = cmd.Wait() // The result is read from ProcessState.
@@ -125,7 +126,7 @@ func (m *machine) forwardLogs(said io.Reader) (last string, crashed bool) {
 		case strings.HasPrefix(line, "panic: "), strings.HasPrefix(line, "fatal error: "):
 			last, crashed = line, true
 		case !strings.HasPrefix(last, "lockstep: "):
-			// The program's final error may be printed before its last log lines.
+			// Keep a line that starts with "lockstep: ". It is the program's final error, but log lines may follow it.
 			last = line
 		}
 		if chaos.MentionsPanic(line) {

@@ -112,7 +112,8 @@ func New(p Programs, machines int, logs io.Writer) (_ *World, err error) {
 	return w, nil
 }
 
-// Close kills the nodes and removes their disks. An error means that the world itself failed, so that its run proves nothing.
+// Close kills the nodes and removes their disks. An error means that the test setup itself failed, and that the run's
+// result cannot be trusted.
 func (w *World) Close() (err error) {
 	for i := len(w.undo) - 1; i >= 0; i-- {
 		err = errors.Join(err, w.undo[i]())
@@ -140,7 +141,8 @@ func TempDir() (dir string, sweep func() error, err error) {
 	}
 	cmd := exec.Command("sh", "-c", sweeper, "sweeper", dir)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // A new session keeps Ctrl-C away from the sweeper.
-	// A caller that reads this process's standard error to the end then also waits for the sweep.
+	// The sweeper inherits standard error. A parent that reads this process's standard error until EOF thus also waits
+	// for the cleanup to finish.
 	cmd.Stderr = os.Stderr
 	alive, err := cmd.StdinPipe()
 	if err == nil {

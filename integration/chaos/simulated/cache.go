@@ -13,16 +13,16 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/chaos"
 )
 
-// cache tracks how much of a machine's files would survive a power cut, assuming only what POSIX guarantees: a file's
-// content needs an fsync of the file, and its name needs an fsync of its directory. Files other than the log only grow,
-// so a length is enough to describe their durable part.
+// cache tracks how much of a machine's files would survive a power cut. It assumes only what POSIX guarantees: a file's
+// content needs an fsync of the file, and its name needs an fsync of its directory. All files except the Raft log are
+// only appended to, so a length is enough to describe their durable part.
 type cache struct {
 	root string
 	// names holds the directory entries as of each directory's last fsync. The files are kept open, so that replaced
 	// files can still be read.
 	names    map[string]*os.File
 	synced   []fs.FileInfo // each file's info at its last fsync
-	staleLog []byte        // the log's content when it was opened; set only if the log is not synced
+	staleLog []byte        // the Raft log as it was when opened; nil unless bbolt runs with NoSync
 }
 
 // newCache returns a cache that treats all existing files as durable.
@@ -66,7 +66,8 @@ func (c *cache) sync(f *os.File) {
 	}
 }
 
-// lose removes some or all unsynced data from files, a snapshot of the current contents.
+// lose simulates a power cut. It removes some or all unsynced data from files, which is a copy of the machine's current
+// files.
 func (c *cache) lose(files chaos.Files, rng *rand.Rand) {
 	infos := map[string]fs.FileInfo{}
 	if rng.IntN(2) == 0 {

@@ -18,8 +18,8 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// A node works on real files. The simulated disk intercepts each transaction on the log, which is in logFile, and each
-// fsync of any other file or directory.
+// logFile is the bbolt file that holds a node's Raft log. A node works on real files. The simulated disk intercepts
+// each transaction on logFile, and each fsync of any other file or directory.
 
 const logFile = chaos.DataDir + "/raft/raft.db"
 

@@ -25,7 +25,8 @@ type machine struct {
 	dir   string
 	clock clock
 
-	// guards the fields below and the process; held during each log write, but never while waiting
+	// mu guards the fields below and the fields of the process. It is held during each write to the Raft log, but never
+	// while waiting.
 	mu         sync.Mutex
 	rng        *rand.Rand
 	process    *process // nil while the node is down
@@ -45,7 +46,7 @@ type process struct {
 	stopped       bool
 	filesAtDeath  chaos.Files // the files at the moment of death; nil while the process is alive
 	trap          chaos.Ending
-	trapCountdown int // events of the trap's kind that remain until it fires; 0 if no trap is set
+	trapCountdown int // writes or responses left until the process dies; 0 if no death is pending
 	cache         cache
 	stores        []*store
 }
@@ -88,7 +89,7 @@ func (p *process) testHooks(cfg server.Config, release int) server.TestHooks {
 		Log:  storage.LogOptions{Wrap: p.wrap, Free: p.free},
 		Timing: func(t *cluster.Timing) { // Shorten the waits, because idle simulated time also costs CPU time.
 			t.Contact, t.Stable, t.Schedule, t.Calm = 2*time.Second, time.Second, time.Second/2, time.Second
-			t.Stall = math.MaxInt64 // Days pass in one step of the clocks.
+			t.Stall = math.MaxInt64 // World.Skip advances the clocks by days at once, which must not count as a stall.
 		},
 	}
 	if release < chaos.ThisRelease {
@@ -125,7 +126,7 @@ func (p *process) exit(err error) {
 			p.exitReason = err.Error()
 		}
 		for _, s := range p.stores {
-			s.Close() // A node leaves its log open if a write hangs.
+			s.Close() // A node that exits during a hanging write does not close its Raft log itself.
 		}
 		if p.filesAtDeath != nil {
 			must(p.filesAtDeath.Put(p.dir))
@@ -186,7 +187,8 @@ func (m *machine) End(how chaos.Ending) error {
 	return err
 }
 
-// trapFires counts one event of the given kind, and reports whether the trap fires now. The caller holds mu.
+// trapFires counts one write (for TornWrite) or one response (for KillAtAnswer). It reports whether the process is due
+// to die at this event. The caller holds mu.
 func (p *process) trapFires(trap chaos.Ending) bool {
 	if p.trap != trap || p.trapCountdown == 0 {
 		return false
@@ -266,7 +268,7 @@ func (r *clockReading) since() time.Duration {
 func (c *clock) Wall() time.Time     { r := c.Load(); return r.wall.Add(r.since()) }
 func (c *clock) Boot() time.Duration { r := c.Load(); return r.boot + r.since() }
 
-// apiListener wraps the API's listener to implement the trap chaos.KillAtAnswer.
+// apiListener wraps the API's listener, so that the process can be killed right after a response (chaos.KillAtAnswer).
 type apiListener struct {
 	net.Listener
 	p *process

@@ -49,8 +49,8 @@ func Run(t *testing.T, s chaos.Schedule, trace io.Writer) (result chaos.Result) 
 			w.machines = append(w.machines, m)
 		}
 		result = chaos.Run(w, s, trace)
-		// Simulated time stops when this function returns, and a goroutine still waiting for a timer would count as
-		// leaked.
+		// Let all pending timers fire. Simulated time stops when this function returns, and synctest would report a
+		// goroutine that still waits for a timer as leaked.
 		time.Sleep(10 * time.Minute)
 	})
 	return result
@@ -58,8 +58,8 @@ func Run(t *testing.T, s chaos.Schedule, trace io.Writer) (result chaos.Result) 
 
 var bubbleName = regexp.MustCompile(`synctest bubble \d+\b.`)
 
-// stuckGoroutines returns the stacks of a bubble's goroutines, except those waiting for a future that Raft abandoned at
-// shutdown.
+// stuckGoroutines returns the stacks of the goroutines in the named synctest bubble. It leaves out goroutines that wait
+// for a raft.Future, because the Raft library never completes some futures at shutdown.
 func stuckGoroutines(bubble string) (stuck string) {
 	all := make([]byte, 16<<20)
 	for stack := range strings.SplitSeq(string(all[:runtime.Stack(all, true)]), "\n\n") {

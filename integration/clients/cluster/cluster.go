@@ -67,7 +67,7 @@ var shared struct {
 // Main runs the tests of a package, and then stops the clusters that Get and GetTLS started. Call it from TestMain. It
 // does not return.
 func Main(m *testing.M) {
-	// These variables belong to the user who runs the tests.
+	// Unset the developer's own AWS settings, so that the clients under test do not pick them up.
 	for _, name := range []string{"AWS_SESSION_TOKEN", "AWS_PROFILE", "AWS_DEFAULT_PROFILE"} {
 		os.Unsetenv(name)
 	}
@@ -181,8 +181,8 @@ func (c *Cluster) Restart(tb testing.TB, n int) {
 	}
 }
 
-// Env returns the environment variables that make AWS tools use the rotating endpoint as the root of the operator
-// account. The variables also disable configuration files and the metadata service.
+// Env returns the environment variables that make AWS tools connect to c.URL as the root of the operator account. The
+// variables also disable configuration files and the metadata service.
 func (c *Cluster) Env() []string { return c.EnvFor(c.URL) }
 
 // EnvFor is like Env, for another endpoint such as that of a single node.
@@ -210,7 +210,7 @@ func (c *Cluster) Setenv(t *testing.T) {
 	}
 }
 
-// Config returns an aws-sdk-go-v2 configuration for the rotating endpoint.
+// Config returns an aws-sdk-go-v2 configuration that connects to c.URL as the root of the operator account.
 func (c *Cluster) Config(tb testing.TB) aws.Config {
 	tb.Helper()
 	return c.ConfigFor(tb, c.URL)

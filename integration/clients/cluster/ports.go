@@ -22,8 +22,9 @@ var ports struct {
 	held []net.PacketConn // one UDP socket for each reserved port, held until the process ends
 }
 
-// basePort returns a port p for the layout of 'lockstep dev': p to p+2 are free, and so are the ports 100 and 200 above
-// them. It reserves each port against other test processes by keeping the UDP port of the same number bound.
+// basePort returns a port p such that the nine ports that 'lockstep dev' needs are free: p to p+2, p+100 to p+102 and
+// p+200 to p+202. To keep other test processes from choosing the same ports, it binds the UDP ports with the same
+// numbers until the process ends.
 func basePort() (int, error) {
 	ports.Lock()
 	defer ports.Unlock()

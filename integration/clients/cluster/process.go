@@ -17,7 +17,8 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/launch"
 )
 
-// waitTimeout is how long a condition may take to become true on a loaded machine. No test asserts on the time taken.
+// waitTimeout limits the wait for a condition. It is generous, because the machine may be under load and no test
+// measures the time taken.
 const waitTimeout = 90 * time.Second
 
 func eventually(what string, condition func() error) error {

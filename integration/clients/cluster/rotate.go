@@ -29,8 +29,8 @@ func newRoundRobin(urls []string) *roundRobin {
 
 func (r *roundRobin) host() string { return r.hosts[int(r.next.Add(1))%len(r.hosts)] }
 
-// roundRobinTransport sends each request to the next node. Like a load balancer, it skips a node only if the connection
-// fails, so that the node has seen nothing of the request.
+// roundRobinTransport sends each request to the next node. Like a load balancer, it tries another node only if it
+// cannot connect, because only then is it certain that the first node did not receive the request.
 type roundRobinTransport struct {
 	*roundRobin
 	http.RoundTripper

@@ -13,12 +13,12 @@ import (
 type Diagnosis struct {
 	Findings []kms.Finding     `json:"findings"`
 	Bearing  *status.Tolerance `json:"bearing,omitempty"` // nil if the caller may not list the members
-	// the checks that could not be run, and what each of them needs
+	// Hidden describes each check that could not be run, and what that check needs.
 	Hidden []string `json:"hidden"`
 }
 
-// Diagnose queries every address as the status command does. It also asks one node for the members and runs the checks
-// that need an identity.
+// Diagnose checks the cluster for problems. Like the status command, it queries every address from the command line. It
+// also fetches the list of members from one node, and runs the checks that need the caller's credentials.
 func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis, error) {
 	c := &commands{App: a, token: metricsToken}
 	r, err := c.collectReport(ctx)

@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	lockedKeysTimeout  = 10 * time.Second // time that doctor spends searching for locked keys
-	maxLockedKeysNamed = 10               // maximum number of keys that doctor names per kind of lock
+	lockedKeysTimeout  = 10 * time.Second // how long 'lockstep doctor' searches for keys that nobody can manage
+	maxLockedKeysNamed = 10               // how many keys 'lockstep doctor' names for each value of kms.Lock
 )
 
-// LockedKeys reads all pages of the keys that nobody can manage. On error it also returns the keys found so far.
+// LockedKeys lists all keys whose policy lets nobody manage them. On error it also returns the keys found so far.
 func LockedKeys(ctx context.Context, c *client.Client) ([]kms.LockedKey, error) {
 	all := []kms.LockedKey{}
 	for q := new(kms.ListLockedKeysRequest); ; {

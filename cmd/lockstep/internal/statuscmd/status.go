@@ -57,12 +57,12 @@ const membersUnknown = `Only these addresses were asked, so other members may be
 in --addr, or use an identity that may run 'lockstep operator members'.
 `
 
-// membersTimeout limits the wait for the member list. A node without a leader responds only after it has searched for a
-// leader.
+// membersTimeout limits the wait for the member list. It is long because a node that knows no leader searches for one
+// before it responds.
 const membersTimeout = 8 * time.Second
 
-// members returns the cluster's members, or nil if they are unavailable. Without an identity it does not ask, because
-// every refusal would be recorded in the audit trail.
+// members returns the cluster's members, or nil if they are unavailable. If the user has configured no credentials, it
+// sends no request: the request would be refused, and each refusal is recorded in the audit trail.
 func (c *commands) members(ctx context.Context, r *status.Report) []kms.Member {
 	cfg, err := c.ClientConfig()
 	if err != nil || cfg.AccessKeyID == "" && len(cfg.TLS.Certificates) == 0 {
@@ -95,7 +95,8 @@ func (c *commands) collectReport(ctx context.Context) (*status.Report, error) {
 	nodes, err := queryAll(c.App, func(to *client.Client, addr string) *status.Reported {
 		n := &status.Reported{Node: queryNode(ctx, to, addr)}
 		if n.Health != nil { // Do not wait a second time for a node that does not respond.
-			n.Sample, _ = c.fetchMetrics(ctx, to) // If the metrics are not accessible, a note below the table says so.
+			// The error is ignored, because reportTable prints a note if a node's metrics are missing.
+			n.Sample, _ = c.fetchMetrics(ctx, to)
 			n.Metrics = status.Summarize(n.Sample)
 		}
 		return n

@@ -84,7 +84,7 @@ func (c *commands) fetchMetrics(ctx context.Context, to *client.Client) (*status
 	return status.Parse(text, time.Now())
 }
 
-// formatLag formats the age of a node's view, or "-" if the node does not know it.
+// formatLag formats how far a node's state lags behind the cluster's. It returns "-" if the node does not know its lag.
 func formatLag(h *client.Health) string {
 	if h.LagSeconds < 0 {
 		return "-"

@@ -118,7 +118,7 @@ func errIfAllFailed(all []reading) error {
 	return errors.Join(errs...)
 }
 
-// activity is the data of one refresh of top.
+// activity holds what 'lockstep top' shows in one refresh.
 type activity struct {
 	Time       time.Time           `json:"time"`
 	Nodes      []nodeActivity      `json:"nodes"`
@@ -156,7 +156,8 @@ const (
 	requestDuration = "lockstep_request_duration_seconds"
 )
 
-// compare computes the activity between two readings of the same addresses.
+// compare computes the rates and latencies between two readings of the metrics. Both slices must list the same
+// addresses in the same order.
 func compare(before, now []reading) activity {
 	a := activity{Operations: []operationActivity{}}
 	for i := range now {
@@ -262,8 +263,8 @@ func busiestOperations(before, now []reading) []operationActivity {
 	return all
 }
 
-// sumLatencyBuckets adds up the growth of an operation's latency buckets over the nodes that responded to both
-// readings.
+// sumLatencyBuckets returns the latency histogram of an operation's successful requests between two readings, summed
+// over all nodes. It skips a node if either of its readings failed.
 func sumLatencyBuckets(before, now []reading, operation string) map[float64]float64 {
 	sum := map[float64]float64{}
 	for i := range now {
@@ -281,7 +282,7 @@ func sumLatencyBuckets(before, now []reading, operation string) map[float64]floa
 	return sum
 }
 
-// show prints one activity.
+// show prints one refresh of top, as JSON or as a table.
 func (c *commands) show(a activity) error {
 	if c.JSON() {
 		return json.NewEncoder(c.Out).Encode(a)

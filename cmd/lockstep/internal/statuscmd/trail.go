@@ -16,7 +16,7 @@ import (
 const (
 	day            = 24 * time.Hour
 	year           = 365 * day
-	rekeyWarnAfter = 7 * day // time that holders may take to prove their shares before a warning
+	rekeyWarnAfter = 7 * day // how long a rekey may wait for holders to submit their new shares before a warning
 )
 
 // judgeTrails warns if healthy nodes cannot search their whole audit trail, for example because a rotated file is
@@ -33,7 +33,7 @@ func judgeTrails(ctx context.Context, r *status.Report, to *client.Client, membe
 			gone++
 		}
 	}
-	away = max(away, gone) // The leader may not have noticed a failed node yet.
+	away = max(away, gone) // Use the higher count, because the member list may still show a failed node as healthy.
 	silent := 0
 	for range 2 { // Try twice, because a busy node may respond late once.
 		found, err := to.LookupEvents(ctx, &kms.LookupEventsRequest{Limit: 1})
@@ -48,7 +48,8 @@ func judgeTrails(ctx context.Context, r *status.Report, to *client.Client, membe
 	return ""
 }
 
-// shareEvents lists the events that succeed only with key shares of the current set.
+// shareEvents lists the audit events of the operations that need valid key shares. A successful event proves that
+// somebody still had a share at that time.
 var shareEvents = []string{"SubmitUnsealShare", "CreateRootAccessKey", kms.OpRekeyFinish.Name, kms.OpAddAutoUnseal.Name}
 
 // judgeShares warns if nobody has submitted a key share for a year, because it is then unknown whether the holders

@@ -31,8 +31,9 @@ const (
 // default would cost seconds and a gigabyte of memory at each boot.
 var noStretching = []string{"--pbkdf=pbkdf2", "--pbkdf-force-iterations=1000"}
 
-// noTokens makes "cryptsetup open" use only the given passphrase. By default it tries the header's tokens first. If a
-// token works, such as a TPM or the kernel keyring, it would report success for any passphrase and any slot.
+// noTokens makes "cryptsetup open" use only the given passphrase. By default cryptsetup first tries the tokens in the
+// LUKS2 header, such as those for a TPM or the kernel keyring. If such a token worked, cryptsetup would report success
+// for any passphrase and any slot.
 const noTokens = "--token-type=none"
 
 // device is a block device or image file that is accessed through cryptsetup.
@@ -224,8 +225,8 @@ func (d *device) opensSlot(slot string, passphrase secret.Bytes) (bool, error) {
 	return err == nil, err
 }
 
-// mappedName returns the name under which the device is open, or "". It compares the backing devices, because a
-// snapshot has the same UUID as its origin.
+// mappedName returns the name under which the device is open in /dev/mapper, or "" if it is not open. It compares
+// backing devices instead of UUIDs, because a disk snapshot has the same UUID as its origin.
 func (d *device) mappedName() (string, error) {
 	self, err := os.Stat(d.path)
 	if err != nil {
@@ -233,7 +234,7 @@ func (d *device) mappedName() (string, error) {
 	}
 	mappings, _ := filepath.Glob("/sys/block/dm-*/dm") // The pattern is valid.
 	for _, dir := range mappings {
-		id, _ := os.ReadFile(dir + "/uuid") // Another volume may just have been closed.
+		id, _ := os.ReadFile(dir + "/uuid") // Ignore errors: the mapping may have been closed since the Glob.
 		if !bytes.HasPrefix(id, []byte("CRYPT-")) {
 			continue
 		}

@@ -24,8 +24,8 @@ type token struct {
 
 	Version int    `json:"version"`
 	KeyID   string `json:"key_id"` // the key's ARN, because an alias may be moved
-	// Volume is part of the encryption context. It is the header's original UUID and stays the same if the UUID is
-	// changed.
+	// Volume is the UUID that the header had when the token was created. It is part of the encryption context, so it
+	// stays the same if the header's UUID is changed later.
 	Volume     string `json:"volume"`
 	Ciphertext []byte `json:"ciphertext"`
 	Planned    string `json:"planned_keyslot,omitempty"` // the slot that a rotation was about to add

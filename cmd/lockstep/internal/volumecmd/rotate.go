@@ -27,7 +27,7 @@ func (v *volume) rotate(ctx context.Context, key string) (*report, error) {
 	if err != nil {
 		return nil, err
 	}
-	if h.unreadable != nil { // The unreadable token's slot would survive the rotation.
+	if h.unreadable != nil { // Refuse, because the key slot of a token that cannot be parsed would not be removed.
 		return nil, fmt.Errorf("%s: %w", v.path, h.unreadable)
 	}
 	old, err := v.unlock(ctx, h.tokens, "")
@@ -38,7 +38,9 @@ func (v *volume) rotate(ctx context.Context, key string) (*report, error) {
 	if key == "" && slices.ContainsFunc(h.tokens, func(t *token) bool { return t.KeyID != old.KeyID }) {
 		return nil, fmt.Errorf("moving %s to another key was interrupted: say with --key which one it should have", v.path)
 	}
-	for _, t := range h.tokens { // Remove unused planning tokens, so that failing runs do not fill the header.
+	// A failed rotation may have left a token for a slot that it never added. Remove such tokens, so that repeated
+	// failures do not fill the header.
+	for _, t := range h.tokens {
 		if len(t.Keyslots) == 0 && !slices.Contains(h.slots, t.Planned) {
 			if err := v.removeToken(ctx, h, t, old); err != nil {
 				return nil, err
@@ -96,7 +98,7 @@ func (v *volume) removeToken(ctx context.Context, h *header, t *token, keep *dat
 		if !owned {
 			continue
 		}
-		// When given a passphrase, cryptsetup checks again that it opens a remaining slot.
+		// Pass the passphrase to keep, so that cryptsetup verifies that it opens one of the remaining slots.
 		if err := v.run(keep.passphrase, "luksKillSlot", "--key-file=-", "--", v.path, slot); err != nil {
 			return err
 		}
@@ -105,13 +107,14 @@ func (v *volume) removeToken(ctx context.Context, h *header, t *token, keep *dat
 	return v.run(nil, "token", "remove", "--token-id="+t.id, v.path)
 }
 
-// owns reports whether slot holds the data key of t. The header alone is not proof: a planned slot may since have been
-// used for a recovery key, and "cryptsetup luksChangeKey" replaces the passphrase of a slot that the token still lists.
+// owns reports whether slot holds the data key of t. It tests the data key against the slot, because the header can be
+// misleading. A slot that an interrupted rotation planned to add may since have been used for a recovery key. Also,
+// "cryptsetup luksChangeKey" replaces a slot's passphrase while the token still lists the slot.
 func (v *volume) owns(ctx context.Context, t *token, slot string) (bool, error) {
 	passphrase, err := v.decrypt(ctx, t, "")
 	if err != nil {
 		if slices.Equal(t.Keyslots, []string{slot}) && !cli.IsTransient(err) && ctx.Err() == nil {
-			return true, nil // The cluster refuses to use the old key, so trust the header.
+			return true, nil // The cluster refuses to decrypt t, so the slot cannot be tested. Trust the header.
 		}
 		return false, fmt.Errorf("cannot tell whether key slot %s belongs to the leftover token %s: %w", slot, t.id, err)
 	}

@@ -20,7 +20,7 @@ type volume struct {
 	app *cli.App
 }
 
-// dataKey is a decrypted token and its key slot.
+// dataKey is a decrypted data key, together with the LUKS2 token that stores it and the key slot that it opens.
 type dataKey struct {
 	*token
 	slot       string
@@ -39,8 +39,8 @@ func (v *volume) connect(key string) (*client.Client, error) {
 	return v.app.Connect()
 }
 
-// generate creates a data key. It obtains the plaintext with Decrypt, as open will, so that a missing permission is
-// noticed before the device is modified.
+// generate creates a data key. It discards the plaintext from GenerateDataKey and calls Decrypt instead, as opening the
+// volume will. A missing permission to decrypt is thus noticed before the device is modified.
 func (v *volume) generate(ctx context.Context, key, uuid, slot string) (*dataKey, error) {
 	c, err := v.connect(key)
 	if err != nil {
@@ -128,11 +128,11 @@ func (v *volume) format(ctx context.Context, key, name string, overwrite bool) (
 		return nil, err
 	}
 	defer k.passphrase.Wipe()
-	// Check as late as possible, because the call to the cluster may have taken a while.
+	// Check the device only now, because it may have changed during the calls to the cluster.
 	if err := v.checkFormattable(overwrite); err != nil {
 		return nil, err
 	}
-	// cryptsetup refuses a block device that is in use, but not an image file.
+	// cryptsetup refuses to format a block device that is in use, but it would format an image file that is in use.
 	if name, err := v.mappedName(); err != nil || name != "" {
 		return nil, cmp.Or(err, fmt.Errorf("%s is open as %s%s, and was left as it is", v.path, mapperDir, name))
 	}
