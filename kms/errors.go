@@ -51,7 +51,7 @@ const (
 	CodeShareOtherCluster Code = "share_other_cluster" // the key share belongs to another cluster
 	// the key share belongs to an older share set of this cluster
 	CodeShareSuperseded Code = "share_superseded"
-	CodeShareDuplicate  Code = "share_duplicate" // the key share was already submitted in this attempt
+	CodeShareDuplicate  Code = "share_duplicate" // the key share was already submitted
 	// the key share is well-formed, but is not the value that was issued
 	CodeShareWrong      Code = "share_wrong"
 	CodeUnauthenticated Code = "unauthenticated" // the credentials are missing or wrong
@@ -64,7 +64,7 @@ const (
 	CodeInvalidState    Code = "invalid_state"     // the key's state or kind does not allow the operation
 	CodeInvalidKeyUsage Code = "invalid_key_usage" // the key's usage or spec does not allow the operation or algorithm
 	CodeAlreadyExists   Code = "already_exists"    // a resource with this name already exists
-	// every attempt conflicted with a concurrent change; nothing was changed
+	// the request conflicted with a concurrent change each time that the node tried it; nothing was changed
 	CodeConflict Code = "conflict"
 	// the Idempotency-Key was already used for a different request
 	CodeIdempotencyMismatch Code = "idempotency_mismatch"
@@ -75,7 +75,7 @@ const (
 	CodeUnsupportedEncoding Code = "unsupported_encoding" // the body is compressed, which is not supported
 	// a size or count limit is exceeded; a retry fails until something else changes
 	CodeLimitExceeded Code = "limit_exceeded"
-	// there are too many requests, or the store of results for retries is full
+	// there are too many requests, or the cluster has no room to remember more results for idempotent retries
 	CodeThrottled      Code = "throttled"
 	CodeNotInitialized Code = "not_initialized" // the cluster is not initialized yet
 	CodeSealed         Code = "sealed"          // the node is sealed and needs key shares to be unsealed
@@ -223,10 +223,10 @@ func CodeOf(err error) Code {
 	return AsError(err).Code
 }
 
-// IsRefusal reports whether err can depend on the caller's permissions or on an object's state. A stale view can
-// produce such an error wrongly, so the error is sent only after it is confirmed on a fresh view. Some of these codes
-// are also used for requests that are invalid in any state. The code that rejects such a request knows that no
-// confirmation is needed.
+// IsRefusal reports whether err can depend on the caller's permissions or on an object's state. A node whose state is
+// out of date can produce such an error wrongly, so it confirms the error against up-to-date state before sending it.
+// Some of these codes are also used for requests that are invalid in any state. IsRefusal returns true for those errors
+// too, although they need no confirmation.
 func IsRefusal(err error) bool {
 	if err == nil {
 		return false

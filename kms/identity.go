@@ -37,7 +37,7 @@ type Identity struct {
 
 	Trust      string `cbor:"14,keyasint,omitempty"` // a role's trust policy, which says who may assume the role
 	MaxSession int32  `cbor:"15,keyasint,omitempty"` // maximum duration of a role's sessions, in seconds
-	// A role's sessions are revoked if they carry a different generation.
+	// Generation is copied into each session of a role. Changing it revokes all existing sessions.
 	Generation uint32 `cbor:"16,keyasint,omitempty"`
 	// A role's sessions are revoked if they were issued before this time (Unix milliseconds).
 	ValidFrom int64 `cbor:"17,keyasint,omitempty"`

@@ -2,8 +2,9 @@ package kms
 
 import "time"
 
-// CodeLevelNotTaken refuses a request that would store or send data unknown to an older release in the cluster, or data
-// that would prevent a rollback to that release.
+// CodeLevelNotTaken refuses a request that needs a format level which the cluster has not taken yet. The request would
+// store or send data that the previous release does not understand. That release may still run on some nodes, or be
+// needed for a rollback.
 const CodeLevelNotTaken Code = "level_not_taken" // the feature needs a newer release on every node
 
 func init() { classes[CodeLevelNotTaken] = ClassState }

@@ -3,10 +3,10 @@ package kms
 // StateRule names the set of key states in which an operation is allowed. Every operation that acts on a key has a
 // StateRule. CheckState implements the table at https://docs.aws.amazon.com/kms/latest/developerguide/key-state.html.
 //
-// Keys never enter Creating or Updating. AWS KMS uses those states while a change spreads between regions, but all
-// regions of a cluster change in one transaction. Unavailable is for keys in key stores outside the cluster. The table
-// still covers these three states, in case an import tool or a later release leaves a key in one of them. Such a key
-// behaves as in AWS KMS, except that an unavailable key can be neither enabled nor disabled.
+// Lockstep never puts a key in the states Creating, Updating or Unavailable. AWS KMS uses the first two while a change
+// spreads between regions, but all regions of a cluster change in one transaction. Unavailable is for keys in key
+// stores outside the cluster. CheckState still handles these three states, in case an import tool or a later release
+// uses them. It follows AWS KMS, except that an unavailable key can be neither enabled nor disabled.
 type StateRule uint8
 
 // These are the state rules, each with the operations that use it.
@@ -33,7 +33,7 @@ type refusal struct {
 }
 
 var refusals = map[KeyState]refusal{
-	StateEnabled:                {CodeInvalidState, "is not pending deletion."}, // only CancelKeyDeletion is refused
+	StateEnabled:                {CodeInvalidState, "is not pending deletion."}, // for CancelKeyDeletion
 	StateDisabled:               {CodeKeyDisabled, "is disabled."},
 	StatePendingDeletion:        {CodeInvalidState, "is pending deletion."},
 	StatePendingReplicaDeletion: {CodeInvalidState, "is pending replica deletion."},
@@ -64,8 +64,8 @@ const (
 	EventDeleteExpiredKeyMaterial = "DeleteExpiredKeyMaterial"
 )
 
-// DetailKeyringTerm names a field in the details of an EventDeleteKey. The field holds the newest keyring term under
-// which the key's records were encrypted.
+// DetailKeyringTerm names a field in the details of an EventDeleteKey. The field holds the number (term) of the newest
+// keyring key that encrypted any record of the deleted key.
 const DetailKeyringTerm = "keyringTerm"
 
 // ScheduledEvents lists the events that happen to keys on a schedule.
@@ -97,9 +97,8 @@ func (k *Key) stateWithMaterial(ifComplete KeyState) KeyState {
 	return ifComplete
 }
 
-// lacksMaterial reports whether the key has no material, or any of its versions is missing. A key with only some of its
-// materials is not usable at all, so that the outcome of a request never depends on which version produced a
-// ciphertext.
+// lacksMaterial reports whether the key has no material, or any version of its material is missing. One missing version
+// makes the whole key unusable, so that the outcome of a request never depends on which version produced a ciphertext.
 func (k *Key) lacksMaterial() bool {
 	for i := range k.Materials {
 		if k.Materials[i].Missing {

@@ -2,8 +2,8 @@ package kms
 
 import "slices"
 
-// AllMaterials returns a new slice of all the key's materials: its versions, the announced material, and the materials
-// merged from another history of the cluster.
+// AllMaterials returns a new slice of all the key's materials: its versions, the materials that were merged in from a
+// backup, and any imported material that awaits the next rotation.
 func (k *Key) AllMaterials() []Material {
 	all := slices.Concat(k.Materials, k.Merged)
 	if k.Announced != nil {
@@ -12,13 +12,14 @@ func (k *Key) AllMaterials() []Material {
 	return all
 }
 
-// Holds reports whether the key needs the record of the material with the given id.
+// Holds reports whether the key has the material with the given id. Material that was deleted or has expired does not
+// count.
 func (k *Key) Holds(id string) bool {
 	return slices.ContainsFunc(k.AllMaterials(), func(m Material) bool { return m.ID == id && !m.Missing })
 }
 
 // DecryptingMaterial returns a material that may have produced ciphertexts of the given version. It prefers the key's
-// own material and falls back to a merged material.
+// own material and falls back to material that was merged in from a backup.
 func (k *Key) DecryptingMaterial(version uint32) (Material, bool) {
 	if m, ok := k.MaterialVersion(version); ok {
 		return m, true

@@ -24,8 +24,8 @@ type (
 // The tag `is` names the validation rules of a field (see package service/validate). Validation errors are reported in
 // field order.
 //
-// The fields of a write request must keep their order, because a node of another release uses them to recognize a
-// retried write. New fields go last, with the tag `since` giving their release.
+// Do not reorder the fields of a write request. Nodes recognize a retried write by its fields in order, and the retry
+// may reach a node of another release. New fields go last, with the tag `since` giving their release.
 type (
 	// CreateAliasRequest creates an alias for a key. AliasName includes the prefix "alias/".
 	CreateAliasRequest struct {
@@ -174,15 +174,16 @@ type (
 		Members []Member `json:"members"`
 	}
 
-	// AllowMemberRequest allows a node to join whose name was removed or is not expected.
+	// AllowMemberRequest allows a node to join the cluster. It is needed if a node of that name was removed, or if the
+	// name is not among the expected nodes.
 	AllowMemberRequest struct {
-		// the fingerprint ("SHA256:" and 64 hexadecimal digits) of a removed node's certificate key, which is otherwise
-		// refused
+		// the fingerprint ("SHA256:" and 64 hexadecimal digits) of a certificate key to allow again; the key of a
+		// removed node is otherwise refused
 		Key  string `json:"key,omitempty" is:"noted,KeyFingerprint"`
 		Name string `json:"-" path:"name" is:"required,noted,NodeName"`
 	}
 
-	// RemoveMemberRequest removes a node from the cluster and refuses its name from then on.
+	// RemoveMemberRequest removes a node from the cluster and bars nodes of that name from joining again.
 	RemoveMemberRequest struct {
 		Name string `json:"-" path:"name" is:"required,noted,NodeName"`
 	}

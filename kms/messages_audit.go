@@ -46,14 +46,14 @@ type (
 		SilentNodes int `json:"silent_nodes,omitempty"`
 	}
 
-	// AuditCheckpointAnswer holds the latest head of each node's audit trail, as recorded in the cluster's state. Audit
-	// files are verified against these heads.
+	// AuditCheckpointAnswer identifies the newest signed record (the head) of each node's audit trail, as stored in the
+	// cluster's state. Audit files are verified against these heads.
 	AuditCheckpointAnswer struct {
 		ClusterID string             `json:"cluster_id"` // the id of the cluster, in hexadecimal
-		Anchors   []AuditAnchorEntry `json:"anchors"`    // the latest head of each node, ordered by node
+		Anchors   []AuditAnchorEntry `json:"anchors"`    // the head of each node's trail, ordered by node
 	}
 
-	// AuditAnchorEntry is the latest signed head of one node's audit trail.
+	// AuditAnchorEntry identifies the newest signed record (the head) of one node's audit trail.
 	AuditAnchorEntry struct {
 		Node string `json:"node"`
 		// the 32-byte Ed25519 key (RFC 8032) that verifies the node's signatures

@@ -7,9 +7,9 @@ const CountedDays = 30
 
 const dayMillis = 24 * 60 * 60 * 1000
 
-// UseCount counts the uses of a key by one node on one day, during one period in which the node stayed unsealed. The
-// count only grows, so the higher of two reports for a counter is the newer one, and a repeated report never counts a
-// use twice.
+// UseCount counts the uses of a key by one node on one day. The node starts a new counter each time it is unsealed. A
+// counter only grows, so two reports of the same counter are merged by keeping the higher value. A repeated report
+// therefore never counts a use twice.
 type UseCount struct {
 	Day     int32  `cbor:"1,keyasint"` // day number, as returned by DayOf
 	Counter uint32 `cbor:"2,keyasint"` // random id of the counter

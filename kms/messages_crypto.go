@@ -127,7 +127,8 @@ type (
 		Plaintext Sensitive `json:"plaintext"`
 	}
 
-	// SignRequest asks for a signature over a message of up to 4096 bytes, its digest, or its external mu.
+	// SignRequest asks for a signature over a message of up to 4096 bytes, its digest, or its external mu (the
+	// precomputed message hash of ML-DSA).
 	SignRequest struct {
 		Message          Sensitive        `json:"message" is:"required,Signed"`
 		KeyID            string           `json:"-" path:"key" is:"required,Key"`

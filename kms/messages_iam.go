@@ -182,8 +182,8 @@ type (
 		AccessKeyID string `json:"-" path:"id" is:"required,noted,AccessKey"`
 	}
 
-	// AccessKeyLastUsedAnswer reports when an access key was last used, based on the stored records and on the nodes
-	// that responded.
+	// AccessKeyLastUsedAnswer reports when an access key was last used, as far as the cluster knows. Recent uses on
+	// nodes that did not respond may be missing.
 	AccessKeyLastUsedAnswer struct {
 		UserName     string     `json:"user_name"`
 		LastUsedDate *time.Time `json:"last_used_at,omitempty"` // the time of the last use; absent if never used
@@ -362,8 +362,8 @@ type (
 		CACertificate string `json:"ca_certificate,omitempty"`
 		// JWKS is the issuer's JSON Web Key Set. Set it for an issuer that the nodes cannot reach.
 		JWKS string `json:"jwks,omitempty"`
-		// ThumbprintList is a list of up to five SHA-1 thumbprints of 40 hexadecimal digits each. It is stored for
-		// programs that compare it. As at AWS, it does not decide whether the issuer's certificate is trusted.
+		// ThumbprintList is a list of up to five SHA-1 thumbprints of 40 hexadecimal digits each. It is stored only so
+		// that clients can read it back. As at AWS, it does not decide whether the issuer's certificate is trusted.
 		ThumbprintList []string          `json:"thumbprint_list,omitempty" is:"noted,ThumbprintList"`
 		Tags           map[string]string `json:"tags,omitempty" is:"Tags"`
 	}
@@ -477,8 +477,9 @@ type (
 		// 3600.
 		DurationSeconds *int   `json:"duration_seconds,omitempty" is:"noted,SessionDuration"`
 		RoleARN         string `json:"role_arn" is:"required,RoleARN"`
-		// RoleSessionName is the name of the session. It is empty when a caller with a client certificate assumes the
-		// certificate's own role. The session is then named after the certificate's serial number.
+		// RoleSessionName is the name of the session. It is empty if the caller has a client certificate and assumes
+		// the role to which that certificate is mapped. The session is then named after the certificate's serial
+		// number.
 		RoleSessionName string `json:"role_session_name" is:"required,noted,SessionName"`
 		// an inline session policy
 		Policy PolicyDocument `json:"policy,omitempty" is:"SessionPolicy"`
@@ -536,8 +537,8 @@ type (
 		Expiration      time.Time       `json:"expiration"`
 	}
 
-	// SimulateRequest asks whether a principal would be allowed to perform an action. Context holds the condition keys.
-	// All other condition keys are absent, except those derived from the principal and the key.
+	// SimulateRequest asks whether a principal would be allowed to perform an action. The simulated request has only
+	// the condition keys given in Context and those that follow from the principal and the key.
 	SimulateRequest struct {
 		Context      map[string][]string `json:"context,omitempty" is:"required,SimulatedContext"`
 		PrincipalARN string              `json:"principal_arn" is:"required,noted,Reference"`
@@ -573,9 +574,9 @@ type (
 		Marker string `json:"marker,omitempty" is:"noted"`
 	}
 
-	// WhoCanAnswer lists the allowed principals, each with the reason why it is allowed. Principals of other accounts
-	// that the key policy or a grant names are listed separately as "others", because they also need permission from
-	// their own account.
+	// WhoCanAnswer lists the allowed principals, each with the reason why it is allowed. The key policy or a grant may
+	// also name principals of other accounts. These are listed separately as "others", because they also need
+	// permission from their own account.
 	WhoCanAnswer struct {
 		Allowed    []Verdict `json:"allowed"`
 		Others     []string  `json:"others,omitempty"`

@@ -145,8 +145,8 @@ type (
 		LastUse           *UseEntry  `json:"last_use,omitempty"`
 		Operations        []UseEntry `json:"operations"` // the last use of the key by each operation, latest first
 		RecentCallers     []UseEntry `json:"recent_callers"`
-		// SilentNodes is the number of nodes that did not respond. At most the last hour of uses on those nodes is
-		// missing.
+		// SilentNodes is the number of nodes that did not respond. Uses on those nodes during the last hour may be
+		// missing from the response.
 		SilentNodes int `json:"silent_nodes"`
 
 		// UsesByDay is the number of uses on each of the last 30 days, oldest first. Days without any use are omitted.

@@ -2,14 +2,14 @@ package kms
 
 import "time"
 
-// Lock is the reason why possibly nobody can change a key's policy.
+// Lock says in what way a key's policy prevents, or may prevent, any further change to that policy.
 type Lock string
 
 // The ways in which a key is locked.
 const (
-	LockNow   Lock = "locked"   // The policy allows no existing identity to change it.
+	LockNow   Lock = "locked"   // No existing identity is allowed to change the policy.
 	LockLater Lock = "expiring" // The key becomes locked once a date in the policy has passed.
-	// Changing the policy requires an address, a tag or a similar condition that the caller does not meet.
+	// Changing the policy depends on a condition that the caller does not meet, such as a source address or a tag.
 	LockConditional Lock = "conditional"
 )
 
@@ -47,7 +47,7 @@ type (
 		NextMarker string      `json:"next_marker,omitempty"`
 	}
 
-	// LockedKey is a key whose policy nobody can change, or which is at risk of becoming so.
+	// LockedKey is a key whose policy nobody can change, or a key for which that may become true.
 	LockedKey struct {
 		ARN          string     `json:"arn"`
 		Lock         Lock       `json:"lock"`

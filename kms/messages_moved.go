@@ -38,7 +38,7 @@ type VaultForm struct {
 	KDF    string `cbor:"2,keyasint,omitempty"` // empty if the key is not derived
 }
 
-// Moved reports whether the key came from Vault.
+// Moved reports whether the key was migrated from Vault's transit engine.
 func (k *Key) Moved() bool { return len(k.Materials) > 0 && k.Materials[0].Vault != nil }
 
 // ImportsRotations reports whether rotating the key requires imported material. A key that was moved from Vault rotates

@@ -27,8 +27,8 @@ type (
 	PutSecretRequest struct {
 		Name  string    `json:"-" path:"secret" is:"required,SecretName"`
 		Value Sensitive `json:"value" is:"required,SecretValue"` // the value, as the text of a JSON object
-		// KeyID is the key that encrypts the value. The default is the key of the previous version, then
-		// alias/kv/MOUNT, then alias/aws/kv.
+		// KeyID is the key that encrypts the value. The default is the first of these that exists: the key of the
+		// previous version, alias/kv/MOUNT (where MOUNT is the first segment of the secret's name), and alias/aws/kv.
 		KeyID string `json:"key_id,omitempty" is:"Key"`
 		// CAS is a check-and-set condition: the write succeeds only if this number is the newest version. A value of 0
 		// requires that the secret has no version yet.

@@ -32,9 +32,11 @@ type Operation struct {
 	// Mutates means that the operation requests a change, usually through a Raft entry. If it is false, the audit
 	// record is marked readOnly.
 	Mutates bool
-	// Revokes means that the operation can take permissions away, so it waits for every member of the cluster.
+	// Revokes means that the operation can take permissions away. Its response waits until no member can still serve
+	// requests under the old permissions.
 	Revokes bool
-	// Crypto means that the operation is served from the catalog under the lease, without a Raft read index.
+	// Crypto means that a node serves the operation from its own memory while its lease is valid, without contacting
+	// the leader.
 	Crypto  bool
 	Used    bool      // a success counts as a use of the key (GetKeyLastUsage)
 	Usage   KeyUsage  // the key usage that a Crypto operation requires; otherwise ""
@@ -75,7 +77,7 @@ const (
 	sourceLockstep   = "lockstep"
 )
 
-// op records the request and response types in o. All users of the operation share the returned pointer.
+// op declares an operation. It returns a pointer to o, with the request and response types filled in.
 func op[Request, Answer any](o Operation) *Operation {
 	o.request, o.response = reflect.TypeFor[Request](), reflect.TypeFor[Answer]()
 	return &o
@@ -145,7 +147,7 @@ var (
 	OpCancelKeyDeletion    = writeOp[KeyRequest, KeyAnswer]("CancelKeyDeletion", StatesCancel)
 	OpUpdateKeyDescription = writeOp[UpdateKeyDescriptionRequest, KeyAnswer]("UpdateKeyDescription", StatesManage)
 	OpPutKeyPolicy         = revokeOp[PutKeyPolicyRequest, GetKeyPolicyAnswer]("PutKeyPolicy", AnyState)
-	// permissions can depend on tags
+	// Changing tags counts as a revocation, because permissions can depend on tags.
 	OpTagResource   = revokeOp[TagResourceRequest, Empty]("TagResource", StatesManage)
 	OpUntagResource = revokeOp[UntagResourceRequest, Empty]("UntagResource", StatesManage)
 
@@ -210,8 +212,8 @@ var (
 	OpListAliases = op[ListAliasesRequest, ListAliasesAnswer](Operation{
 		Name: "ListAliases", Action: "kms:ListAliases", Source: sourceKMS, Resource: ResourceAccount})
 
-	// OpSearchKeys is authorized as kms:ListKeys. It needs no action of its own, because it shows only those details of
-	// each key that the caller may request anyway.
+	// OpSearchKeys is authorized as kms:ListKeys. It needs no policy action of its own, because it shows only details
+	// that the caller could get through other operations.
 	OpSearchKeys = op[SearchKeysRequest, SearchKeysAnswer](Operation{
 		Name: "SearchKeys", Action: "kms:ListKeys", Source: sourceKMS, Resource: ResourceAccount})
 	OpGetResources = op[GetResourcesRequest, GetResourcesAnswer](Operation{

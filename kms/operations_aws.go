@@ -1,8 +1,8 @@
 package kms
 
 // These operations exist only in the doors for AWS clients. Some return part of another operation's response. Others
-// concern features that Lockstep lacks, such as MFA devices, which tools list before they delete a user. Like any other
-// operation, each is authorized by its own action, confirmed and audited.
+// concern features that Lockstep lacks, such as MFA devices. They exist because AWS tools call them, for example before
+// deleting a user. Like any other operation, each has its own policy action and is audited.
 var (
 	OpListUserTags          = iamReadOp[IdentityRequest, UserAnswer]("ListUserTags")
 	OpListRoleTags          = iamReadOp[IdentityRequest, RoleAnswer]("ListRoleTags")

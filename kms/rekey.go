@@ -4,27 +4,28 @@ package kms
 type Rekey struct {
 	Schema     uint8  `cbor:"0,keyasint"` // always 1
 	ID         string `cbor:"1,keyasint"`
-	Created    int64  `cbor:"2,keyasint,omitempty"` // log time in Unix milliseconds
+	Created    int64  `cbor:"2,keyasint,omitempty"` // Unix milliseconds, by the Raft log's clock
 	Config     []byte `cbor:"3,keyasint,omitempty"` // the next seal configuration, exactly as it will be written
 	SharesOnly bool   `cbor:"4,keyasint,omitempty"` // only the shares change; the root key and keyring stay
-	// numbers of the shares that holders have submitted as proof, ascending
+	// numbers of the new shares that their holders have submitted to prove receipt, ascending
 	Proven []uint8 `cbor:"5,keyasint,omitempty"`
 
 	// Recipients and Encrypted are set if the shares were encrypted to their holders. Both are ordered by share number.
 	Recipients []string `cbor:"6,keyasint,omitempty"` // the share holders
 	Encrypted  []string `cbor:"7,keyasint,omitempty"` // the shares, as age-encrypted files
 
-	// AutoUnseal lists the provider keys that unsealed nodes until the rekey finished.
+	// AutoUnseal names the auto-unseal keys that stopped working when the rekey finished.
 	AutoUnseal []string `cbor:"9,keyasint,omitempty"`
 
-	// Terms lists the keyring terms that earlier rekeys replaced or that this rekey will replace. The list is kept
-	// after the rekey ends.
+	// Terms lists the keyring keys that earlier rekeys replaced or that this rekey will replace. The list is kept after
+	// the rekey ends.
 	Terms []TermEnd `cbor:"8,keyasint,omitempty"`
 }
 
-// TermEnd records the latest time at which a session can have been issued under a keyring term. The limit matters
-// because anyone who holds the old key shares may know that term's keys.
+// TermEnd records when a key of the keyring, identified by its number (term), went out of use. A genuine session token
+// under that key cannot have been issued later. The limit matters because anyone who holds the old key shares may know
+// the key and could forge tokens with it.
 type TermEnd struct {
 	Term  uint32 `cbor:"1,keyasint"`
-	Until int64  `cbor:"2,keyasint"` // log time in ms; math.MaxInt64 while the term is in use
+	Until int64  `cbor:"2,keyasint"` // Unix milliseconds; math.MaxInt64 while the key is in use
 }

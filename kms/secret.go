@@ -32,11 +32,12 @@ type SecretVersion struct {
 	Destroyed bool   `cbor:"5,keyasint,omitempty"` // the value's record has been removed
 }
 
-// SecretValue is the record of one version. The encryption context ties the ciphertext to the secret's name and the version.
+// SecretValue is the record that holds the encrypted value of one version of a secret. The encryption context ties the
+// ciphertext to the secret's name and the version.
 type SecretValue struct {
 	Schema     uint8  `cbor:"0,keyasint"` // always 1
 	Version    int    `cbor:"1,keyasint"`
-	Ciphertext []byte `cbor:"2,keyasint,omitempty"` // empty in a tombstone
+	Ciphertext []byte `cbor:"2,keyasint,omitempty"` // empty in the marker that a deleted record leaves
 }
 
 // Current returns the newest version, or the zero SecretVersion if the secret has no version yet.
@@ -68,8 +69,8 @@ func (g *SecretGone) Error() string {
 	return fmt.Sprintf("version %d is deleted or destroyed", g.Version)
 }
 
-// secretOp declares an operation on secrets. Every change waits for the members of the cluster, because they serve
-// GetSecret without asking the leader.
+// secretOp declares an operation on secrets. Every change counts as a revocation and so waits for all members.
+// Otherwise a member could still return the old value, because members serve GetSecret without asking the leader.
 func secretOp[Request, Answer any](name string, o Operation) *Operation {
 	o.Name, o.Action, o.Source, o.Resource, o.Revokes = name, "kv:"+name, sourceLockstep, ResourceSecret, o.Mutates
 	return op[Request, Answer](o)

@@ -23,7 +23,8 @@ type KeyAgreementAlgorithm string
 // EncapsulationAlgorithm names a key encapsulation algorithm.
 type EncapsulationAlgorithm string
 
-// MessageType is the form of the message passed to Sign or Verify: raw data, a digest or an external mu.
+// MessageType is the form of the message passed to Sign or Verify: raw data, a digest or an external mu (the
+// precomputed message hash of ML-DSA).
 type MessageType string
 
 // SignatureFormat is the encoding of an ECDSA signature. Other signatures have only one encoding.
@@ -141,8 +142,8 @@ var (
 
 // Spec describes the usages and algorithms that keys of one key spec support.
 type Spec struct {
-	// Usages lists the allowed usages; each key has exactly one. The only default is ENCRYPT_DECRYPT for
-	// SYMMETRIC_DEFAULT.
+	// Usages lists the allowed usages; each key has exactly one. The usage must be given when a key is created, except
+	// for SYMMETRIC_DEFAULT, where it defaults to ENCRYPT_DECRYPT.
 	Usages        []KeyUsage
 	Encryption    []EncryptionAlgorithm
 	Signing       []SigningAlgorithm

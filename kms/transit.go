@@ -14,11 +14,11 @@ func TransitName(alias string) string {
 // These tags hold the settings of a transit key that only the Vault door enforces. A setting is on if its tag has the
 // value "true".
 const (
-	TagDerived         = "vault:derived"          // every use needs a context
-	TagDeletionAllowed = "vault:deletion_allowed" // DELETE may schedule the key's deletion
+	TagDerived         = "vault:derived"          // every use of the key needs Vault's context parameter
+	TagDeletionAllowed = "vault:deletion_allowed" // Vault clients may schedule the key's deletion
 )
 
-// Derived reports whether the Vault door requires a context for every use of the key.
+// Derived reports whether the Vault door requires Vault's context parameter for every use of the key.
 func (k *Key) Derived() bool {
 	return k.Tags[TagDerived] == "true" || k.Moved() && k.Materials[0].Vault.KDF != ""
 }

@@ -47,7 +47,7 @@ type Material struct {
 	// 1, 2, 3, ... in order of creation; written in the ciphertext header
 	Version uint32 `cbor:"1,keyasint"`
 	ID      string `cbor:"2,keyasint"` // 64 hex digits, the AWS KeyMaterialId
-	// log time in Unix ms; for imported material, the latest import
+	// Unix milliseconds; for imported material, the time of the latest import
 	Created  int64        `cbor:"3,keyasint"`
 	Rotated  int64        `cbor:"4,keyasint,omitempty"` // when this version became current; 0 for the first version
 	Rotation RotationType `cbor:"5,keyasint,omitempty"` // "" for the first version
@@ -120,11 +120,11 @@ type Key struct {
 	Announced  *Material `cbor:"18,keyasint,omitempty"`
 	Destroying bool      `cbor:"19,keyasint,omitempty"` // destruction has begun and cannot be cancelled
 
-	MinDecryption int `cbor:"24,keyasint,omitempty"` // older versions are disabled in every door
-	MinEncryption int `cbor:"25,keyasint,omitempty"` // older versions cannot be selected for encryption
+	MinDecryption int `cbor:"24,keyasint,omitempty"` // lowest version that may decrypt, through any API
+	MinEncryption int `cbor:"25,keyasint,omitempty"` // lowest version that a caller may select for encryption
 
-	// Merged holds material merged in from a diverged history of the cluster. It is used only to decrypt, and its
-	// version numbers may duplicate those of other material.
+	// Merged holds material that was merged in from a backup whose history differs from the cluster's. It is used only
+	// to decrypt, and its version numbers may duplicate those of other material.
 	Merged []Material `cbor:"30,keyasint,omitempty"`
 }
 
@@ -278,7 +278,7 @@ type Usage struct {
 	KeyID      string     `cbor:"2,keyasint"`
 	Operations []KeyUse   `cbor:"3,keyasint,omitempty"` // sorted by operation name
 	Callers    []KeyUse   `cbor:"4,keyasint,omitempty"` // latest first, at most MaxCallers
-	Days       []UseCount `cbor:"5,keyasint,omitempty"` // latest first; see level.UseCounts
+	Days       []UseCount `cbor:"5,keyasint,omitempty"` // daily use counts, latest first; see level.UseCounts
 }
 
 // MaxCallers is the maximum number of callers kept in a key's Usage.
@@ -297,13 +297,13 @@ type Setting struct {
 	Schema uint8  `cbor:"0,keyasint"` // always 1
 	Name   string `cbor:"1,keyasint"`
 	Value  string `cbor:"2,keyasint"`
-	// Longest applies only to the revocation bound. It is the longest bound under which a lease may have been taken
-	// before Changed.
+	// Longest is set only for revocation_bound. It is the longest earlier value of the setting that could still apply
+	// to a node's lease at the time Changed.
 	Longest string `cbor:"3,keyasint,omitempty"`
-	Changed int64  `cbor:"4,keyasint,omitempty"` // Unix milliseconds, log time
+	Changed int64  `cbor:"4,keyasint,omitempty"` // time of the last change, in Unix milliseconds
 }
 
-// Time converts log time (Unix milliseconds) to a UTC time.
+// Time converts Unix milliseconds to a UTC time.
 func Time(ms int64) time.Time { return time.UnixMilli(ms).UTC() }
 
 // When is like Time, but returns nil for 0. It is used for optional time fields in responses.

@@ -14,8 +14,8 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/secret"
 )
 
-// The plaintext keyring has this layout, both before it is wrapped and in locked memory. Sizes are in bytes and numbers
-// are big-endian:
+// The keyring is a list of keys, each identified by a number called its term. New records are encrypted under the
+// active term. The plaintext keyring has this layout. Sizes are in bytes and numbers are big-endian:
 //
 //	+-----------+---------------+--------------------------------------+
 //	| version 1 | active term 4 | { term 4 | key 32 }, terms ascending |
@@ -48,24 +48,24 @@ const (
 var ErrOpen = errors.New("seal: record does not open")
 
 // Barrier encrypts and decrypts record bodies and derives record ids, using keys in locked memory. It is safe for
-// concurrent use. After Wipe, its methods fail with kms.CodeSealed. Its keys change with the cluster's seal
-// configuration; see Prepare and Follow.
+// concurrent use. After Wipe, its methods fail with kms.CodeSealed. When the cluster's seal configuration changes,
+// Prepare and Follow switch it to the new keys.
 type Barrier struct {
 	clusterID     [16]byte      // immutable
 	allowUnlocked bool          // immutable
-	term          atomic.Uint32 // the keyring term that Seal uses
+	term          atomic.Uint32 // number of the keyring key with which Seal encrypts
 
 	mu      sync.RWMutex // read-locked while a key is in use, write-locked while the keys change
 	current *ring        // the current keys; nil once wiped; guarded by mu
-	next    *ring        // the keys of the upcoming configuration, or nil; guarded by mu
+	next    *ring        // the keys of a rekey that is being finished, or nil; guarded by mu
 }
 
-// ring holds the unwrapped keys of one configuration. Its key slices point into the locked memory in keys.
+// ring holds the decrypted keys of one seal configuration. Its key slices point into the locked memory in keys.
 type ring struct {
-	keys    *secret.Locked // root | index | keyring
+	keys    *secret.Locked // the root key, the index key and the keyring, in this order
 	root    []byte
 	index   []byte
-	active  uint32            // the term that Seal uses
+	active  uint32            // term (number) of the key that Seal uses
 	terms   map[uint32][]byte // keys by term
 	wrapped []byte            // the wrapped keyring, as stored in the configuration
 }
@@ -163,7 +163,7 @@ func parseKeyring(keyring []byte) (active uint32, terms map[uint32][]byte, err e
 // ClusterID returns the id of the cluster that the keys belong to.
 func (b *Barrier) ClusterID() [16]byte { return b.clusterID }
 
-// Term returns the keyring term that Seal uses.
+// Term returns the number of the keyring key with which Seal encrypts.
 func (b *Barrier) Term() uint32 { return b.term.Load() }
 
 // use wipes the current keys and replaces them with r. The caller must hold mu.
@@ -173,8 +173,8 @@ func (b *Barrier) use(r *ring) {
 	b.term.Store(r.active)
 }
 
-// key returns the key of a term. It also finds a term that only the upcoming configuration has, because another node
-// may already be using it. The caller must hold mu.
+// key returns the keyring key with the given term (number), or nil. It also searches the keys that Prepare stored,
+// because another node may already be encrypting with them. The caller must hold mu.
 func (b *Barrier) key(term uint32) []byte {
 	if key := b.current.terms[term]; key != nil || b.next == nil {
 		return key
@@ -182,8 +182,8 @@ func (b *Barrier) key(term uint32) []byte {
 	return b.next.terms[term]
 }
 
-// Seal encrypts a record's plaintext, bound to exactly this kind, id and revision. It returns the body and the keyring
-// term that it used. After Wipe, the error is kms.CodeSealed.
+// Seal encrypts a record's plaintext, bound to exactly this kind, id and revision. It returns the body and the number
+// (term) of the keyring key that it used. After Wipe, the error is kms.CodeSealed.
 func (b *Barrier) Seal(kind uint8, id string, revision uint64, plaintext []byte) (body []byte, term uint32, err error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
@@ -232,9 +232,10 @@ func (b *Barrier) recordAAD(kind uint8, id string, revision uint64) []byte {
 	return binary.BigEndian.AppendUint64(aad, revision)
 }
 
-// NameID returns the permanent opaque id for label and parts in this cluster. The id is the HMAC-SHA256, under the
-// index key, of the label and the parts, each preceded by its 4-byte length. After Wipe, NameID returns the zero id.
-// That is harmless, because a wiped Barrier can no longer encrypt a record for any id.
+// NameID derives a record id from a name, which consists of label and parts. The id never changes within a cluster and
+// does not reveal the name. It is the HMAC-SHA256 of the label and the parts, each preceded by its 4-byte length, under
+// a key kept for this purpose (the index key). After Wipe, NameID returns the zero id. That is harmless, because a
+// wiped Barrier cannot encrypt a record for any id.
 func (b *Barrier) NameID(label string, parts ...string) (id [32]byte) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
@@ -252,8 +253,9 @@ func (b *Barrier) NameID(label string, parts ...string) (id [32]byte) {
 	return id
 }
 
-// MarkActivated returns c with Activated set and a new MAC. It is used after the first successful unseal, from which
-// point init may not replace the set of shares. It refuses a Config that does not belong to this Barrier's root key.
+// MarkActivated returns c with Activated set and a new MAC. It is called after the cluster's first successful unseal.
+// From then on, the cluster cannot be initialized again. MarkActivated returns an error if c's MAC was not made with
+// this Barrier's root key.
 func (b *Barrier) MarkActivated(c Config) (Config, error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
@@ -269,7 +271,7 @@ func (b *Barrier) MarkActivated(c Config) (Config, error) {
 	return c, err
 }
 
-// Verify returns an error if c does not belong to this Barrier's root key.
+// Verify returns an error unless c's MAC was made with this Barrier's root key.
 func (b *Barrier) Verify(c Config) error {
 	b.mu.RLock()
 	defer b.mu.RUnlock()

@@ -5,10 +5,10 @@ import (
 	"errors"
 )
 
-// This is Bech32m as in BIP-350, with two differences. First, any length is allowed. The checksum is guaranteed to
-// detect up to four changed characters only within the first 89, but it still detects all but one in 2^30 of other
-// changes, and a share also has a MAC. Second, characters are translated without table lookups that depend on secret
-// data.
+// This file implements Bech32m as in BIP-350, with two differences. First, strings of any length are allowed. BIP-350
+// limits the length because the checksum is guaranteed to detect up to four changed characters only in strings of up to
+// 89. In a longer string it misses about one change in 2^30, which is acceptable because a key share is also checked
+// against a MAC. Second, characters are translated without table lookups that depend on secret data.
 
 const (
 	bech32mAlphabet = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"

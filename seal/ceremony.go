@@ -53,7 +53,7 @@ func (c Config) ShareNumber(text string) (int, error) {
 }
 
 // BackupMAC returns the MAC for the manifest of a backup that contains the configuration c. Anyone who opens c with its
-// shares can check the MAC. BackupMAC refuses a Config that does not belong to this Barrier's root key.
+// shares can check the MAC. BackupMAC returns an error if c's own MAC was not made with this Barrier's root key.
 func (b *Barrier) BackupMAC(c Config, manifest []byte) ([32]byte, error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()

@@ -19,9 +19,10 @@ const (
 	wrappedKeySize = aead.Overhead + keySize
 )
 
-// Config is the seal configuration. It is stored, in canonical CBOR, as the body of a record that is not encrypted, and
-// it holds no secret in plaintext. MAC covers every other field under the root key, so tampering is detected at unseal.
-// Until then, a Config cannot be trusted. A Config is immutable, and copies share their slices.
+// Config is the seal configuration: the cluster's keys in encrypted form, and the data needed to check key shares. It
+// is stored, in canonical CBOR, as the body of a record that is not encrypted, and it holds no secret in plaintext. MAC
+// covers every other field under the root key, so tampering is detected at unseal. Until then, a Config cannot be
+// trusted. A Config is immutable, and copies share their slices.
 type Config struct {
 	Schema          uint8      `cbor:"1,keyasint"` // always 1
 	ClusterID       [16]byte   `cbor:"2,keyasint"`
@@ -32,7 +33,7 @@ type Config struct {
 	ShareMACs       [][32]byte `cbor:"7,keyasint"`  // the HMAC of share x is at index x-1
 	WrappedRoot     []byte     `cbor:"8,keyasint"`  // the root key, encrypted under the unseal key
 	WrappedKeyring  []byte     `cbor:"9,keyasint"`  // the keyring, encrypted under the root key
-	WrappedIndexKey []byte     `cbor:"10,keyasint"` // the index key, encrypted under the root key
+	WrappedIndexKey []byte     `cbor:"10,keyasint"` // the key that derives record ids, encrypted under the root key
 	Activated       bool       `cbor:"11,keyasint"` // set at the first unseal, after which init cannot be repeated
 	MAC             [32]byte   `cbor:"12,keyasint"`
 	Wrappers        []Wrapper  `cbor:"13,keyasint,omitempty"` // ways to unseal other than with shares

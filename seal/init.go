@@ -11,8 +11,8 @@ import (
 
 // Params says how the unseal key is split.
 type Params struct {
-	Shares        int  // n, at most MaxShares
-	Threshold     int  // t, 2 <= t <= n
+	Shares        int  // number of shares, at most MaxShares
+	Threshold     int  // number of shares needed to unseal, from 2 to Shares
 	AllowSingle   bool // also allow 1 of 1, for development
 	AllowUnlocked bool // continue even if memory cannot be locked
 }

@@ -22,13 +22,13 @@ func (b *Barrier) Prove(c Config, shares []string) error {
 	return err
 }
 
-// Rekey creates the successor of c, the Barrier's current configuration. The caller must already have been authorized
-// with Prove. The new configuration has new shares of a new unseal key, a new root key, and a keyring with one more
-// term, which becomes the active term. None of the new keys is wrapped by a key that c's shares can recover.
+// Rekey creates a configuration to replace c, the Barrier's current configuration. The caller must first check the
+// requester's key shares with Prove. The new configuration has a new unseal key with new shares, and a new root key.
+// Its keyring has one more key, which will encrypt new records. The old shares cannot decrypt any of the new keys.
 //
 // If sharesOnly is true, the root key and the keyring are kept, so c's shares can still recover them from any copy of
-// c. The index key is always kept, because record ids are derived from it. c stays valid until the new Config replaces
-// it. The caller must hand out the shares and then wipe them. Rekey returns the same errors as Initialize.
+// c. The key from which record ids are derived (the index key) is always kept. c stays valid until the new Config
+// replaces it. The caller must hand out the shares and then wipe them. Rekey returns the same errors as Initialize.
 func (b *Barrier) Rekey(c Config, p Params, sharesOnly bool) (Config, []secret.Bytes, error) {
 	p.AllowUnlocked = b.allowUnlocked
 	if err := checkSplit(p.Threshold, p.Shares, p.AllowSingle); err != nil {
@@ -78,8 +78,8 @@ func (b *Barrier) Rekey(c Config, p Params, sharesOnly bool) (Config, []secret.B
 	return next, shares, nil
 }
 
-// addTerm copies keyring into grown, which must be one entry longer, and appends a new term that becomes the active
-// term.
+// addTerm copies keyring into grown, which must be one entry longer. It fills the extra entry with a random key under
+// the next term (key number), and makes that key the active key.
 func addTerm(grown, keyring []byte) {
 	copy(grown, keyring)
 	entry := grown[len(keyring):]
@@ -89,9 +89,9 @@ func addTerm(grown, keyring []byte) {
 	binary.BigEndian.PutUint32(grown[1:], term)
 }
 
-// Retire returns a successor of c, the Barrier's current configuration, whose keyring has only the active term. It is
-// for use once nothing is encrypted under the other terms. The shares, the root key and the index key stay the same. A
-// Barrier that follows the result wipes the keys of the other terms. If there are no other terms, Retire returns c.
+// Retire returns a copy of c, the Barrier's current configuration, whose keyring has only the active key. Call it once
+// nothing is encrypted under the older keyring keys. The shares and all other keys stay the same. Passing the result to
+// Follow wipes the older keys from memory. If the keyring has only one key, Retire returns c.
 func (b *Barrier) Retire(c Config) (Config, error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
@@ -116,7 +116,7 @@ func (b *Barrier) Retire(c Config) (Config, error) {
 	return c, err
 }
 
-// OldestTerm returns the oldest keyring term for which the Barrier has a key, or 0 after Wipe.
+// OldestTerm returns the number (term) of the oldest key in the Barrier's keyring, or 0 after Wipe.
 func (b *Barrier) OldestTerm() uint32 {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
@@ -126,9 +126,10 @@ func (b *Barrier) OldestTerm() uint32 {
 	return slices.Min(slices.Collect(maps.Keys(b.current.terms)))
 }
 
-// Prepare unwraps the upcoming configuration c with a threshold of its shares, and keeps the keys until Follow needs
-// them. From now on, the Barrier can decrypt data that was encrypted under them. Prepare returns the same errors as
-// Config.Open, and CodeUnavailable if c lacks a key that is in use.
+// Prepare decrypts the keys of c, the configuration that a rekey is about to install, with a threshold of c's shares.
+// It stores the keys until Follow switches to them. In the meantime, the Barrier can already decrypt data that was
+// encrypted under them. Prepare returns the same errors as Config.Open, and CodeUnavailable if c lacks a key that is in
+// use.
 func (b *Barrier) Prepare(c Config, shares []string) error {
 	opened, err := c.Open(shares, b.allowUnlocked)
 	if err != nil {
@@ -151,7 +152,7 @@ func (b *Barrier) Prepare(c Config, shares []string) error {
 	return nil
 }
 
-// covers reports whether r contains all the term keys and the index key of the ring now.
+// covers reports whether r has every keyring key that the given ring has, and the same index key.
 func (r *ring) covers(now *ring) bool {
 	for term, key := range now.terms {
 		if !secret.Equal(key, r.terms[term]) {
@@ -169,9 +170,9 @@ func (b *Barrier) Forget() {
 	b.next = nil
 }
 
-// Follow switches to the keys of c, the cluster's new configuration. This works if c belongs to the current root key or
-// to the root key stored by Prepare. Otherwise the error is CodeShareSuperseded, and only c's own shares can decrypt
-// the data that is written from now on.
+// Follow switches to the keys of c, the cluster's new configuration. c must have been made with the current root key or
+// with the root key that Prepare stored. Otherwise Follow returns CodeShareSuperseded, and the node must be unsealed
+// with c's shares before it can decrypt new data.
 func (b *Barrier) Follow(c Config) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

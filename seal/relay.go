@@ -36,12 +36,12 @@ type RelayConfig struct {
 }
 
 // Relay holds submitted key shares and keeps delivering all of them to every sealed member, including a member that
-// restarts midway. A share is never resent to a member that refused it for predating its seal. A Relay is safe for
-// concurrent use, and runs goroutines only while it holds shares.
+// restarts midway. A member refuses a share that was submitted before the member was last sealed, and the Relay does
+// not send it that share again. A Relay is safe for concurrent use, and runs goroutines only while it holds shares.
 //
-// The shares are wiped when the Relay holds a full threshold and every member has reported, since the last share
-// arrived, that it is unsealed. They are also wiped when they expire, when shares of another set arrive, and by Drop
-// and Close.
+// The Relay wipes the shares once its work is done: it holds a threshold of shares, and every member has reported being
+// unsealed since the last share arrived. It also wipes them when they expire, when shares of another set arrive, and in
+// Drop and Close.
 type Relay struct {
 	config RelayConfig
 
@@ -59,13 +59,16 @@ type round struct {
 	ctx    context.Context // immutable; done when the round ended
 	end    context.CancelFunc
 
-	holding   shareBuffer          // the shares, whose memory is closed when the round ends
-	submitted []time.Time          // when each share in holding was last submitted
-	count     uint64               // number of submissions so far
-	checking  bool                 // whether checkMembers is running
-	busy      map[string]bool      // members for which visit is running
-	unsealed  map[string]uint64    // members found unsealed, with the value of count when they were asked
-	refused   map[string]time.Time // for each member, the submission time up to which it refuses shares as too old
+	holding   shareBuffer     // the shares, whose memory is closed when the round ends
+	submitted []time.Time     // when each share in holding was last submitted
+	count     uint64          // number of submissions so far
+	checking  bool            // whether checkMembers is running
+	busy      map[string]bool // members for which visit is running
+	// unsealed holds the members that reported being unsealed. Each value is count at the time the member was asked,
+	// which shows whether a share has arrived since.
+	unsealed map[string]uint64
+	// refused holds, for each member, the submission time of the newest share that the member refused as too old.
+	refused map[string]time.Time
 }
 
 // NewRelay returns a Relay that holds nothing.
@@ -139,7 +142,7 @@ func (r *Relay) Close() {
 	r.tasks.Wait()
 }
 
-// begin starts a round for the shares of c. The caller must hold mu.
+// begin sets up the delivery of c's shares and starts its goroutine. The caller must hold mu.
 func (r *Relay) begin(c Config) error {
 	h, err := newShareBuffer(c, r.config.AllowUnlocked)
 	if err != nil {
@@ -153,7 +156,7 @@ func (r *Relay) begin(c Config) error {
 	return nil
 }
 
-// drop ends a round and wipes its shares. It is safe to call more than once. The caller must hold mu.
+// drop stops the delivery n and wipes its shares. It is safe to call more than once. The caller must hold mu.
 func (r *Relay) drop(n *round) {
 	n.end()
 	n.holding.close()
@@ -194,7 +197,7 @@ func (n *round) poke() {
 	}
 }
 
-// run checks the members periodically until round n ends.
+// run calls checkMembers periodically until the delivery n ends, and then wipes the shares.
 func (r *Relay) run(n *round) {
 	ticker := time.NewTicker(r.config.Every)
 	defer ticker.Stop()
@@ -218,8 +221,8 @@ func (r *Relay) run(n *round) {
 	}
 }
 
-// checkMembers ends round n if it holds a full threshold and no member still needs a share. Otherwise it starts a visit
-// to each member.
+// checkMembers starts a goroutine for each member, which delivers the shares if the member is sealed. If n holds a
+// threshold of shares and no member needs them any more, checkMembers ends n instead.
 func (r *Relay) checkMembers(n *round, count uint64) {
 	ctx, cancel := context.WithTimeout(n.ctx, askTimeout)
 	defer cancel()
@@ -246,8 +249,8 @@ func (r *Relay) checkMembers(n *round, count uint64) {
 	}
 }
 
-// awaitedBy reports whether a member may still need a share. That is the case unless the member has reported being
-// unsealed since the last share arrived, or has refused all held shares. The caller must hold mu.
+// awaitedBy reports whether a member may still need a share. A member needs none if it has reported being unsealed
+// since the last share arrived, or if it has refused all the shares. The caller must hold mu.
 func (n *round) awaitedBy(member string) bool {
 	if count, ok := n.unsealed[member]; ok && count == n.count {
 		return false

@@ -60,8 +60,8 @@ func SharePrefix(clusterID [16]byte, setID [8]byte) string {
 	return string(s.text()[:len(shareHRP)+1+public*8/5])
 }
 
-// mac returns the MAC that the Config stores to verify a share. The MAC cannot be inverted, because y is uniformly
-// random.
+// mac returns the MAC that the Config stores to verify a share. The share cannot be guessed from the MAC, because the
+// share's value is 32 random bytes.
 func (s *share) mac(salt []byte) [32]byte {
 	raw := s.append(make([]byte, 0, shareSize))
 	defer clear(raw)

@@ -71,7 +71,8 @@ func (b *Barrier) OpenToken(purpose string, aad, token []byte) ([]byte, error) {
 	return plaintext, nil
 }
 
-// TokenTerm returns the keyring term of a token that OpenToken has accepted.
+// TokenTerm returns the number (term) of the keyring key that encrypted a token. OpenToken must have accepted the
+// token.
 func TokenTerm(token []byte) uint32 { return binary.BigEndian.Uint32(token[1:]) }
 
 func tokenInfo(header []byte, purpose string) []byte {

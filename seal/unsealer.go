@@ -14,8 +14,8 @@ import (
 // DefaultExpiry is how long an unseal attempt and a relay hold shares.
 const DefaultExpiry = 15 * time.Minute
 
-// Progress reports the progress of unsealing. Sealed describes only the Unsealer: it is false only in the result for
-// the share that reached the threshold.
+// Progress reports the progress of unsealing. Sealed is not the state of the node. It is always true, except in the
+// result of the Submit call that reaches the threshold.
 type Progress struct {
 	Sealed       bool
 	Threshold    int       // number of shares needed

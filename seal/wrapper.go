@@ -13,13 +13,13 @@ const (
 )
 
 // Wrapper gives auto-unsealing nodes access to the root key without key shares. It holds the root key encrypted under a
-// wrapping key, and the wrapping key encrypted by a provider. Neither the provider nor a copy of the configuration is
-// enough on its own to decrypt anything.
+// wrapping key, and the wrapping key encrypted by an auto-unseal provider (a key file, a TPM or a KMS). Decrypting the
+// root key takes both the provider and a copy of the seal configuration.
 type Wrapper struct {
 	Name string `cbor:"1,keyasint"` // name of the provider's key
-	Made int64  `cbor:"2,keyasint"` // log time, ms
-	// Epoch is the epoch in which the wrapper was created. After a restore or recovery, the cluster must be unsealed
-	// with shares first.
+	Made int64  `cbor:"2,keyasint"` // creation time in Unix milliseconds
+	// Epoch is the cluster's epoch when the wrapper was created. A restore or recovery starts a new epoch, and nodes
+	// ignore wrappers of other epochs. The cluster must then be unsealed with key shares.
 	Epoch uint64 `cbor:"3,keyasint"`
 	Key   []byte `cbor:"4,keyasint"` // the wrapping key, encrypted by the provider
 	Root  []byte `cbor:"5,keyasint"` // the root key, encrypted under the wrapping key
@@ -41,7 +41,8 @@ func (b *Barrier) Wrap(key []byte) ([]byte, error) {
 	return aead.Seal(nil, key, labelWrapper, b.clusterID[:], nil, b.current.root)
 }
 
-// WithWrappers returns c with its wrappers replaced by all. The configuration c must belong to this Barrier.
+// WithWrappers returns a copy of c with the given wrappers and a new MAC. c must have been made with this Barrier's
+// root key.
 func (b *Barrier) WithWrappers(c Config, all []Wrapper) (Config, error) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// gateNode adapts a cluster.Node for the service. It has the same methods, but converts their errors to *kms.Error.
+// gateNode adapts a cluster.Node to the gate.Node interface. It converts the errors of the methods to *kms.Error.
 type gateNode struct{ *cluster.Node }
 
 // Propose implements gate.Node.
@@ -37,8 +37,8 @@ func (r gateNode) AwaitAll(ctx context.Context, index uint64) ([]string, error) 
 	return awaiting, kmsError(err)
 }
 
-// rpcErrorCodes maps each kind of cluster error to its public error code and retry delay. A test reads the list of
-// kinds from the source code that defines them.
+// rpcErrorCodes maps each kind of cluster error to its public error code and retry delay. A test checks that no kind is
+// missing.
 var rpcErrorCodes = map[rpc.Kind]struct {
 	code  kms.Code
 	retry time.Duration

@@ -38,7 +38,8 @@ func (c *Config) validateBackup(bad func(string, ...any)) {
 	}
 }
 
-// backupStore returns the directory or bucket that to names, without accessing it.
+// backupStore returns the store for a backup destination, which is a directory or an S3 URL. It does not access the
+// destination.
 func backupStore(to string) (store.Store, error) {
 	if !strings.HasPrefix(to, store.Scheme) {
 		return store.Directory{Path: to, Spare: backupDiskReserve}, nil
@@ -78,8 +79,8 @@ func (s *Server) openBackups(cfg Config) error {
 	return nil
 }
 
-// mayBackUp reports whether this node's state is up to date with the cluster, as far as the node can tell, and whether
-// the node is the leader.
+// mayBackUp reports whether this node may make a backup: it must be unsealed and, as far as it can tell, up to date
+// with the cluster. The second result reports whether the node is the leader.
 func (n *node) mayBackUp() (may, leads bool) {
 	st := n.cluster.Status()
 	return !n.catalog.Sealed() && st.Lease > 0 && st.Quarantined == "" && !st.Split && st.ClockOK, st.Leader

@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// methodCollect is the RPC method between the share collectors of two nodes.
+// methodCollect is the RPC method with which nodes exchange messages about the key shares collected for ceremonies.
 const methodCollect = "seal.collect"
 
 // eventCollectionEnded is the audit event for a node wiping the shares that it collected.
@@ -49,8 +49,9 @@ func (s *Server) openCollector() {
 	})
 }
 
-// collectsAlone reports whether this node must not call other collectors, because nodes of release 2 have none. A
-// cluster without keys has no level yet.
+// collectsAlone reports whether this node must collect key shares without calling other nodes. That is so until the
+// cluster has taken the level that adds share collection, because nodes of release 2 do not understand such calls. A
+// cluster without keys has no level yet, so the restriction does not apply to it.
 func (n *node) collectsAlone() bool {
 	return !n.keyless() && !level.Taken(n.fsm.View(), level.CollectedShares)
 }
@@ -137,8 +138,10 @@ func (n *node) CancelCollect(ctx context.Context, who sys.Caller, id string) (*c
 	return c, nil
 }
 
-// redeem is the equivalent of gate.Request.KeyShares for ceremonies that do not run as a gate transaction. The caller
-// calls spend once the ceremony has succeeded.
+// redeem returns the key shares for a ceremony with the parameters t. If given holds a ticket (a token that stands in
+// for shares collected earlier), redeem returns the collected shares. Otherwise it returns given. Once the ceremony has
+// succeeded, the caller must call spend, which invalidates the ticket. Ceremonies that run as a gate transaction use
+// gate.Request.KeyShares instead.
 func (n *node) redeem(ctx context.Context, given []kms.SensitiveString, t ceremony.Terms) (
 	shares []kms.SensitiveString, spend func(), err error) {
 	ticket := gate.Ticket(given)

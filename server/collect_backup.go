@@ -7,8 +7,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// RestoreSnapshot implements gate.Cluster. It wraps Keeper.RestoreSnapshot, and also accepts a ticket in place of the
-// key shares.
+// RestoreSnapshot implements gate.Cluster. It wraps Keeper.RestoreSnapshot. In place of the key shares, it also accepts
+// a ticket, a token that stands in for shares collected earlier.
 func (n *node) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest) (
 	*ceremony.RestoreSnapshotAnswer, uint64, error) {
 	shares, spend, err := n.redeemBackup(ctx, q.KeyShares,
@@ -19,14 +19,16 @@ func (n *node) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotR
 	redeemed := *q
 	redeemed.KeyShares = shares
 	answer, index, err := n.Keeper.RestoreSnapshot(ctx, &redeemed)
-	// Otherwise the caller may need the ticket again, to confirm the restore.
+	// Invalidate the ticket only after a restore or a trial run. In all other cases the caller may repeat the request
+	// with the same ticket, for example to confirm the restore.
 	if err == nil && (answer.Restored || q.Drill) {
 		spend()
 	}
 	return answer, index, err
 }
 
-// ReadStaged implements gate.Cluster. It wraps Keeper.ReadStaged, and also accepts a ticket in place of the key shares.
+// ReadStaged implements gate.Cluster. It wraps Keeper.ReadStaged. In place of the key shares, it also accepts a ticket,
+// a token that stands in for shares collected earlier.
 func (n *node) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
 	read func(*catalog.View) (keep bool, err error)) (uint64, error) {
 	shares, spend, err := n.redeemBackup(ctx, q.KeyShares, ceremony.CollectRequest{

@@ -153,7 +153,8 @@ type RaftConfig struct {
 
 const (
 	unset = time.Duration(-1) // marks a setting whose default depends on other settings
-	// The delay covers two failed load balancer checks, 2 s apart, and their timeout.
+	// defaultStopDelay gives a load balancer time to notice that the node is stopping. It covers two failed health
+	// checks, 2 s apart, and their timeout.
 	defaultStopDelay = 5 * time.Second
 )
 
@@ -296,7 +297,7 @@ func (c *Config) Validate() error {
 	if c.Raft.SnapshotInterval != 0 && c.Raft.SnapshotInterval < 5*time.Millisecond || c.Raft.CheckpointInterval < 0 {
 		bad("raft: snapshot_interval is at least 5ms, checkpoint_interval not negative")
 	}
-	// The minimum is more than can be in flight to a follower.
+	// The minimum for trailing_bytes is more than the log data that can be in flight to a follower.
 	if c.Raft.SnapshotBytes < 0 || c.Raft.TrailingBytes != 0 && c.Raft.TrailingBytes < 4<<20 {
 		bad("raft: trailing_bytes is 0 or at least 4194304, snapshot_bytes not negative")
 	}
@@ -425,7 +426,7 @@ func callWithTimeout(limit time.Duration, f func() string, fallback string) stri
 func followSymlinks(path string, links int) string {
 	abs, err := filepath.Abs(path)
 	if err != nil {
-		return filepath.Clean(path) // There is no working directory.
+		return filepath.Clean(path) // Abs fails only if the working directory is unknown.
 	}
 	if real, err := filepath.EvalSymlinks(abs); err == nil {
 		return real

@@ -9,7 +9,7 @@ import (
 
 	"github.com/gorilla/mux"
 
-	_ "golang.org/x/crypto/x509roots/fallback" // root certificates where the image has none
+	_ "golang.org/x/crypto/x509roots/fallback" // root certificates for systems that have none
 
 	"github.com/lockstep-kms/lockstep/api/aws"
 	"github.com/lockstep-kms/lockstep/api/awskms"
@@ -23,8 +23,9 @@ import (
 	"github.com/lockstep-kms/lockstep/service"
 )
 
-// openAPI mounts the doors and opens the API listener. The system door is mounted first, so that on a sealed node it
-// handles the routes that it shares with another door.
+// openAPI registers the routes of all doors and opens the API listener. The system door (init, unseal and health) is
+// registered first. It shares some routes with another door, and must be the one that handles them while the node is
+// sealed.
 func (s *Server) openAPI(cfg Config, hooks TestHooks, svc *service.Service) error {
 	index := func() (uint64, uint64) { v := s.node.fsm.View(); return v.Epoch(), v.Index() }
 	d := door.New(door.Config{Index: index, Logger: s.logs.Of("api"), BodyLimit: cfg.Limits.MaxBodyBytes,
@@ -60,8 +61,8 @@ func (s *Server) openAPI(cfg Config, hooks TestHooks, svc *service.Service) erro
 	return s.openVault(cfg, d, svc)
 }
 
-// apiListener returns the listener for the API's server, and a function that waits for the requests that net/http does
-// not know of.
+// apiListener returns the listener for the API's HTTP server. With lean_http, the listener serves simple requests
+// itself, so http.Server.Shutdown does not wait for them. The function drain does.
 func (s *Server) apiListener() (_ net.Listener, drain func(context.Context)) {
 	if !s.node.cfg.LeanHTTP {
 		return s.api, func(context.Context) {}
@@ -70,7 +71,7 @@ func (s *Server) apiListener() (_ net.Listener, drain func(context.Context)) {
 	return l, l.Drain
 }
 
-// mount adds the doors for operations to a router.
+// mount adds the routes of the AWS, REST and XKS doors to router, and returns the REST door.
 func mount(router *mux.Router, d *door.Door, cfg Config, version string, svc rest.Service, named func(host string) bool) *rest.Door {
 	operations := rest.New(rest.Config{Service: svc, Door: d, Version: version, MaxPlaintext: cfg.Limits.MaxPlaintextBytes})
 	edge := aws.New(aws.Config{Service: svc, Door: d, Named: named})

@@ -26,9 +26,9 @@ const (
 	eventGrace     = 2 * time.Second // time allowed for queued events when the node stops
 )
 
-// eventRecorder writes events that no request caused to the audit trail, in order and after the fact. The action behind
-// an event never waits for its record, and never fails because the record cannot be written. While writes fail, events
-// wait in the queue. Events that do not fit in the queue are dropped and counted.
+// eventRecorder writes audit records for things that happen without a request, such as a node starting. It writes them
+// in order and in the background, so the action itself never waits for its record or fails because of it. While writes
+// fail, events wait in the queue. Events that do not fit in the queue are dropped and counted.
 type eventRecorder struct {
 	write  func(*audit.Record) error
 	queue  chan *audit.Record
@@ -105,7 +105,7 @@ func (e *eventRecorder) close() error {
 	e.cancel()
 	select {
 	case <-e.done:
-	case <-time.After(eventGrace): // A sink may hang.
+	case <-time.After(eventGrace): // Stop waiting, because an audit sink may hang.
 	}
 	return nil
 }

@@ -38,8 +38,8 @@ type credentials struct {
 	incompleteErr error           // set if a file has an incomplete PEM block, as happens while it is being written
 }
 
-// readFiles runs all startup checks that do not need to open the data directory, an audit sink or a port. New calls it
-// first, and Check is built on it.
+// readFiles reads and validates the files that cfg names. It also runs every other startup check that is possible
+// without opening the data directory, an audit sink or a port. Both New and Check use it.
 func readFiles(cfg Config) (*configFiles, error) {
 	var errs []error
 	f, sinks := &configFiles{}, []*credentials{}
@@ -70,7 +70,8 @@ func readFiles(cfg Config) (*configFiles, error) {
 	f.sinks.Store(&sinks)
 	_, unsealing := autounseal.Provider(cfg.AutoUnseal, cfg.Name, func(tpm.Key) provider.Provider { return nil })
 	_, backups := backupStore(cfg.Backup.To)
-	errs = append(errs, unsealing, backups) // These two checks depend on the environment.
+	// These two checks are not in Config.Validate, because they depend on environment variables.
+	errs = append(errs, unsealing, backups)
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}

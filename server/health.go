@@ -40,7 +40,8 @@ func (n *node) health(st cluster.Status) sys.Health {
 	case stopping:
 		h.Reason = "stopping"
 	case !h.Initialized && st.Quarantined == "" && st.DiskTrouble == "":
-		// Quarantine or disk trouble may be the reason why a new node lacks the cluster's state.
+		// Report "not initialized" only without quarantine or disk trouble. Either can keep a new node from receiving
+		// the state of a cluster that is in fact initialized.
 		h.Reason = string(kms.CodeNotInitialized)
 	case configErr != nil:
 		h.Reason = "seal_config"

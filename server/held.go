@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// A health check scans this many keys. A held key is among them once its deletion date has passed.
+	// heldScanLimit is the maximum number of keys that a health check examines for held deletions. The keys are
+	// examined in the order of their due dates, so overdue deletions come first.
 	heldScanLimit  = 1000
 	releaseCommand = "'lockstep operator snapshot release'"
 )
@@ -23,8 +24,9 @@ func (n *node) heldDeletions() int {
 	return n.service.Held(heldScanLimit)
 }
 
-// releaseWarning describes the work that is on hold until an operator runs releaseCommand, and the reason. It returns
-// "" if nothing is on hold.
+// releaseWarning returns a warning if scheduled rotations or deletions are on hold, or if the cluster's time is ahead
+// of the nodes' clocks. The warning gives the cause and tells the operator to run releaseCommand. It is "" if there is
+// nothing to report.
 func (n *node) releaseWarning() string {
 	v := n.fsm.View()
 	var says []string

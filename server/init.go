@@ -18,16 +18,16 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// An init is proposed up to initAttempts times, initPause apart, while the nodes learn the log time. That is 5 s in
-// total.
+// A new cluster rejects proposals as stale until its nodes know the time of the Raft log. The transaction that
+// initializes the cluster is therefore tried up to initAttempts times, initPause apart, for 5 s in total.
 const (
 	initAttempts = 50
 	initPause    = 100 * time.Millisecond
 )
 
 // Init implements sys.Node. It creates the keys, the operator account and the account's first access key in one
-// transaction. The transaction guards the seal configuration that it replaces, so only one of two concurrent calls
-// succeeds.
+// transaction. The transaction applies only if the seal configuration has not changed in the meantime, so only one of
+// two concurrent calls succeeds.
 func (n *node) Init(ctx context.Context, who sys.Caller, r *sys.InitRequest) (*sys.InitAnswer, error) {
 	rec := n.newCallRecord(ctx, who, eventInit, audit.Int("shares", int64(r.Shares)),
 		audit.Int("threshold", int64(r.Threshold)), audit.Bool("again", r.Again))
@@ -65,8 +65,9 @@ func (m initSecrets) wipe() {
 	}
 }
 
-// initialize creates the first records and proposes them. It writes an audit record beforehand, so that an init that
-// cannot be audited never starts. The caller must wipe the returned secrets, even after an error.
+// initialize generates the cluster's keys and its first records, and commits them through Raft. It writes an audit
+// record beforehand, so that an init that cannot be audited never starts. The caller must wipe the returned secrets,
+// even after an error.
 func (n *node) initialize(ctx context.Context, who sys.Caller, r *sys.InitRequest, rec audit.Record) (
 	m initSecrets, err error) {
 	if err := n.mayInit(who, r); err != nil {
@@ -84,8 +85,9 @@ func (n *node) initialize(ctx context.Context, who sys.Caller, r *sys.InitReques
 			return m, kmsError(err)
 		}
 	}
-	// Check this before reading the state, because the data directory is bound to the cluster only after the state has
-	// the cluster's id.
+	// Check whether the data directory has a cluster ID before reading the seal configuration. The directory gets the
+	// ID only after the configuration exists. In the opposite order, a concurrent init could make it look as if the
+	// directory had an ID but the configuration were missing.
 	bound := n.initialized(0)
 	old, revision, err := n.sealConfig()
 	if err != nil {
@@ -124,9 +126,10 @@ func (n *node) initialize(ctx context.Context, who sys.Caller, r *sys.InitReques
 	return m, nil
 }
 
-// proposeFirst proposes the first records, replacing the seal configuration at revision. A refusal means that another
-// init won only if the seal configuration has changed. Otherwise proposeFirst retries: in a newly formed cluster the
-// nodes do not know the log time yet, so their proposals are refused as stale.
+// proposeFirst commits the cluster's first records, replacing the seal configuration that has the given revision. If
+// the transaction is rejected and the seal configuration has changed, a concurrent init has won. If the configuration
+// is unchanged, proposeFirst retries. The likely cause is then that a new cluster rejects proposals as stale until its
+// nodes know the time of the Raft log.
 func (n *node) proposeFirst(ctx context.Context, c seal.Config, b *seal.Barrier, revision uint64) (
 	*iam.Bootstrap, error) {
 	for range initAttempts {
@@ -142,7 +145,8 @@ func (n *node) proposeFirst(ctx context.Context, c seal.Config, b *seal.Barrier,
 		if err != nil {
 			return nil, kmsError(err)
 		}
-		// Propose returns only after this node has applied the index of the refusal, so this read is current.
+		// This read sees any concurrent init, because Propose returns only after this node has applied the log up to
+		// the rejected transaction.
 		if now, at, err := n.sealConfig(); err != nil || at != revision {
 			return nil, cmp.Or(err, errAlreadyInitialized(now.Activated))
 		}

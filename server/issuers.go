@@ -18,18 +18,19 @@ import (
 func (n *node) issuerReach() (oidc.Reach, error) {
 	reach, err := oidc.ParseReach(n.cfg.IssuerHosts)
 	reach.Node = func(ctx context.Context, at netip.AddrPort) bool {
-		// Without a leader the call times out, and the locally known members are used.
+		// Without a leader, Members times out and returns the members that this node knows of.
 		brief, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
 		defer cancel()
 		members, _ := n.cluster.Members(brief)
-		// DNS lookups use the deadline of the fetch. If the deadline passes, the fetch fails too.
+		// servedBy's DNS lookups use the deadline of the whole fetch, not the short one above. A lookup that times out
+		// therefore cannot let the fetch through, because the fetch has timed out too.
 		return n.cfg.serves(at) ||
 			slices.ContainsFunc(members, func(m cluster.Member) bool { return n.cfg.servedBy(ctx, m, at) })
 	}
 	return reach, err
 }
 
-// serves reports whether this node listens on the address at.
+// serves reports whether this node listens on the given address.
 func (c *Config) serves(at netip.AddrPort) bool {
 	if !slices.ContainsFunc([]string{c.APIListen, c.PeerListen, c.MetricsListen, c.VaultListen}, func(listen string) bool { return portOf(listen) == at.Port() }) {
 		return false
@@ -41,9 +42,10 @@ func (c *Config) serves(at netip.AddrPort) bool {
 	})
 }
 
-// servedBy reports whether member m listens on the address at. It checks m's peer host with m's peer port and with this
-// node's API port. It also checks m's advertised API address, but only if this node's own api_addr is not a proxy,
-// because a proxy may serve issuers too.
+// servedBy reports whether member m listens on the given address. It compares the address with m's peer address, and
+// with m's peer host on the port of this node's API. It also compares it with m's advertised API address, unless that
+// is likely a proxy, which may serve OpenID Connect issuers too. A proxy is assumed if this node's own api_addr and
+// api_listen have different ports.
 func (c *Config) servedBy(ctx context.Context, m cluster.Member, at netip.AddrPort) bool {
 	host, _, _ := net.SplitHostPort(m.PeerAddr)
 	api := portOf(c.APIListen)
@@ -55,7 +57,7 @@ func (c *Config) servedBy(ctx context.Context, m cluster.Member, at netip.AddrPo
 	return own == api && port == at.Port() && resolvesTo(ctx, host, at.Addr())
 }
 
-// resolvesTo reports whether host resolves to the address to.
+// resolvesTo reports whether host resolves to the given address. All loopback addresses count as equal.
 func resolvesTo(ctx context.Context, host string, to netip.Addr) bool {
 	all, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	return slices.ContainsFunc(all, func(a netip.Addr) bool { return a.Unmap() == to || a.IsLoopback() && to.IsLoopback() })

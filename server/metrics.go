@@ -21,7 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// maxDueKeysScanned limits how many keys with due work one metrics scrape examines.
+// maxDueKeysScanned limits how many keys with an overdue rotation, deletion or expiry one metrics scrape examines.
 const maxDueKeysScanned = 10_000
 
 // newMetrics creates the node's metrics. It may be called before the node is fully assembled, because the node's state
@@ -92,8 +92,9 @@ func (n *node) metricsState() metrics.State {
 	return s
 }
 
-// auditMetrics returns the current state of the audit trail. If the trail has not been signed or anchored yet, the
-// node's start time is reported instead, so that a trail that never gets signed or anchored shows a growing age.
+// auditMetrics returns the current state of the audit trail. This includes when the trail was last signed, and when a
+// signature was last stored in the cluster (anchored). If either has not happened yet, the node's start time is
+// reported instead, so that the metric shows a growing age.
 func (n *node) auditMetrics(started time.Time) metrics.Audit {
 	stats := n.audit.Stats()
 	a := metrics.Audit{Sequence: stats.Seq, Folded: stats.Folded, Head: stats.HeadTime, Anchor: started}
@@ -109,8 +110,8 @@ func (n *node) auditMetrics(started time.Time) metrics.Audit {
 	return a
 }
 
-// toBeDeleted reports whether a key is still pending deletion. A sealed node cannot check and returns true, so the
-// metrics keep their last known state.
+// toBeDeleted reports whether a key is still pending deletion. A sealed node cannot check. It returns true, so that the
+// metrics go on showing the key as pending deletion.
 func (n *node) toBeDeleted(arn string) bool {
 	view := n.catalog.View()
 	if view == nil {

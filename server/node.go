@@ -36,8 +36,8 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// node implements the system door and the cluster operations. It manages this node's seal, its cluster membership, and
-// the relay of key shares to other nodes.
+// node implements sys.Node (init, unseal and health) and gate.Cluster (the operations on the cluster). It manages this
+// node's seal, its cluster membership, and the relay of key shares to other nodes.
 type node struct {
 	*backup.Keeper
 
@@ -66,19 +66,20 @@ type node struct {
 	limiters     map[string]*door.Limiter // by queue name in the metrics; not modified once the API is open
 	apiTLS       atomic.Pointer[tls.Config]
 
-	refusalLogLimit *limit.Quota // rate limit for logging operators who are rejected while the node is sealed
+	refusalLogLimit *limit.Quota // limits log lines about client certificates that a sealed node rejects
 
 	stopping atomic.Bool // shutdown has begun; the API is still served for clients that have not noticed
 	closed   atomic.Bool // the catalog has been sealed for shutdown
 
-	barrierLock     chan struct{} // capacity 1; held while a barrier is being installed or removed
-	decrypting      atomic.Bool   // unsealing is decrypting the records, which is slow if there are millions
+	barrierLock     chan struct{} // capacity 1; held while the node is being unsealed or sealed
+	decrypting      atomic.Bool   // an unseal is decrypting the records, which can take long
 	sealConfigCache atomic.Pointer[sealRecord]
 	sealHistory     sealHistory
 }
 
-// lockBarrier acquires the lock for installing or removing the barrier. The lock is a channel, not a mutex, because its
-// holder waits for other nodes and simulated time in tests does not advance while a goroutine is blocked on a mutex.
+// lockBarrier acquires the lock that serializes sealing and unsealing. The lock is a channel for the sake of tests. Its
+// holder waits for other nodes, which takes simulated time, and simulated time does not advance while a goroutine is
+// blocked on a mutex.
 func (n *node) lockBarrier() (unlock func()) {
 	n.barrierLock <- struct{}{}
 	return func() { <-n.barrierLock }
@@ -105,8 +106,9 @@ func (n *node) sealConfig() (seal.Config, uint64, error) {
 	return c, rec.Revision, err
 }
 
-// initialized reports whether the cluster has keys. It also works on a freshly started node, which knows this only from
-// its data directory.
+// initialized reports whether the cluster has keys. revision is the revision of the seal configuration, or 0 if the
+// node has none. A freshly started node may not have loaded the configuration yet, so a cluster ID in the data
+// directory counts too.
 func (n *node) initialized(revision uint64) bool { return revision > 0 || n.dir.ClusterID() != "" }
 
 // errNoSealConfig returns the error that explains why the node has no seal configuration.
@@ -117,8 +119,9 @@ func (n *node) errNoSealConfig() error {
 	return kms.Errorf(kms.CodeNotInitialized, "The cluster is not initialized yet; run 'lockstep operator init'.")
 }
 
-// bindDirectory writes the cluster ID to the data directory as soon as the log provides it, so that the directory is
-// never used for another cluster. The epoch is written before the ID. It returns when both are written or ctx ends.
+// bindDirectory writes the cluster ID to the data directory as soon as the Raft log provides it, so that the directory
+// is never used for another cluster. Before the ID, it writes the epoch in which the log began (see fsm.View.Began). It
+// returns when both are written or ctx ends.
 func (n *node) bindDirectory(ctx context.Context) {
 	feed := n.fsm.Subscribe(1)
 	defer feed.Close()
@@ -153,7 +156,9 @@ func (n *node) SealStatus() sys.SealStatus {
 }
 
 func (n *node) sealStatusFor(c seal.Config, p seal.Progress) sys.SealStatus {
-	decrypting := n.decrypting.Load() // Read this flag first, because it is cleared only after the node is unsealed.
+	// Read this flag before calling Sealed. It is cleared only after the node is unsealed, so the opposite order could
+	// report a node that has just been unsealed as sealed and idle.
+	decrypting := n.decrypting.Load()
 	s := sys.SealStatus{Initialized: true, Sealed: n.catalog.Sealed(), Threshold: int(c.Threshold), Shares: int(c.Shares),
 		Progress: p.Progress, AttemptLabel: p.AttemptLabel}
 	s.Opening = s.Sealed && decrypting
@@ -208,10 +213,11 @@ func (n *node) unseal(ctx context.Context, share string, cluster bool, attempt s
 }
 
 // configToUnseal returns the seal configuration against which a share is checked. A node that is still catching up
-// after a start waits first; otherwise it might reject the shares of a later rekey, or unseal only to be sealed by a
-// later restore. If there is no leader, the node uses its local state.
+// after a start waits first, because its configuration may be out of date. It might otherwise reject valid shares from
+// a rekey that it has not seen, or be sealed again at once by a restore that it has not seen. If there is no leader,
+// the node uses its local state.
 func (n *node) configToUnseal(ctx context.Context) (seal.Config, error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // clients wait 15 seconds
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // less than the clients' timeout of 15 s
 	defer cancel()
 	for n.cluster.CatchingUp() && n.cluster.Confirm(ctx) != nil {
 		if !transport.Pause(ctx, 50*time.Millisecond) {
@@ -227,7 +233,7 @@ func (n *node) configToUnseal(ctx context.Context) (seal.Config, error) {
 
 // submit passes one share to this node's unsealer. The age is the time since the share was given to the cluster. If the
 // node needs no more shares, the share is only validated. When the share completes the threshold, submit returns a
-// function, open, that the caller must call.
+// function, open, which the caller must call to unseal the node.
 func (n *node) submit(ctx context.Context, c seal.Config, share, attempt string, age time.Duration) (p seal.Progress, open func() error, err error) {
 	if n.decrypting.Load() || !n.catalog.Sealed() {
 		return seal.Progress{Threshold: int(c.Threshold), Shares: int(c.Shares)}, nil, c.CheckShare(share)
@@ -256,8 +262,8 @@ type sealHistory struct {
 	abort func()    // guarded by mu; cancels the most recent unseal
 }
 
-// unlessSealedWithin runs f, excluding concurrent seals, and returns the number of times the node has been sealed. If
-// the node was sealed within the last age, it returns an error instead of running f.
+// unlessSealedWithin runs f, unless the node was last sealed no longer than age ago, in which case it returns an error.
+// The node cannot be sealed while f runs. count is the number of times that the node has been sealed.
 func (s *sealHistory) unlessSealedWithin(age time.Duration, f func() error) (count int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -287,7 +293,7 @@ func (s *sealHistory) untilNextSeal(ctx context.Context) context.Context {
 	return ctx
 }
 
-// notSealedSince reports whether the node's seal count still equals count.
+// notSealedSince reports whether the node has not been sealed again since unlessSealedWithin returned count.
 func (s *sealHistory) notSealedSince(count int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -298,10 +304,11 @@ func errSealedSince() error {
 	return kms.Errorf(kms.CodeConflict, "The node was sealed after this key share was given; give the shares again to unseal it.")
 }
 
-// completeUnseal unseals the node with barrier b, which belongs to configuration c. The argument seals is the node's
-// seal count when b was obtained; a seal since then makes the unseal fail. The cluster's first unseal is recorded in
-// the log before anything is decrypted, and from then on init cannot replace the keys. If b did not come from key
-// shares, by describes its source for the audit trail.
+// completeUnseal unseals the node with the keys in b, which were decrypted from configuration c. seals is the number of
+// times that the node had been sealed when b was obtained. If the node has been sealed again since, the unseal fails.
+// The cluster's first unseal is recorded in the Raft log before any record is decrypted, and from then on init cannot
+// replace the keys. For an auto-unseal, the argument by names the key for the audit trail. It is empty if b came from
+// key shares.
 func (n *node) completeUnseal(ctx context.Context, c seal.Config, b *seal.Barrier, seals int, by ...audit.Pair) error {
 	defer n.lockBarrier()()
 	if !n.catalog.Sealed() {
@@ -322,7 +329,8 @@ func (n *node) completeUnseal(ctx context.Context, c seal.Config, b *seal.Barrie
 	// Accept shares again as soon as the unseal is cancelled.
 	defer context.AfterFunc(unsealCtx, func() { n.decrypting.Store(false) })()
 	n.log.InfoContext(ctx, "decrypting the records")
-	// Look for peers now, because the next node may be restarted as soon as this node serves.
+	// Note now which members are unsealed, so that this node can unseal them after a restart. In a rolling restart, the
+	// next member may go down as soon as this node serves.
 	n.sponsor.ProbeAll(unsealCtx, b, c.Wrappers)
 	switch err := n.catalog.Unseal(unsealCtx, b); { // Unseal wipes b on failure.
 	case n.closed.Load(): // The server has shut down, so nothing else would wipe the keys.
@@ -344,8 +352,8 @@ func (n *node) completeUnseal(ctx context.Context, c seal.Config, b *seal.Barrie
 	return nil
 }
 
-// activate records in the seal configuration that its set of shares has unsealed a node. After it succeeds, b holds the
-// cluster's keys, and init can no longer replace them.
+// activate marks the seal configuration as activated, which means that its shares have unsealed a node and that init
+// cannot replace the keys any more. It returns an error if b does not hold the cluster's current keys.
 func (n *node) activate(ctx context.Context, was seal.Config, b *seal.Barrier) error {
 	for {
 		c, revision, err := n.sealConfig()
@@ -474,7 +482,8 @@ func (n *node) TransferLeadership(ctx context.Context, name string) (string, err
 func (n *node) Seal(ctx context.Context, cluster bool) (kms.SealAnswer, error) {
 	answer := kms.SealAnswer{Sealed: []string{n.cfg.Name}}
 	if cluster {
-		// Do this first, because a node that starts in the meantime asks this node whether the cluster is sealed.
+		// Record the cluster-wide seal before contacting the others. A node that starts in the meantime asks this node
+		// whether the cluster is sealed, and must not unseal itself.
 		n.updateHeld(autounseal.Seal(true, n.cluster.LogNow()))
 		n.relay.Drop()
 		names := n.otherMembers(ctx)
@@ -516,7 +525,9 @@ func (n *node) sealLocal(ctx context.Context, by string) {
 	if n.catalog.Sealed() {
 		return
 	}
-	if n.cluster.Status().CanWrite { // Do not delay an emergency seal for a write that cannot succeed.
+	if n.cluster.Status().CanWrite {
+		// Save the key usage only if the cluster accepts writes, so that a futile attempt does not delay an emergency
+		// seal.
 		n.writeUsage(context.WithoutCancel(ctx), usageGrace)
 	}
 	n.catalog.Seal()

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	_ "golang.org/x/crypto/x509roots/fallback" // root certificates where the image has none
+	_ "golang.org/x/crypto/x509roots/fallback" // root certificates for systems that have none
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/audit/index"
@@ -188,7 +188,8 @@ func gossipSeeds(cfg Config) []string {
 	return seeds
 }
 
-// revocationBound returns the revocation bound that this node knows. A sealed node returns the default.
+// revocationBound returns the setting revocation_bound, the longest time that a lease lasts. A sealed node cannot read
+// the setting and returns the default.
 func (n *node) revocationBound() time.Duration {
 	if v := n.catalog.View(); v != nil {
 		return v.RevocationBound()
@@ -196,8 +197,9 @@ func (n *node) revocationBound() time.Duration {
 	return kms.DefaultRevocationBound
 }
 
-// longestBound returns the longest revocation bound that may still apply to a lease on any node. A sealed node cannot
-// know it and returns the maximum.
+// longestBound returns the longest value of revocation_bound that may still apply to a lease on any node. After the
+// setting is lowered, that is the old value until the old leases have expired. A sealed node cannot read the setting
+// and returns the maximum.
 func (n *node) longestBound() time.Duration {
 	if v := n.catalog.View(); v != nil {
 		return v.LongestRevocationBound(min(v.LogTime(), n.cluster.Clock()))

@@ -22,8 +22,8 @@ const (
 	eventCancelCollect = "CancelCollect"
 )
 
-// newCallRecord starts the audit record for a call to the system door. The parameters must never include a share, a
-// token or an attempt ID.
+// newCallRecord starts the audit record for an unauthenticated system call, such as init or unseal. The parameters must
+// never include a share, a token or an attempt ID.
 func (n *node) newCallRecord(ctx context.Context, who sys.Caller, name string, parameters ...audit.Pair) *audit.Record {
 	return &audit.Record{Time: time.Now(), RequestID: who.RequestID, Source: kms.OpSeal.Source, Name: name, Region: n.cfg.Regions[0],
 		SourceIP: who.Addr, UserAgent: who.UserAgent, Parameters: parameters, TLS: audit.TLSOf(who.TLS, who.Host), Node: n.cfg.Name, Door: "sys",
@@ -61,8 +61,8 @@ func addSealStatus(rec *audit.Record, s sys.SealStatus) {
 }
 
 // finishRecord writes the audit record of a call that ended with err. It returns the error to send to the caller: err,
-// or kms.CodeAuditBlocked if the record could not be written. In that case, the record of a change that was or may have
-// been made is queued to be written later.
+// or kms.CodeAuditBlocked if the record could not be written. If the write fails and the call may have changed
+// something, the record is queued to be written later.
 func (n *node) finishRecord(ctx context.Context, rec *audit.Record, err error) error {
 	blocked := n.writeRecord(ctx, rec, err)
 	if blocked == nil {

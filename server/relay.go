@@ -15,9 +15,9 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// These are the calls between nodes that concern the seal. A share is sent over mutual TLS as the payload of
-// methodShare, or inside a service query when a rekey is finished. In the payload of methodShare, the share is preceded
-// by its age in nanoseconds, as 8 big-endian bytes.
+// These are the RPC methods between nodes for sealing, unsealing and service queries. All of them use mutual TLS. The
+// payload of methodShare is the share's age in nanoseconds, as 8 big-endian bytes, followed by the share. When a rekey
+// is finished, shares travel inside a methodAsk query instead.
 const (
 	methodShare  = "seal.share"
 	methodSeal   = "seal.now"
@@ -56,7 +56,7 @@ func (n *node) handlePeers() {
 			age, share, err = readShare(payload)
 		}
 		if err == nil {
-			// max guards against overflow of the sum
+			// Add the time spent waiting here to the share's age. max guards against overflow of the sum.
 			err = n.submitRelayed(ctx, p, c, share, max(age, age+time.Since(arrived)))
 		}
 		if err != nil {
@@ -120,8 +120,8 @@ func readShare(payload []byte) (age time.Duration, share []byte, err error) {
 	return time.Duration(binary.BigEndian.Uint64(payload)), payload[ageSize:], nil
 }
 
-// deliver sends a share and its age to a member. The peer must be the trusted member itself; a certificate with the
-// member's name is not enough.
+// deliver sends a share and its age to a member. The receiver must have the node ID and the key that the cluster has
+// recorded for the member. A certificate with the member's name is not enough.
 func (n *node) deliver(ctx context.Context, member string, share secret.Bytes, age time.Duration) error {
 	payload := secret.Bytes(binary.BigEndian.AppendUint64(make([]byte, 0, ageSize+len(share)), uint64(max(age, 0))))
 	payload = append(payload, share...)
@@ -155,7 +155,8 @@ func (n *node) Ask(ctx context.Context, question []byte) (answers [][]byte, sile
 }
 
 // askAll calls all members concurrently, and returns their responses and the number of members that did not respond.
-// The timeout starts only after the members are known, because without a leader that lookup can take just as long.
+// The timeout starts only after the members are known, because without a leader, listing the members could use up the
+// whole timeout.
 func askAll(ctx context.Context, members func(context.Context) []string, call func(context.Context, string) ([]byte, error)) (answers [][]byte, silent int) {
 	names := members(ctx)
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)

@@ -18,7 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// keyHash returns the hash of a certificate's public key, by which members pin each other.
+// keyHash returns the hash of a certificate's public key, which members record and use to recognize each other.
 func keyHash(cert tls.Certificate) [32]byte { return sha256.Sum256(cert.Leaf.RawSubjectPublicKeyInfo) }
 
 // renewableListener is a TLS listener that uses the latest TLS configuration for each new connection.
@@ -44,8 +44,8 @@ func apiTLS(c *credentials, clientCertificates bool) *tls.Config {
 	return conf
 }
 
-// renew applies any changes in the TLS files and returns a note for each change that it could not apply. In that case
-// the previous credentials stay in use.
+// renew applies any changes in the TLS files and returns a warning for each change that it could not apply. For such a
+// change, the previous credentials stay in use.
 func (n *node) renew(ctx context.Context, now time.Time) (notes []warning) {
 	if err := n.renewAPI(now); err != nil {
 		notes = append(notes, apiNote(err))
@@ -53,9 +53,9 @@ func (n *node) renew(ctx context.Context, now time.Time) (notes []warning) {
 	return slices.Concat(notes, n.renewPeer(ctx), n.renewSinks())
 }
 
-// renewPeer renews the certificate and the trusted CAs of the peer port. Other nodes identify this node by its key and
-// its CA, so a new certificate is used only once all reachable nodes accept it, and an old CA stays trusted until no
-// node needs it.
+// renewPeer renews the certificate and the trusted CAs of the peer port. Nodes recognize each other by key and CA, so a
+// hasty change could cut this node off. A new certificate is used only once all reachable nodes accept it. An old CA
+// stays trusted until no node needs it.
 func (n *node) renewPeer(ctx context.Context) (notes []warning) {
 	say := func(text, detail string) { notes = append(notes, warning{text: "peer_tls: " + text, detail: detail}) }
 	held := n.files.peer.Load()
@@ -143,7 +143,8 @@ func (c *credentials) addCAs(cas [][]byte) {
 	}
 }
 
-// renewSinks checks the TLS files of the syslog sinks for changes. Each new connection reads these files itself.
+// renewSinks checks the TLS files of the syslog sinks for changes. It returns a warning for each sink whose files are
+// unusable. It need not update the sinks, because they read the files again for each new connection.
 func (n *node) renewSinks() (notes []warning) {
 	held := *n.files.sinks.Load()
 	next := make([]*credentials, len(held))

@@ -28,8 +28,8 @@ func (n *node) sealAfterRestore() {
 	n.recordEvent(eventSealed, audit.Pair{Key: "reason", Value: "a restore"})
 }
 
-// keepPreviousStates sets the directory for the states that are saved before restores, and starts a task that removes
-// each state when it expires.
+// keepPreviousStates sets the directory for the backups that the node saves automatically before a restore. It also
+// starts a task that removes each of these backups when it expires.
 func (s *Server) keepPreviousStates() {
 	n := s.node
 	n.PreviousDir = filepath.Join(n.dir.Path(), "before-restore")
@@ -38,7 +38,9 @@ func (s *Server) keepPreviousStates() {
 	}
 	s.background("states from before restores", func(ctx context.Context) {
 		for tick.Wait(ctx, 10*time.Minute) {
-			if may, _ := n.mayBackUp(); !may { // A node that is cut off cannot know whether deletions are held.
+			if may, _ := n.mayBackUp(); !may {
+				// These backups are kept until an operator has released the restore. A node that is not up to date
+				// cannot tell whether that has happened.
 				continue
 			}
 			removed, err := n.RemovePrevious()
@@ -57,7 +59,8 @@ func (n *node) StageFirst(ctx context.Context, who sys.Caller, q *ceremony.Stage
 	if err := n.mayInit(who, &sys.InitRequest{InitToken: q.InitToken}); err != nil {
 		return n.finishRecord(ctx, n.newCallRecord(ctx, who, eventRestore), err)
 	}
-	_ = n.cluster.SettleLevel(ctx) // Staging is rejected until the format level is settled.
+	// A new cluster rejects the upload of a backup until its nodes have agreed on a format level, so wait for that.
+	_ = n.cluster.SettleLevel(ctx)
 	if s := n.cluster.Status(); !s.Member {
 		return kms.Errorf(kms.CodeUnavailable, "A backup needs a cluster, and %s. Leave machines that are gone for good out of 'peers', on every node.", s.Reason)
 	}

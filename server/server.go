@@ -16,7 +16,7 @@ import (
 	"sync"
 	"time"
 
-	_ "golang.org/x/crypto/x509roots/fallback" // root certificates where the image has none
+	_ "golang.org/x/crypto/x509roots/fallback" // root certificates for systems that have none
 
 	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/audit"
@@ -49,7 +49,7 @@ type Server struct {
 	http            *http.Server
 	api             net.Listener
 	metricsListener net.Listener // listener for metrics_listen; nil if unset
-	metricsHTTP     *http.Server // serves the vault listener
+	metricsHTTP     *http.Server // serves metricsListener
 	logs            *logs.Logs
 	log             *slog.Logger
 	audit           *audit.Log
@@ -59,7 +59,7 @@ type Server struct {
 	closers         []closer // in the order of opening; closed in reverse
 
 	vault     net.Listener // listener for vault_listen; nil if unset
-	vaultHTTP *http.Server // serves metricsListener
+	vaultHTTP *http.Server // serves the vault listener
 }
 
 type closer struct {
@@ -97,7 +97,8 @@ func New(cfg Config, hooks TestHooks) (_ *Server, err error) {
 	n.anchors, n.watch = anchor.New(), newWatch(n)
 	s.node = n
 	n.metrics = n.newMetrics(s.logs.Lost)
-	// Lock the data directory first, to keep a second node away from this node's files.
+	// Lock the data directory first, so that a second process with the same configuration fails before it touches any
+	// file.
 	if err := s.openDir(cfg); err != nil {
 		return nil, err
 	}
@@ -175,7 +176,7 @@ func (s *Server) Run(ctx context.Context) error {
 	s.node.stopping.Store(true)
 	shutdownCtx, cancel := s.shutdownContext()
 	defer cancel()
-	// Resign while still serving, so that running requests complete through the next leader.
+	// Give up leadership while the API is still served, so that running requests complete through the next leader.
 	s.node.cluster.Resign(shutdownCtx)
 	if err == nil {
 		err = s.serveDuringStopDelay(served)

@@ -30,8 +30,8 @@ func (s *Server) openAudit(cfg Config) (*audit.Log, error) {
 }
 
 // openSinks opens all configured sinks concurrently. A sink that hangs blocks neither the other sinks nor the node's
-// start; it is returned as an audit.Opening. On error, the sinks that did open are returned too, and the caller must
-// close them.
+// start; it is returned as an audit.Opening, a placeholder for a sink that is still being opened. On error, the sinks
+// that did open are returned too, and the caller must close them.
 func (s *Server) openSinks(c AuditConfig) (sinks []audit.Sink, err error) {
 	opened, errs := make([]audit.Sink, 1+len(c.Sinks)), make([]error, 1+len(c.Sinks))
 	var opening sync.WaitGroup
@@ -76,7 +76,7 @@ func (s *Server) openSink(c AuditConfig, text string) (audit.Sink, error) {
 		}
 		renewed := func() *tls.Config {
 			files, err := readCredentials(sinkTLSFiles(u))
-			if err != nil || files.incompleteErr != nil { // The certificate watcher reports this problem.
+			if err != nil || files.incompleteErr != nil { // renewSinks reports this problem.
 				return nil
 			}
 			return files.syslogTLS()

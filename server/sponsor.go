@@ -18,7 +18,8 @@ import (
 
 const eventUnsealPeer = "UnsealPeer"
 
-// openSponsor starts the task that unseals other members, as far as the share holders have allowed it.
+// openSponsor starts the task that unseals other members after they restart. It unseals only members for which the
+// share holders have allowed this.
 func (s *Server) openSponsor(cfg Config) {
 	configured := map[string]string{}
 	for _, p := range cfg.Peers {

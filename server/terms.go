@@ -21,16 +21,19 @@ import (
 	"github.com/lockstep-kms/lockstep/service/operator"
 )
 
-// maxTermsBytes limits the size of a ceremony's terms, because they are kept in memory and written to audit records.
+// maxTermsBytes limits the size of a ceremony's parameters (its terms), because they are kept in memory and written to
+// audit records.
 const maxTermsBytes = 64 << 10
 
-// proposal is a holder's shares together with the terms for which they are submitted.
+// proposal holds the key shares that one holder submits, together with the parameters of the ceremony that they are
+// meant for.
 type proposal struct {
 	collect.Submission
-	unproven []int // the numbers of new shares that 'rekey prove' has not seen
+	unproven []int // numbers of a rekey's new shares whose receipt no holder has proven yet
 }
 
-// propose validates a holder's shares and computes the terms of the ceremony.
+// propose validates a holder's key shares and computes the ceremony's parameters (its terms), to which the holder
+// agrees by submitting them.
 func (n *node) propose(ctx context.Context, who sys.Caller, q *ceremony.CollectRequest) (p *proposal, err error) {
 	if q.Ceremony == ceremony.KindRestore || q.Ceremony == ceremony.KindMerge {
 		p, err = n.proposeBackup(who, q)
@@ -86,14 +89,16 @@ func (n *node) proposeOwn(ctx context.Context, q *ceremony.CollectRequest) (*pro
 	case ceremony.KindResetKeyPolicy:
 		r.Scope = kms.Scope{Account: n.cfg.OperatorAccountID, Region: cmp.Or(q.Region, n.cfg.Regions[0])}
 		p.Terms, err = keys.ResetTerms(r, q.KeyID)
-		p.Subject += p.Terms.String() // Several keys can have separate collections at the same time.
+		// Include the key in the subject, so that shares can be collected for several keys at the same time.
+		p.Subject += p.Terms.String()
 	default:
 		err = kms.Errorf(kms.CodeValidation, "There is no ceremony %s.", kms.Printable(string(q.Ceremony)))
 	}
 	return p, err
 }
 
-// warning returns a message that lists the new shares that may be lost, because nobody has proven or submitted them.
+// warning returns a message that lists the new shares of a rekey that may be lost. These are the shares that no holder
+// has shown yet, either to 'rekey prove' or for this ceremony. It returns "" if there are none.
 func (p *proposal) warning(submitted []int) string {
 	var missing []string
 	for _, number := range p.unproven {
@@ -108,8 +113,8 @@ func (p *proposal) warning(submitted []int) string {
 }
 
 // proposeBackup implements propose for the shares of a backup. They are checked against the seal configuration that the
-// holder read from the backup file. A forged configuration is harmless, because its shares go into a separate
-// collection and decrypt nothing.
+// holder read from the backup file. A forged configuration is harmless: its shares are collected apart from the shares
+// of any other configuration, and they cannot decrypt a real backup.
 func (n *node) proposeBackup(who sys.Caller, q *ceremony.CollectRequest) (*proposal, error) {
 	switch {
 	case !n.keyless():
@@ -140,8 +145,8 @@ func (n *node) proposeBackup(who sys.Caller, q *ceremony.CollectRequest) (*propo
 	return p, err
 }
 
-// backupTerms returns the terms of a restore or a merge. The manifest contains the hash of the state, so the manifest's
-// own hash identifies the backup.
+// backupTerms returns the parameters that share holders agree to for a restore or a merge. The backup is identified by
+// the hash of its manifest, which in turn contains the hash of the backup's state.
 func backupTerms(q *ceremony.CollectRequest) (ceremony.Terms, error) {
 	m, err := archive.ManifestOf(q.Proof)
 	if err != nil {
@@ -171,8 +176,8 @@ func backupTerms(q *ceremony.CollectRequest) (ceremony.Terms, error) {
 	return t, nil
 }
 
-// redeemBackup is like redeem, but for a restore or a merge. Shares collected for a real run also authorize a drill,
-// which does not use them up. Shares collected for a drill authorize only a drill.
+// redeemBackup is like redeem, but for a restore or a merge. Shares collected for a real run also authorize a drill (a
+// trial run), which does not use them up. Shares collected for a drill authorize only a drill.
 func (n *node) redeemBackup(ctx context.Context, given []kms.SensitiveString, q ceremony.CollectRequest) (
 	shares []kms.SensitiveString, spend func(), err error) {
 	if gate.Ticket(given) == "" {
@@ -190,7 +195,8 @@ func (n *node) redeemBackup(ctx context.Context, given []kms.SensitiveString, q 
 	return shares, spend, err
 }
 
-// validateShares checks shares against their set. One invalid share causes all of them to be rejected.
+// validateShares checks that the given shares belong to the seal configuration set. One invalid share causes all of
+// them to be rejected.
 func validateShares(set seal.Config, given []kms.SensitiveString) (*proposal, error) {
 	p := &proposal{Submission: collect.Submission{
 		Subject: setDigest(set), Threshold: int(set.Threshold), Shares: map[int]kms.SensitiveString{}}}

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// maxAutoUnsealLag is the maximum age of a node's view of the state at which the node may unseal itself.
+// maxAutoUnsealLag is how far a node's state may lag behind the leader's for the node to unseal itself.
 const maxAutoUnsealLag = 10 * time.Second
 
 // methodHeld asks a member whether an operator has sealed the cluster; see autounseal.EncodeHeld.
@@ -57,8 +57,9 @@ func (u autoUnsealNode) SealConfig() (seal.Config, uint64, bool) {
 // Sealed implements autounseal.Node.
 func (u autoUnsealNode) Sealed() bool { return u.catalog.Sealed() }
 
-// SharesOnly implements autounseal.Node. A node that was down when the cluster was sealed learns about it by asking a
-// majority, since at least one node of any majority was up at that time.
+// SharesOnly implements autounseal.Node. It reports whether an operator has sealed this node or the cluster, so that
+// only key shares may unseal it. This node may have been down at the time, so it asks the other members. known is true
+// if a majority responded, because any majority includes a node that was up at the time.
 func (u autoUnsealNode) SharesOnly(ctx context.Context) (only, known bool) {
 	told, silent := askAll(ctx, u.otherMembers, func(ctx context.Context, name string) ([]byte, error) {
 		return u.transport.Call(ctx, name, methodHeld, nil)
@@ -94,12 +95,13 @@ func (n *node) sealOnPurpose(ctx context.Context, by string, cluster bool) {
 	change := autounseal.Seal(cluster, n.cluster.LogNow())
 	n.updateHeld(change)
 	n.sealLocal(ctx, by)
-	// Apply the change again, because an unseal with key shares may have cleared it in the meantime.
+	// Record the seal again, because a concurrent unseal with key shares may have cleared the record.
 	n.updateHeld(change)()
 }
 
-// updateHeld changes the record of whether the node is sealed on purpose. The returned function waits for the disk
-// write, but only briefly, because nothing may delay sealing.
+// updateHeld updates the record in the data directory that says whether an operator has sealed this node or the
+// cluster. The record is written to disk in the background. The returned function waits for the write, but only
+// briefly, because nothing may delay sealing.
 func (n *node) updateHeld(change func(storage.Held) storage.Held) (wait func()) {
 	done, write := make(chan struct{}), n.dir.Hold(change)
 	go func() {

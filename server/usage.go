@@ -13,7 +13,8 @@ const (
 	usageGrace = time.Second // timeout for the last write before a node is sealed or stops
 )
 
-// openUsage writes the key usage that is held in memory every hour, and once more when the node stops.
+// openUsage starts a task that saves this node's in-memory record of key usage to the cluster every hour, and once more
+// when the node stops.
 func (s *Server) openUsage() {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})

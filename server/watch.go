@@ -23,7 +23,8 @@ type watch struct {
 	warnings atomic.Pointer[[]warning] // warnings from the last check
 }
 
-// warning is one problem to report. Its value changes only when the problem should be logged again.
+// warning is one problem to report. A warning is logged whenever it differs from those of the previous check, so its
+// fields must stay the same while the problem does.
 type warning struct {
 	text   string // text appears in the unauthenticated health response, so it names no file, address or region.
 	urgent bool
@@ -66,8 +67,8 @@ func (w *watch) start() (stop func(wait time.Duration)) {
 	}
 }
 
-// run checks periodically until ctx ends. It then renews the peer certificate once more, unless last has ended, because
-// the other members must know the key that this node will restart with.
+// run checks periodically until ctx ends. It then checks once more for a renewed peer certificate, because the other
+// members must know the key that this node will restart with. The context last limits that final check.
 func (w *watch) run(ctx, last context.Context) {
 	ticker := time.NewTicker(watchEvery)
 	defer ticker.Stop()

@@ -2,9 +2,9 @@
 // all use it, so there is only one construction to review.
 //
 // It provides confidentiality and integrity of the plaintext, and integrity of label, info and aad. A 32-byte key can
-// encrypt any number of messages, because each message has its own derived key. The scheme is also key-committing: a
-// body decrypts under only one key. It does not hide the plaintext's length or detect replays. Use label, info and aad
-// to restrict what a body may be used for.
+// encrypt any number of messages, because each message has its own derived key. The scheme is also key-committing: an
+// encrypted message, called a body, decrypts under only one key. It does not hide the plaintext's length or detect
+// replays. Use label, info and aad to restrict what a body may be used for.
 //
 // The most important invariant is that all failures look the same. A modified body, or a wrong key, label, info or aad,
 // gives ErrOpen and no plaintext.
@@ -43,11 +43,11 @@ const (
 	tagSize        = 16
 	prefixSize     = saltSize + commitmentSize
 
-	// Overhead is how much longer a body is than its plaintext.
+	// Overhead is how much longer the output of Seal is than its plaintext.
 	Overhead = prefixSize + ivSize + tagSize
 )
 
-// ErrOpen is the error that Open returns for every body that fails to decrypt.
+// ErrOpen is the error that Open returns for every encrypted message that fails to decrypt.
 var ErrOpen = errors.New("aead: body does not open")
 
 // These errors indicate a programming mistake. External input cannot cause them.
@@ -56,9 +56,9 @@ var (
 	errLabel   = errors.New("aead: a label is empty or has a zero byte")
 )
 
-// Seal encrypts plaintext with key and appends the body to dst. The body is Overhead bytes longer than plaintext. label
-// names the purpose, for domain separation. info is bound to the derived key, and aad is authenticated along with the
-// plaintext. plaintext and aad must not overlap the spare capacity of dst.
+// Seal encrypts plaintext with key and appends the result to dst. The result is Overhead bytes longer than plaintext.
+// label names the purpose, for domain separation. info is bound to the derived key, and aad is authenticated along with
+// the plaintext. plaintext and aad must not overlap the spare capacity of dst.
 func Seal(dst, key []byte, label string, info, aad, plaintext []byte) ([]byte, error) {
 	if len(key) != KeySize {
 		return nil, errKeySize

@@ -6,17 +6,17 @@ import (
 	"slices"
 )
 
-// Sizes of a compact body, in bytes.
+// Sizes of the parts of SealCompact's output, in bytes.
 const (
 	CompactCommitmentSize = 15
 	CompactIVSize         = 4 + ivSize // salt | iv
 	CompactTagSize        = tagSize
 
-	// CompactOverhead is how much longer a compact body is than its plaintext.
+	// CompactOverhead is how much longer the output of SealCompact is than its plaintext.
 	CompactOverhead = CompactCommitmentSize + CompactIVSize + CompactTagSize
 )
 
-// SealCompact is like Seal, for a protocol that has no space for a full body. Its output is CompactOverhead bytes
+// SealCompact is like Seal, for a protocol that has no space for Seal's overhead. Its output is CompactOverhead bytes
 // longer than plaintext. label and info are bound as in Seal, and AES-256-GCM authenticates aad | commitment along with
 // the plaintext:
 //
@@ -29,9 +29,9 @@ const (
 //	commitment         = derived[32:47]
 //	ciphertext and tag = AES-256-GCM(encryption key, iv, aad | commitment, plaintext)
 //
-// The guarantees are weaker. The salt and iv have only 16 random bytes together, so among 2^48 messages under one key,
-// both repeat with a probability of 2^-33. Constructing a body that decrypts under two keys takes 2^60 work instead of
-// 2^128.
+// The guarantees are weaker than Seal's. The salt and iv have only 16 random bytes together. Among 2^48 messages under
+// one key, two share both salt and iv with a probability of 2^-33. Constructing a body that decrypts under two keys
+// takes 2^60 work instead of 2^128.
 func SealCompact(dst, key []byte, label string, info, aad, plaintext []byte) ([]byte, error) {
 	if len(key) != KeySize {
 		return nil, errKeySize

@@ -24,8 +24,9 @@ import (
 )
 
 const (
-	renewAhead    = 5 * time.Minute // Credentials are renewed this long before they expire.
-	rereadAfter   = time.Minute     // Credentials without an expiry are read again, because a file may be replaced.
+	renewAhead = 5 * time.Minute // Credentials are renewed this long before they expire.
+	// Credentials without an expiry are read again after this long, because their file may have been replaced.
+	rereadAfter   = time.Minute
 	renewTimeout  = time.Minute
 	maxCredential = 1 << 20 // size limit for a token, a profile file or a program's output
 )
@@ -45,7 +46,9 @@ func (env Env) Credentials() aws.CredentialsProvider {
 		switch {
 		case errors.Is(err, ErrNoCredentials):
 			return c, fmt.Errorf("%w: %w", fs.ErrPermission, err)
-		case err != nil: // Do not wrap the cause, so that a refusal by STS is not mistaken for a refusal by the store.
+		case err != nil:
+			// Do not wrap the cause. The caller could mistake an error from STS for an error from the service that it
+			// is calling.
 			return c, fmt.Errorf("%w: %s", fs.ErrPermission, err.Error())
 		case c.CanExpire:
 			c.Expires = c.Expires.Add(-min(renewAhead, time.Until(c.Expires)/2))
@@ -143,8 +146,8 @@ func (env Env) webIdentity(ctx context.Context, file, role, session string) (c a
 	return c, nil
 }
 
-// runProcess runs a credential_process without a shell, as the AWS CLI does. The program gets neither standard input,
-// which may carry shares or a backup, nor Lockstep's own environment variables, which hold secrets.
+// The program gets no standard input, because that may carry key shares or a backup. It also gets no LOCKSTEP_*
+// environment variables, because they may hold secrets.
 func runProcess(ctx context.Context, line string) (aws.Credentials, error) {
 	args, err := splitCommand(line)
 	if err != nil {

@@ -49,8 +49,8 @@ func (env Env) KMS(region string, maxAnswer int64) (*KMS, error) {
 	return k, nil
 }
 
-// KeepConnections makes k reuse its connections, for a large number of calls. Without it, each call reads AWS_CA_BUNDLE
-// again, so that a node can start before that file exists.
+// KeepConnections makes k reuse its connections, which suits a large number of calls. By default, each call opens a new
+// connection and reads AWS_CA_BUNDLE again, so that a node can start before that file exists.
 func (k *KMS) KeepConnections() (err error) {
 	k.sharedClient, err = k.client(true)
 	return err
@@ -114,7 +114,8 @@ func (k *KMS) exchange(q *http.Request, answer any) error {
 		return err
 	}
 	defer got.Body.Close()
-	// The buffer is large enough for a response with a plaintext, so it never grows and leaves a copy behind.
+	// Allocate enough for any response that holds a plaintext. A buffer that had to grow would leave a copy of the
+	// plaintext in memory that is not wiped.
 	raw := bytes.NewBuffer(make([]byte, 0, 16<<10))
 	n, err := raw.ReadFrom(io.LimitReader(got.Body, k.maxAnswer))
 	defer clear(raw.Bytes())

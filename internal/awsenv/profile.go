@@ -23,7 +23,8 @@ func (env Env) profile(name string) (map[string]string, error) {
 			continue
 		}
 		raw, err := readFile(cmp.Or(path, filepath.Join(home, ".aws", f.file)))
-		// A service's home directory is often missing or hidden from it.
+		// Ignore errors for the default paths, because a daemon often has no home directory or may not read it. A file
+		// that a variable names may be missing, but must otherwise be readable.
 		if err != nil && path != "" && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}

@@ -1,6 +1,6 @@
-// Package connlimit limits the resources that connections hold while the node waits for their other end. Refusing new
-// connections would let one slow source lock out all others, so a full budget instead evicts from the source that holds
-// the most.
+// Package connlimit limits the resources that connections hold while the node waits for the remote end. When the limit
+// is reached, the package evicts connections of the source address that holds the most. Refusing new connections
+// instead would let one slow client lock out all others.
 package connlimit
 
 import (
@@ -9,8 +9,9 @@ import (
 	"sync"
 )
 
-// Source returns the source that an address, with or without a port, is accounted to. For IPv6 this is the /64, because
-// a client with one address in a /64 has them all. All addresses that are not IP addresses count as one source.
+// Source returns the network against whose usage an address counts. addr may include a port. For IPv4 the network is
+// the address itself. For IPv6 it is the /64, because a client usually controls its whole /64. All addresses that are
+// not IP addresses count as one source.
 func Source(addr string) netip.Prefix {
 	at, err := netip.ParseAddrPort(addr)
 	ip := at.Addr()
@@ -32,6 +33,7 @@ type Budget struct {
 	taken    int                  // total size of all holders; guarded by mu
 }
 
+// holder is one connection's share of a Budget.
 type holder struct {
 	from  netip.Prefix
 	size  int
@@ -41,9 +43,10 @@ type holder struct {
 // New returns an empty budget with the given capacity.
 func New(capacity int) *Budget { return &Budget{capacity: capacity, bySource: map[netip.Prefix]int{}} }
 
-// Admit adds a holder of the given size, and never refuses. To make room, it evicts the oldest holders of the source
-// that holds the most. evict must interrupt its holder's wait without blocking. It is called at most once, and never
-// after leave has returned.
+// Admit reserves size units of the budget for a connection, and never refuses. To make room, it evicts the oldest
+// connections of the source that holds the most. The caller calls leave to release the reservation. If this connection
+// is evicted, the Budget calls evict, which must interrupt the connection's wait without blocking. evict is called at
+// most once, and never after leave has returned.
 func (r *Budget) Admit(from netip.Prefix, size int, evict func()) (leave func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -75,7 +78,7 @@ func (r *Budget) remove(g *holder) {
 	}
 }
 
-// Taken returns the total size of all holders.
+// Taken returns how much of the capacity is reserved.
 func (r *Budget) Taken() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()

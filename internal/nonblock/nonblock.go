@@ -31,10 +31,12 @@ type Writer struct {
 	wake   chan struct{} // buffered 1
 	done   chan struct{} // closed when the queue has been drained after Close
 
-	mu      sync.Mutex
-	queue   []byte // guarded by mu
-	dropped uint64 // guarded by mu: lines that did not fit; later lines are dropped too until the queue is drained
-	closed  bool   // guarded by mu
+	mu    sync.Mutex
+	queue []byte // guarded by mu
+	// dropped counts the lines that did not fit in the queue. While it is not zero, all new lines are dropped too. It
+	// is guarded by mu.
+	dropped uint64
+	closed  bool // guarded by mu
 }
 
 // New returns a Writer for one of this process's streams. It makes the process ignore SIGPIPE, so that writing to
@@ -149,8 +151,8 @@ func (w *Writer) write(text []byte) (lost uint64) {
 	return lost
 }
 
-// Brief returns a writer for a process's final messages. A write normally blocks until the reader accepts it. If the
-// process has created a Writer, and so expects to outlive its readers, a write waits at most two seconds.
+// Brief returns a writer for a process's final messages. A write normally blocks until the reader accepts it. But a
+// process that has called New must never hang on its reader, so there a write waits at most two seconds.
 func Brief(to io.Writer) io.Writer { return brief{to} }
 
 type brief struct{ to io.Writer }

@@ -7,8 +7,8 @@ import (
 )
 
 // Map calls f on the items concurrently and yields the results in the order of the items. If f depends only on its
-// item, the outcome is the same as that of a plain loop. items runs on the caller's goroutine, a few items ahead of the
-// loop. All calls of f have returned when the loop ends.
+// item, the outcome is the same as that of a plain loop. The items are read on the caller's goroutine, a few ahead of
+// the results. All calls of f have returned when the loop ends.
 func Map[T, R any](items iter.Seq[T], f func(T) R) iter.Seq[R] {
 	return func(yield func(R) bool) {
 		var begun []chan R // oldest first

@@ -34,8 +34,8 @@ func (f File) Same(other File) bool { return f.Device == other.Device && f.Numbe
 func MakeDirs(path string) error {
 	parent := filepath.Dir(path)
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) || parent == path {
-		// The directory's creator may have died before syncing. Ignore errors, because this process may not be allowed
-		// to read the parent.
+		// Sync the parent even if the directory exists, because the process that created it may have died before
+		// syncing. Ignore errors, because this process may not be allowed to read the parent.
 		_ = SyncDir(parent)
 		return os.MkdirAll(path, 0o700) // MkdirAll reports an error if path is not a directory.
 	}

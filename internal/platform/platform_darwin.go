@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const running = unix.CLOCK_MONOTONIC // keeps running while the machine sleeps; see clock_gettime(3)
+// running is the clock that BootClock reads. It keeps running while the machine sleeps; see clock_gettime(3).
+const running = unix.CLOCK_MONOTONIC
 
 // ExcludeFromDumps does nothing. macOS cannot exclude pages from a core dump, but Harden disables core dumps.
 func ExcludeFromDumps([]byte) error { return nil }
@@ -54,4 +55,5 @@ func BoundUnacked(fd uintptr, limit time.Duration) error {
 	return unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_RXT_CONNDROPTIME, int((limit+time.Second-1)/time.Second))
 }
 
-func endWithParent(*syscall.SysProcAttr) {} // The child exits when its standard input closes.
+// macOS cannot kill a child with its parent. Instead, the child exits when its standard input closes.
+func endWithParent(*syscall.SysProcAttr) {}

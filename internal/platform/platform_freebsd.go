@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const running = unix.CLOCK_MONOTONIC // No FreeBSD clock is documented to keep running during suspend.
+// running is the clock that BootClock reads. No FreeBSD clock is documented to keep running during suspend.
+const running = unix.CLOCK_MONOTONIC
 
 // ExcludeFromDumps excludes the pages of mem from core dumps.
 func ExcludeFromDumps(mem []byte) error { return unix.Madvise(mem, unix.MADV_NOCORE) }

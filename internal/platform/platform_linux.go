@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// running is the clock that BootClock reads. It keeps running during suspend.
 const running = unix.CLOCK_BOOTTIME
 
 // ExcludeFromDumps excludes the pages of mem from core dumps.

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// PrivateModes reports whether a file's mode determines who may read it. On Windows, the folder's access list does
-// instead.
+// PrivateModes reports whether a file's mode determines who may read it. It is false on Windows, where the folder's
+// access control list determines that.
 const PrivateModes = false
 
 // Map returns n zeroed bytes, rounded up to whole pages, outside the Go heap.

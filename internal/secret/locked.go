@@ -68,14 +68,14 @@ func (l *Locked) Close() error {
 	return platform.Unmap(mem)
 }
 
-// Format writes a fixed text for every verb.
+// Format implements fmt.Formatter. It writes "[redacted]" for every verb.
 func (l *Locked) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, redacted) }
 
-// LogValue returns a fixed text.
+// LogValue implements slog.LogValuer. It returns "[redacted]".
 func (l *Locked) LogValue() slog.Value { return slog.StringValue(redacted) }
 
-// probeSize is the amount of memory that Harden tries to lock. It exceeds the regions that a node needs for its root
-// key, keyring and unseal attempts.
+// probeSize is the amount of memory that Harden tries to lock. It is more than a node needs for its root key, keyring
+// and unseal attempts.
 const probeSize = 64 << 10
 
 // Harden protects the process's memory. It disables core dumps and, where the system supports it, keeps other processes

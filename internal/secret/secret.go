@@ -34,7 +34,7 @@ func (b Bytes) String() string { return redacted }
 // GoString returns a fixed text instead of the bytes.
 func (b Bytes) GoString() string { return redacted }
 
-// Format writes a fixed text for every verb, the numeric ones included.
+// Format writes "[redacted]" instead of the bytes for every verb, including the numeric verbs.
 func (b Bytes) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte(redacted)) }
 
 // LogValue returns a fixed text instead of the bytes.

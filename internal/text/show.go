@@ -8,8 +8,8 @@ import (
 
 // Hidden reports whether r is invisible but affects the display. Control characters move the cursor or set a terminal's
 // title, and format characters end lines, change the writing direction or have no width. Zero-width joiners and
-// non-joiners are allowed, because Persian text and emoji need them. Only runes that fit in four hex digits count as
-// hidden.
+// non-joiners are allowed, because Persian text and emoji need them. Runes above U+FFFF never count as hidden, because
+// Shown escapes a rune with four hex digits.
 func Hidden(r rune) bool {
 	switch {
 	case r < 0x7f:
@@ -21,8 +21,8 @@ func Hidden(r rune) bool {
 	}
 }
 
-// Shown returns b with each hidden rune replaced by a \uXXXX escape, which has the same meaning in JSON. Tabs and line
-// endings are kept.
+// Shown returns b with each invisible rune (see Hidden) replaced by a \uXXXX escape, so that b is safe to print. If b
+// is JSON, the escapes do not change its meaning. Tabs and line endings are kept.
 func Shown(b []byte) []byte {
 	var out []byte // nil until something has to be replaced
 	start := 0

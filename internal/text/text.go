@@ -3,7 +3,7 @@
 // that make other parsers silently skip a part. Data that is encrypted, signed or imported as raw bytes is not text and
 // does not pass through this package.
 //
-// Shown works in the other direction. It makes text safe to print, because a terminal interprets some characters as
+// The package also handles output: Shown makes text safe to print, because a terminal interprets some characters as
 // commands.
 package text
 
@@ -82,8 +82,8 @@ func PEM(raw []byte) ([]byte, error) {
 	return bytes.Join(lines, []byte("\n")), nil
 }
 
-// WholePEM is like PEM, but for new input. It rejects a damaged block, whose loss would otherwise go unnoticed until
-// the block is needed.
+// WholePEM is like PEM, but rejects a damaged block. Use it for new input. Parsers skip a damaged block silently, so
+// nobody would notice the damage until the block is needed.
 func WholePEM(raw []byte) ([]byte, error) {
 	blocks, err := PEM(raw)
 	if err != nil {

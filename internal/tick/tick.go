@@ -2,7 +2,8 @@
 // all ticks fall on multiples of their period by the wall clock. One wake-up then serves many tasks, and calls from
 // nodes whose clocks agree arrive together.
 //
-// The wall clock only sets the phase. However the clock is set, no wait is noticeably longer than its period.
+// The wall clock determines only where within a period a tick falls. Even if the clock jumps, no wait is noticeably
+// longer than its period.
 package tick
 
 import (

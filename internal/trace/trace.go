@@ -5,8 +5,8 @@
 // exports spans. It reads the traceparent header, records the trace ID wherever it records the request ID, and forwards
 // the trace and parent to other nodes unchanged.
 //
-// The tracestate header is dropped, because only programs that add to it need it. Neither header is sent to the issuers
-// of web identities, because one fetch serves all waiting requests and issuers have no need to see traces.
+// The tracestate header is dropped, because only programs that add to it need it. Requests to OpenID Connect issuers
+// carry neither header: one such request can serve many callers, and issuers have no need to see traces.
 //
 // A malformed traceparent header is treated as absent.
 package trace

@@ -23,7 +23,8 @@ const (
 	KindMerge          Kind = "snapshot-merge"
 )
 
-// TicketPrefix is the prefix of every ticket. No key share has this prefix.
+// TicketPrefix begins every ticket. A ticket is a token that stands in for a threshold of key shares that a node has
+// collected. No key share has this prefix.
 const TicketPrefix = "ticket:"
 
 // The messages with which holders submit their key shares one by one.
@@ -33,10 +34,11 @@ type (
 	CollectRequest struct {
 		Ceremony  Kind                     `json:"ceremony"`
 		KeyShares []redact.SensitiveString `json:"key_shares"`
-		// return the terms without counting the submitted shares
+		// only return the terms (the parameters that the holders agree to), without counting the submitted shares
 		Preview bool `json:"preview,omitempty"`
 
-		// AgreedTerms are the terms that a preview returned. If they are given, the shares count only for these terms.
+		// AgreedTerms are the ceremony's parameters as a preview returned them. If they are given, the shares count
+		// only if the parameters are still the same.
 		AgreedTerms []Term `json:"agreed_terms,omitempty"`
 
 		Shares     int      `json:"shares,omitempty"`      // the number of new key shares, for a rekey
@@ -52,10 +54,11 @@ type (
 
 		Proof []byte `json:"proof,omitempty"` // the backup's manifest and its MAC, for a restore or merge
 		// the backup's seal configuration, against which the shares are checked
-		SealConfig []byte   `json:"seal_config,omitempty"`
-		Drill      bool     `json:"drill,omitempty"`   // whether the shares are valid only for a drill or a dry run
-		Keys       []string `json:"keys,omitempty"`    // the keys to which a merge is limited
-		Secrets    []string `json:"secrets,omitempty"` // the secrets to which a merge is limited
+		SealConfig []byte `json:"seal_config,omitempty"`
+		// whether the shares are valid only for a trial run of a restore or merge
+		Drill   bool     `json:"drill,omitempty"`
+		Keys    []string `json:"keys,omitempty"`    // the keys to which a merge is limited
+		Secrets []string `json:"secrets,omitempty"` // the secrets to which a merge is limited
 
 		// the node's init token, needed while the cluster is not initialized
 		InitToken redact.SensitiveString `json:"init_token,omitempty"`
@@ -87,7 +90,8 @@ type (
 		Warning string `json:"warning,omitempty"` // a warning that share holders should read before they agree
 
 		// Ticket is a substitute for the collected shares, set once the threshold is reached. Send it as the only
-		// element of key_shares in a request with the same terms. It stays valid until that request succeeds.
+		// element of key_shares in the request that runs the ceremony, with the same parameters. It stays valid until
+		// that request succeeds.
 		Ticket redact.SensitiveString `json:"ticket,omitempty"`
 	}
 
@@ -121,7 +125,8 @@ func (t Terms) Lines() []string {
 // String returns the parameters in one line.
 func (t Terms) String() string { return strings.Join(t.Lines(), "; ") }
 
-// RekeyTerms returns the terms of a rekey. The recipients are given by name, in any order.
+// RekeyTerms returns the parameters that share holders agree to for a rekey. The recipients are given by name, in any
+// order.
 func RekeyTerms(threshold, shares int, sharesOnly bool, recipients []string) Terms {
 	list := shareSetTerms(threshold, shares, sharesOnly, recipients)
 	if len(recipients) == 0 {
@@ -130,7 +135,7 @@ func RekeyTerms(threshold, shares int, sharesOnly bool, recipients []string) Ter
 	return Terms{KindRekey, list}
 }
 
-// FinishTerms returns the terms for finishing a pending rekey.
+// FinishTerms returns the parameters that share holders agree to for finishing a pending rekey.
 func FinishTerms(p *PendingRekey) Terms {
 	set := shareSetTerms(p.Threshold, p.Shares, p.SharesOnly, p.Recipients)
 	return Terms{KindRekeyFinish, append([]Term{{"rekey", p.RekeyID}}, set...)}
@@ -147,7 +152,8 @@ func shareSetTerms(threshold, shares int, sharesOnly bool, recipients []string) 
 	return list
 }
 
-// RootAccessKeyTerms returns the terms for replacing the access keys of an account's root user.
+// RootAccessKeyTerms returns the parameters that share holders agree to for replacing the access keys of an account's
+// root user.
 func RootAccessKeyTerms(account string) Terms {
 	return Terms{KindRootAccessKey, []Term{
 		{"account", account},
@@ -156,13 +162,13 @@ func RootAccessKeyTerms(account string) Terms {
 	}}
 }
 
-// AutoUnsealTerms returns the terms for letting a provider unseal the cluster. The provider is named as in a node's
-// auto_unseal setting.
+// AutoUnsealTerms returns the parameters that share holders agree to for letting an auto-unseal provider unseal the
+// cluster. The provider is named as in a node's auto_unseal setting.
 func AutoUnsealTerms(provider string) Terms {
 	return Terms{KindAutoUnsealAdd, []Term{{"provider", provider}}}
 }
 
-// ResetTerms returns the terms for resetting a key's policy to the default.
+// ResetTerms returns the parameters that share holders agree to for resetting a key's policy to the default.
 func ResetTerms(arn string) Terms {
 	return Terms{KindResetKeyPolicy, []Term{{"key", arn}, {"new policy", "the default one of its account"}}}
 }

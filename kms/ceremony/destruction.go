@@ -11,7 +11,8 @@ type (
 		KeyID string `json:"-" query:"key" is:"DeletedKey"`
 	}
 
-	// DestructionStatusAnswer lists deleted keys, latest first, and the age of the copies that each node keeps.
+	// DestructionStatusAnswer lists deleted keys, latest first, and how far back each node's log, snapshots and backups
+	// reach.
 	DestructionStatusAnswer struct {
 		Keys   []DeletedKey `json:"keys"`
 		Others int          `json:"others,omitempty"` // the number of keys deleted earlier that are not listed
@@ -32,7 +33,8 @@ type (
 		Left []LeftCopy `json:"left"`
 	}
 
-	// LeftCopy is a copy that a node has kept since before a key was deleted.
+	// LeftCopy is a node's log, snapshot or backup that dates from before a key was deleted, and so may still contain
+	// the key's material.
 	LeftCopy struct {
 		Node string   `json:"node"`
 		Copy CopyKind `json:"copy"`
@@ -49,7 +51,7 @@ type (
 		// the time of the oldest scheduled backup in this node's backup store
 		Backups *time.Time `json:"backups,omitempty"`
 
-		// The states that this node saved before restores, oldest first.
+		// The backups that this node saved automatically before restores, oldest first.
 		PreviousStates []PreviousState `json:"previous_states,omitempty"`
 	}
 
@@ -83,16 +85,16 @@ const (
 	CopyPreviousState CopyKind = "previous_state" // saved before a restore
 )
 
-// Copies reports the times of the oldest copies of records that a node keeps. Each time is log time in ms, or 0 if the
-// node has no such copy. Nodes send this message to each other.
+// Copies reports the times of the oldest copies of records that a node keeps. Each time is in Unix milliseconds, or 0
+// if the node has no such copy. Nodes send this message to each other.
 type Copies struct {
 	Node      string `cbor:"0,keyasint"`
 	Trouble   bool   `cbor:"1,keyasint,omitempty"` // some copies cannot be read or have not been inspected yet
 	Log       int64  `cbor:"2,keyasint,omitempty"`
 	Snapshots int64  `cbor:"3,keyasint,omitempty"`
-	Backups   int64  `cbor:"4,keyasint,omitempty"` // the oldest backup that the schedule will remove
+	Backups   int64  `cbor:"4,keyasint,omitempty"` // time of the oldest backup that will be removed automatically
 	Keep      int64  `cbor:"5,keyasint,omitempty"` // how long the schedule keeps backups, in ms
-	Kept      int64  `cbor:"6,keyasint,omitempty"` // the oldest backup that the schedule does not remove
+	Kept      int64  `cbor:"6,keyasint,omitempty"` // time of the oldest backup that is not removed automatically
 
-	Previous []PreviousState `cbor:"7,keyasint,omitempty"` // the oldest first
+	Previous []PreviousState `cbor:"7,keyasint,omitempty"` // backups saved before restores, oldest first
 }

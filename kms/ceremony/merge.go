@@ -7,12 +7,12 @@ import (
 )
 
 type (
-	// MergeSnapshotRequest adds the keys, key versions and secret versions that a staged backup has and the cluster
-	// lacks. Nothing is removed or overwritten. Nothing is added unless the request confirms the merge with Yes or
-	// Agreed.
+	// MergeSnapshotRequest adds to the cluster the keys, key versions and secret versions that exist only in a backup.
+	// The backup must have been uploaded (staged) first. Nothing is removed or overwritten. The merge takes place only
+	// if the request confirms it with Yes or Agreed.
 	MergeSnapshotRequest struct {
 		Stage string `json:"stage" is:"required,noted,StageID"`
-		// The number of parts that were staged.
+		// The number of parts in which the backup was uploaded.
 		Parts int `json:"parts" is:"noted"`
 		// The backup's manifest and its MAC.
 		Proof []byte `json:"proof" is:"required"`
@@ -21,16 +21,16 @@ type (
 		Unsigned bool `json:"unsigned,omitempty" is:"noted"`
 		// A threshold of the key shares that decrypt the backup.
 		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"`
-		// Merge only these keys and the secrets under them, even if they were destroyed on purpose. A key is named by
-		// its id, its ARN, or an alias that it has in the backup.
+		// Merge only these keys and the secrets that they encrypt, even if they were destroyed on purpose. A key is
+		// named by its id, its ARN, or an alias that it has in the backup.
 		Keys []string `json:"keys,omitempty" is:"noted,MergedNames"`
 		// Merge only these secrets, even if they were destroyed on purpose. A secret is named by its name or ARN.
 		Secrets []string `json:"secrets,omitempty" is:"noted,MergedNames"`
-		// Report the objects that would be added without adding them, and discard the staged backup.
+		// Report the objects that would be added without adding them, and discard the uploaded backup.
 		DryRun bool `json:"dry_run,omitempty" is:"noted"`
 		// Confirm the merge regardless of the objects that it adds.
 		Yes bool `json:"yes,omitempty" is:"noted"`
-		// The list value from an earlier response. The merge proceeds only if it adds exactly the objects listed in
+		// The value of `list` in an earlier response. The merge proceeds only if it adds exactly the objects listed in
 		// that response.
 		Agreed string `json:"agreed,omitempty" is:"noted,RevivedList"`
 	}

@@ -42,7 +42,7 @@ type (
 		Pending   *PendingRekey `json:"pending,omitempty"`  // the rekey in progress; absent if there is none
 		OldKeys   *OldKeys      `json:"old_keys,omitempty"` // the keys that a rekey replaced; absent if none remain
 
-		// the share collections in progress for starting or finishing a rekey
+		// the key shares submitted so far for starting or finishing a rekey
 		Collections []Collection `json:"collections,omitempty"`
 	}
 
@@ -77,11 +77,12 @@ type (
 		Threshold int    `json:"threshold"`
 		Shares    int    `json:"shares"`
 		Missing   []int  `json:"missing,omitempty"` // the numbers of the shares whose receipt was never proven
-		// Missed is the list of nodes that did not respond. Any of them that is unsealed seals itself when it learns of
-		// the rekey.
+		// Missed is the list of nodes that did not respond and so lack the new keys. Such a node seals itself when it
+		// learns of the rekey.
 		Missed []string `json:"missed,omitempty"`
 
-		// AutoUnsealEnded is the list of provider keys that unsealed nodes before the rekey. Each must be added again.
+		// AutoUnsealEnded is the list of auto-unseal keys that stopped working because of the rekey. Each must be added
+		// again.
 		AutoUnsealEnded []string `json:"auto_unseal_ended,omitempty"`
 	}
 )

@@ -4,12 +4,11 @@ import "time"
 
 type (
 	// ReleaseRequest resumes the deletions that were put on hold after a restore, a recovery, an outage or a clock
-	// jump. If that would destroy keys immediately, nothing is released unless the request confirms it with Agreed or
-	// Destroy.
+	// jump. If that would destroy keys immediately, the request must confirm it with Agreed or Destroy.
 	ReleaseRequest struct {
 		// list the deletions on hold without releasing them
 		DryRun bool `json:"dry_run,omitempty" is:"noted"`
-		// Agreed is the list value from an earlier response. It confirms that the keys in that response may be
+		// Agreed is the value of `list` in an earlier response. It confirms that the keys in that response may be
 		// destroyed.
 		Agreed string `json:"agreed,omitempty" is:"noted,HeldList"`
 		// confirm that every key whose deletion date has passed may be destroyed
@@ -20,18 +19,20 @@ type (
 	ReleaseAnswer struct {
 		Released bool `json:"released"`
 		// the keys with a deletion on hold, earliest date first; at most 1,000
-		Keys   []HeldKey `json:"keys"`
-		Held   int       `json:"held"`   // the total number of deletions on hold
-		Passed int       `json:"passed"` // the number of deletions that a release carries out immediately
-		// List is a token that identifies the deletions that a release carries out immediately. Send it as `agreed` to
-		// confirm them.
+		Keys []HeldKey `json:"keys"`
+		Held int       `json:"held"` // the total number of deletions on hold
+		// the number of deletions on hold whose date has passed; releasing the hold carries them out immediately
+		Passed int `json:"passed"`
+		// List is a token that identifies the deletions that take place as soon as the hold is released. Send it as
+		// `agreed` to confirm them.
 		List string    `json:"list,omitempty"`
 		Now  time.Time `json:"now"` // the current time according to the voters' clocks
 
-		// AheadSeconds is the number of seconds by which the cluster's log time was ahead of the clocks. SetBack says
-		// whether the release corrects the log time, which it does from format level 3 on.
+		// AheadSeconds is the number of seconds by which the timestamps in the cluster's log were ahead of the voters'
+		// clocks.
 		AheadSeconds int64 `json:"ahead_seconds,omitempty"`
-		SetBack      bool  `json:"set_back,omitempty"`
+		// whether releasing the hold also sets the log's time back to the voters' clocks; this needs format level 3
+		SetBack bool `json:"set_back,omitempty"`
 	}
 
 	// HeldKey is a key whose deletion, or the deletion of whose imported material, is on hold.

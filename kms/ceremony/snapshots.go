@@ -13,8 +13,8 @@ const StagedBytes = 5 * 128_000
 type (
 	// SaveSnapshotRequest asks for a backup.
 	SaveSnapshotRequest struct {
-		// The file name of a state that was saved before a restore. If it is set, that backup is returned instead of a
-		// new backup.
+		// The file name of a backup that a node saved automatically before a restore. If it is set, that backup is
+		// returned instead of a new backup.
 		PreviousState string `json:"-" query:"previous_state" is:"noted,PreviousState"`
 	}
 
@@ -35,28 +35,28 @@ type (
 		InitToken redact.SensitiveString `json:"init_token,omitempty"`
 	}
 
-	// RestoreSnapshotRequest replaces the cluster's state with a staged backup. Afterwards all nodes are sealed and
-	// must be unsealed with the backup's key shares.
+	// RestoreSnapshotRequest replaces the cluster's state with a backup that was uploaded (staged) before. Afterwards
+	// all nodes are sealed and must be unsealed with the backup's key shares.
 	RestoreSnapshotRequest struct {
 		Stage string `json:"stage" is:"required,noted,StageID"`
-		// the number of parts that were staged
+		// the number of parts in which the backup was uploaded
 		Parts int    `json:"parts" is:"noted"`
 		Proof []byte `json:"proof" is:"required"` // the backup's manifest and its MAC
 		// a threshold of the backup's key shares
 		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"`
 		// Confirm the restore regardless of the objects that it removes or brings back.
 		Revive bool `json:"revive,omitempty" is:"noted"`
-		// The list value from an earlier response. The restore proceeds only if its effects are limited to those listed
-		// in that response.
+		// The value of `list` in an earlier response. The restore proceeds only if its effects are limited to those
+		// listed in that response.
 		Agreed string `json:"agreed,omitempty" is:"noted,RevivedList"`
-		// Run every step except the restore itself, and discard the staged backup.
+		// Run every step except the restore itself, and discard the uploaded backup.
 		Drill bool `json:"drill,omitempty" is:"noted"`
 		// The init token from the node's configuration. It is needed while the cluster is not initialized.
 		InitToken redact.SensitiveString `json:"init_token,omitempty"`
 	}
 
 	// RestoreSnapshotAnswer describes the result of a restore, or the result that it would have. If the restore would
-	// remove objects or bring any back, nothing is restored unless the request confirms it with `agreed` or `revive`.
+	// remove objects or bring any back, the request must confirm it with `agreed` or `revive`.
 	RestoreSnapshotAnswer struct {
 		Restored  bool      `json:"restored"`
 		ClusterID string    `json:"cluster_id"`
@@ -66,9 +66,9 @@ type (
 		// the number of records that cannot be decrypted and whose objects are unavailable
 		Unreadable int       `json:"unreadable,omitempty"`
 		Revived    []Revived `json:"revived,omitempty"` // the objects that the restore brings back, at most 1,000
-		Others     int       `json:"others,omitempty"`  // the number of revived objects that are not listed
-		// List is a token that identifies the full set of revived and lost objects. Send it as `agreed` to confirm the
-		// restore.
+		Others     int       `json:"others,omitempty"`  // the number of objects brought back that are not listed
+		// List is a token that identifies all objects that the restore brings back or removes. Send it as `agreed` to
+		// confirm the restore.
 		List string `json:"list,omitempty"`
 
 		// The objects that the cluster has and the backup lacks, at most 1,000.
@@ -100,11 +100,12 @@ type BackupAnswer struct {
 	OverdueSeconds float64 `json:"overdue_seconds"`
 	Failure        string  `json:"failure,omitempty"` // why the last attempt failed, unless a backup was made since
 
-	// AwaitsRelease is true if the cluster was restored and makes no backups until it is released.
+	// AwaitsRelease is true if the cluster was restored and makes no backups until an operator runs 'lockstep operator
+	// snapshot release'.
 	AwaitsRelease bool `json:"awaits_release,omitempty"`
 	// Found is the number of existing backups that an uninitialized node has found in its backup store.
 	Found int `json:"found,omitempty"`
-	// VersionsUnseen is true if the bucket has object versions that the node cannot list, so removed backups may
-	// remain.
+	// VersionsUnseen is true if the bucket keeps old versions of its objects and the node may not list them. A backup
+	// that the node has removed may then still exist as an old version.
 	VersionsUnseen bool `json:"versions_unseen,omitempty"`
 }

@@ -25,25 +25,25 @@ const (
 var AutoUnsealStates = []AutoUnseal{AutoUnsealWaiting, AutoUnsealReady, AutoUnsealCycle, AutoUnsealFailing, AutoUnsealMissing, AutoUnsealShares}
 
 type (
-	// AddAutoUnsealRequest tells the receiving node to protect a key that unseals the cluster with its auto-unseal
-	// provider.
+	// AddAutoUnsealRequest enables auto-unseal through the provider (a key file, a TPM or a KMS) that is configured on
+	// the receiving node. The node creates a key that can unseal the cluster, and has the provider encrypt that key.
 	AddAutoUnsealRequest struct {
 		// KeyShares is a threshold of the key shares. They are required because, from then on, anyone with access to
 		// the provider and a copy of the state can decrypt everything.
 		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"`
 	}
 
-	// RemoveAutoUnsealRequest removes a provider key, so that it no longer unseals the cluster.
+	// RemoveAutoUnsealRequest removes the key of an auto-unseal provider, so that it no longer unseals the cluster.
 	RemoveAutoUnsealRequest struct {
 		Name string `json:"name" is:"required,noted,AutoUnsealKey"`
 	}
 
-	// AutoUnsealAnswer lists the provider keys that unseal the cluster.
+	// AutoUnsealAnswer lists the keys of auto-unseal providers that can unseal the cluster.
 	AutoUnsealAnswer struct {
 		Keys []AutoUnsealKey `json:"keys"`
 	}
 
-	// AutoUnsealKey is a provider key that unseals the cluster.
+	// AutoUnsealKey is a key of an auto-unseal provider (a key file, a TPM or a KMS) that can unseal the cluster.
 	AutoUnsealKey struct {
 		Name      string    `json:"name"`
 		CreatedAt time.Time `json:"created_at"`

@@ -1,4 +1,4 @@
-// Package redact defines the types that hold secrets inside messages. Programs use these types through their names in
+// Package redact defines the types that hold secrets inside messages. Programs use these types through their aliases in
 // package kms.
 package redact
 

@@ -26,7 +26,7 @@ const (
 	labelFileID = "lockstep/seal/key-file-id/1"
 )
 
-// onReadOnlyMount is a variable so that tests need no right to mount.
+// onReadOnlyMount is a variable so that tests can fake a read-only mount, which they may lack the privileges to create.
 var onReadOnlyMount = readOnlyMount
 
 // keyFile is a Provider whose key is in a file. The file is read on every use, because its disk may be mounted after
@@ -64,8 +64,8 @@ func (k keyFile) read() (secret.Bytes, error) {
 	if !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is no file", k.path)
 	}
-	// Group read permission is allowed. Kubernetes' fsGroup adds it to every secret, and systemd credentials show it
-	// because of their ACL.
+	// Group read permission is allowed, because it often cannot be avoided. Kubernetes' fsGroup adds it to every
+	// secret, and the ACL on a systemd credential shows up as group permission.
 	if mode := info.Mode().Perm(); platform.PrivateModes && mode&0o037 != 0 {
 		remedy := "chmod 600, or 640"
 		if onReadOnlyMount(k.path) {

@@ -95,8 +95,8 @@ func (k *awsKMS) localARN(name string) string {
 // maxClusters limits the length of a chain of clusters that unseal each other.
 const maxClusters = 8
 
-// Clusters implements Provider. It returns nil if the service is not a Lockstep cluster, which has no such health
-// response.
+// Clusters implements Provider. It reads the cluster IDs from the service's health endpoint. Only Lockstep has that
+// endpoint, so the result is nil for any other service.
 func (k *awsKMS) Clusters(ctx context.Context) []string {
 	if k.env.Endpoint("KMS") == "" {
 		return nil

@@ -16,19 +16,21 @@ import (
 	"github.com/lockstep-kms/lockstep/seal/tpm"
 )
 
-// Provider encrypts and decrypts a cluster's wrapping key. It is safe for concurrent use.
+// Provider encrypts and decrypts a cluster's wrapping key, which in turn encrypts the root key for auto-unseal. It is
+// safe for concurrent use.
 type Provider interface {
 	// Encrypt encrypts a key for a cluster. It also returns the name of the provider key that it used, which starts
 	// with the scheme.
 	Encrypt(ctx context.Context, cluster string, key []byte) (name string, ciphertext []byte, err error)
 	// Decrypt returns the key that was passed to Encrypt. The caller must wipe it.
 	Decrypt(ctx context.Context, cluster, name string, ciphertext []byte) (secret.Bytes, error)
-	// Clusters returns the IDs of the Lockstep clusters that must be up for Decrypt to work, as reported by the nearest
-	// of them. It returns nil if the provider's key is not in a cluster.
+	// Clusters returns the IDs of the Lockstep clusters that must be up for Decrypt to work. These are the cluster that
+	// holds the provider's key, and any clusters that it needs to unseal itself. Clusters returns nil if the provider's
+	// key is not in a Lockstep cluster.
 	Clusters(ctx context.Context) []string
 }
 
-// ErrOtherKey means that the provider's key is not the key that was named.
+// ErrOtherKey means that a ciphertext was made with a different key than the provider has.
 var ErrOtherKey = errors.New("the provider has another key")
 
 // The schemes of provider addresses and key names.
@@ -45,7 +47,7 @@ const keySize = 32
 type Node struct {
 	Name  string
 	Env   awsenv.Env             // says how to reach a KMS
-	Peers func(tpm.Key) Provider // returns the provider that asks the other nodes
+	Peers func(tpm.Key) Provider // returns the peer: provider, which asks other nodes to unseal this node
 }
 
 // New returns the provider for an address: file:PATH, aws-kms:KEY, tpm:DEVICE or peer:DEVICE.

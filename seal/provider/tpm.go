@@ -10,8 +10,8 @@ import (
 
 const labelTPM = "lockstep/seal/tpm/1 " // followed by the cluster's id
 
-// tpmProvider is a Provider whose key is in one node's TPM. The key is named after the node, so the key of a
-// replacement mainboard replaces the old key.
+// tpmProvider is a Provider whose key is in one node's TPM. The key's name is derived from the node's name, not from
+// the TPM. When the node gets a new TPM, adding the new key therefore overwrites the cluster's entry for the old key.
 type tpmProvider struct {
 	name string
 	key  tpm.Key

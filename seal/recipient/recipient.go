@@ -40,11 +40,12 @@ type key struct {
 	to   age.Recipient
 }
 
-// Parse parses one text per holder, in the format that Lines accepts. Each holder gets one share and may have several
-// public keys: age keys (age1..., or age1pq1... for post-quantum keys) or SSH keys (ssh-ed25519 and ssh-rsa). The error
-// is CodeValidation, or CodeUnsupported if only FIPS 140-3 algorithms are allowed.
+// Parse parses the public keys of the share holders. There is one text per holder, in the format that Lines accepts.
+// Each holder gets one share and may have several public keys: age keys (age1..., or age1pq1... for post-quantum keys)
+// or SSH keys (ssh-ed25519 and ssh-rsa). The error is CodeValidation, or CodeUnsupported if only FIPS 140-3 algorithms
+// are allowed.
 func Parse(texts []string) ([]Recipient, error) {
-	if len(texts) > 0 && fips140.Enforced() { // Some calls below would fail, and others would never return.
+	if len(texts) > 0 && fips140.Enforced() { // In FIPS-only mode, some calls into age fail and others hang.
 		return nil, kms.Errorf(kms.CodeUnsupported, "Shares are not encrypted to recipients under GODEBUG=fips140=only; leave recipients out.")
 	}
 	all := make([]Recipient, len(texts))
@@ -78,9 +79,9 @@ const expectedKeyTypes = "public key of age (age1...) or SSH (ssh-ed25519, ssh-r
 var keyStart = regexp.MustCompile(
 	`(?:sk-)?(?:ssh|ecdsa)-(?:ed25519|rsa|dss|sha2)[-@.a-z0-9]*[ \t]+AAAA|age1[a-z0-9]{58,}`)
 
-// Lines returns the keys in text, which has one key per line. Blank lines and lines that start with # are skipped. The
-// error message is a predicate that completes a sentence about the text. It never quotes the text, which may hold a
-// private key.
+// Lines returns the keys in text, which has one key per line. Blank lines and lines that start with # are skipped. An
+// error message has no subject ("holds a private key"), so that the caller can put the text's name before it. The
+// message never quotes the text, which may hold a private key.
 func Lines(text string) ([]string, error) {
 	if strings.Contains(text, "AGE-SECRET-KEY-") || strings.Contains(text, "PRIVATE KEY") {
 		return nil, errors.New("holds a private key; give the public one (the .pub file, or what 'age-keygen -y' " +
@@ -129,7 +130,7 @@ func parseKeys(text string) ([]key, error) {
 		if keys[i], err = parseKey(line); err != nil {
 			return nil, notAKey(i)
 		}
-		// age rejects such a mix, because the weaker key would determine the security.
+		// age rejects a mix of post-quantum and classic keys, because the weaker key would determine the security.
 		if postQuantum(line) != postQuantum(lines[0]) {
 			return nil, errors.New("has post-quantum keys and others, which cannot protect the same share")
 		}

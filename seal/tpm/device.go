@@ -32,7 +32,9 @@ func template() tpm2.TPMTPublic {
 		Type:    tpm2.TPMAlgECC,
 		NameAlg: tpm2.TPMAlgSHA256,
 		ObjectAttributes: tpm2.TPMAObject{FixedTPM: true, FixedParent: true, SensitiveDataOrigin: true, UserWithAuth: true, Decrypt: true,
-			NoDA: true}, // Power cuts count as failed attempts and would eventually lock the key.
+			// NoDA exempts the key from the TPM's dictionary attack lockout, which counts power cuts as failed
+			// attempts.
+			NoDA: true},
 		Parameters: tpm2.NewTPMUPublicParms(tpm2.TPMAlgECC, &tpm2.TPMSECCParms{CurveID: tpm2.TPMECCNistP256}),
 		Unique:     tpm2.NewTPMUPublicID(tpm2.TPMAlgECC, &tpm2.TPMSECCPoint{X: tpm2.TPM2BECCParameter{Buffer: []byte("lockstep/seal/tpm/1")}}),
 	}
@@ -41,7 +43,7 @@ func template() tpm2.TPMTPublic {
 // Device is a Key that is held in a TPM. It is safe for concurrent use.
 type Device struct {
 	path string
-	busy chan struct{} // capacity 1, so that a hung TPM blocks at most one goroutine
+	busy chan struct{} // semaphore of capacity 1, so that a hung TPM blocks at most one goroutine
 }
 
 // At returns the TPM at a path: a device such as /dev/tpmrm0, or the Unix socket of an emulator. The path is opened at each use.
@@ -59,8 +61,8 @@ func (d *Device) Public(ctx context.Context) (*ecdh.PublicKey, error) {
 // ECDH implements Key.
 func (d *Device) ECDH(ctx context.Context, own, remote *ecdh.PublicKey) ([]byte, error) {
 	return d.use(ctx, func(k loadedKey) ([]byte, error) {
-		// The session's salt is encrypted to this key, so first reject a key that a device on the bus may have
-		// substituted.
+		// Check the public key before starting a session, because the session's salt is encrypted to it. An attacker on
+		// the TPM's bus could have substituted another key.
 		if !k.public.Equal(own) {
 			return nil, ErrOtherKey
 		}
@@ -96,8 +98,8 @@ type loadedKey struct {
 	public *ecdh.PublicKey
 }
 
-// use runs f with the loaded key in a separate goroutine. A TPM command cannot be interrupted, so if ctx ends, use only
-// stops waiting.
+// use loads the key into the TPM and runs f, in a separate goroutine. A TPM command cannot be interrupted, so if ctx
+// ends, use returns and leaves the goroutine running.
 func (d *Device) use(ctx context.Context, f func(loadedKey) ([]byte, error)) ([]byte, error) {
 	type result struct {
 		out []byte
@@ -150,7 +152,8 @@ func withKey(t transport.TPM, f func(loadedKey) ([]byte, error)) (out []byte, er
 	if err != nil {
 		return nil, err
 	}
-	defer tpm2.FlushContext{FlushHandle: made.ObjectHandle}.Execute(t) // A TPM may have room for only three keys.
+	// Unload the key afterwards, because a TPM may have room for only three.
+	defer tpm2.FlushContext{FlushHandle: made.ObjectHandle}.Execute(t)
 	k := loadedKey{tpm: t, handle: made.ObjectHandle, name: made.Name}
 	if k.area, err = made.OutPublic.Contents(); err != nil {
 		return nil, err
@@ -182,8 +185,8 @@ func open(path string) (io.ReadWriteCloser, error) {
 		if err != nil {
 			return nil, err
 		}
-		// Fd puts the file in blocking mode, in which Linux runs a command within the write call. In non-blocking mode
-		// the library polls, and fails on any signal.
+		// Calling Fd puts the file in blocking mode, in which Linux runs a TPM command within the write call. In
+		// non-blocking mode, go-tpm polls for the response and fails if a signal interrupts the poll.
 		f.Fd()
 		return f, nil
 	case info.Mode()&fs.ModeSocket == 0:

@@ -54,8 +54,8 @@ func Addr(tb testing.TB) string {
 	return ""
 }
 
-// Check returns an error if something listens on addr. It dials rather than listens, because listening could keep the
-// address busy for a while (see Await).
+// Check returns an error if something listens on addr. It finds out by dialing. A trial listener could keep the address
+// busy for a while after it is closed (see Await).
 func Check(addr string) error {
 	c, err := net.DialTimeout("tcp", addr, time.Second)
 	if err != nil {

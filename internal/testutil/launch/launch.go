@@ -1,7 +1,8 @@
 // Package launch builds the programs of this repository and runs them as child processes, for tests and benchmarks.
 //
-// The module integration/clients must not depend on the product's module, which would change the versions of the
-// clients that it tests. It has this file by a symbolic link, so the file imports only the standard library.
+// This file may import only the standard library, because the module integration/clients includes it through a symbolic
+// link. That module cannot import this package: depending on Lockstep's module would change the versions of the clients
+// that it tests.
 package launch
 
 import (
@@ -16,12 +17,12 @@ import (
 	"time"
 )
 
-// Root returns the top directory of the product's source, which is the working directory or above it.
+// Root returns the top directory of Lockstep's source. It searches the working directory and its parents.
 func Root() (string, error) {
 	const module = "module github.com/lockstep-kms/lockstep"
 	dir, err := os.Getwd()
 	for ; err == nil; dir = filepath.Dir(dir) {
-		goMod, _ := os.ReadFile(filepath.Join(dir, "go.mod")) // Most directories have none.
+		goMod, _ := os.ReadFile(filepath.Join(dir, "go.mod")) // Most directories have no go.mod.
 		if first, _, _ := strings.Cut(string(goMod), "\n"); strings.TrimSpace(first) == module {
 			return dir, nil
 		}
@@ -54,7 +55,8 @@ func Build(ctx context.Context, dir string, programs ...string) error {
 	return nil
 }
 
-// LeanHTTP is the one setting that nodes take from the environment of a test, so that a test can run both ways.
+// LeanHTTP names the only LOCKSTEP_* variable that child processes inherit from a test. It lets the same test run with
+// and without the node's faster HTTP parser.
 const LeanHTTP = "LOCKSTEP_LEAN_HTTP"
 
 // Environ returns the environment without the variables that could point a child at the developer's own cluster.
@@ -80,7 +82,7 @@ func Start(cmd *exec.Cmd) (*Process, error) {
 	return Watch(cmd), nil
 }
 
-// Watch is Start for a command that the caller has started, for example in a network namespace.
+// Watch returns a Process for a command that the caller has already started, for example in a network namespace.
 func Watch(cmd *exec.Cmd) *Process {
 	p := &Process{cmd: cmd, done: make(chan struct{})}
 	go func() {
@@ -106,13 +108,13 @@ func (p *Process) Running() bool {
 	}
 }
 
-// Wait returns how the process ended, once it has.
+// Wait waits for the process to exit and returns the error of exec.Cmd.Wait.
 func (p *Process) Wait() error {
 	<-p.done
 	return p.err
 }
 
-// WaitOrKill is Wait for a process that was asked to stop. It kills the process once limit has passed.
+// WaitOrKill waits for a process that was asked to stop. It kills the process once limit has passed.
 func (p *Process) WaitOrKill(limit time.Duration) error {
 	select {
 	case <-p.done:

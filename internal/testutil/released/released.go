@@ -31,8 +31,9 @@ import (
 // Last is the number of the latest release.
 const Last = 2
 
-// Hold fails the test if now, the lines that describe the current code, breaks a promise in any release's file with the
-// given name.
+// Hold checks that the current code keeps the compatibility promises of every release, and fails the test otherwise.
+// name selects the file of promises in each release's directory. now describes the current code, in the same line
+// format as those files.
 func Hold(t *testing.T, name string, now []string) {
 	t.Helper()
 	for release := 1; release <= Last; release++ {
@@ -77,13 +78,15 @@ func lines(t *testing.T, path string) []string {
 	return strings.Split(strings.TrimSpace(string(raw)), "\n")
 }
 
-// Has formats a "has" line. The members must not contain spaces.
+// Has returns a promise line which says that "of" offers the given members. Later releases may only add members. The
+// members must not contain spaces.
 func Has(of string, members []string) string { return of + " has: " + list(members) }
 
-// Needs formats a "needs" line, which lists required inputs.
+// Needs returns a promise line which lists the inputs that "of" requires. Later releases may not require more.
 func Needs(of string, members []string) string { return of + " needs: " + list(members) }
 
-// Range formats an "is from" line. If most is 0 or less, there is no upper bound.
+// Range returns a promise line which gives the bounds of a number or length. Later releases may only widen the bounds.
+// If most is 0 or less, there is no upper bound.
 func Range(of string, least, most int) string {
 	if most <= 0 || most == math.MaxInt {
 		return fmt.Sprintf("%s is from: %d to any", of, least)
@@ -98,7 +101,8 @@ func list(members []string) string {
 	return strings.Join(slices.Compact(slices.Sorted(slices.Values(members))), " ")
 }
 
-// Broken returns a description of each promise in then that the lines in now violate.
+// Broken compares the promise lines of a release (then) with the lines that describe the current code (now). It returns
+// a description of each promise that is broken.
 func Broken(then, now []string) (all []string) {
 	today := map[string]string{}
 	for _, line := range now {
@@ -126,7 +130,7 @@ func Broken(then, now []string) (all []string) {
 	return all
 }
 
-// without returns the elements of the list members that are not in the list other.
+// without returns the words of members that are not in other. Both are space-separated lists.
 func without(members, other string) []string {
 	have := strings.Fields(other)
 	return slices.DeleteFunc(strings.Fields(members), func(m string) bool { return m == "-" || slices.Contains(have, m) })

@@ -27,7 +27,7 @@ type conn struct {
 	reader                      sync.Mutex
 	inbox                       []segment
 	closed                      error       // once closed, the error that all calls return
-	readDeadline, writeDeadline time.Time   // deadlines
+	readDeadline, writeDeadline time.Time   // zero if there is no deadline
 	alarm                       *time.Timer // fires when the reader should wake up
 	waiting                     bool        // a reader is waiting for the alarm
 }
@@ -40,7 +40,8 @@ func (c *conn) nextArrival() time.Time {
 	return c.inbox[0].due
 }
 
-// arm sets the alarm for a waiting reader.
+// arm sets the alarm to wake a waiting reader at the next event: the close of the connection, the arrival of data, or
+// the read deadline.
 func (c *conn) arm() {
 	switch next := c.nextArrival(); {
 	case !c.waiting:
@@ -67,7 +68,7 @@ func (c *conn) send(s segment) {
 	}
 }
 
-// close ends the connection. The peer's last Read returns the error how.
+// close ends the connection. The argument is the error that the peer's Read returns after the remaining data.
 func (c *conn) close(how error) {
 	if c.closed != nil {
 		return

@@ -29,7 +29,7 @@ type Network struct {
 type Link struct {
 	Cut   bool
 	Delay time.Duration // maximum additional delay
-	Loss  int           // percent
+	Loss  int           // percentage of packets that are lost
 }
 
 type host struct {
@@ -77,7 +77,8 @@ func (n *Network) travelTime(w *direction) time.Duration {
 	return d
 }
 
-// change runs f under the lock and then resets the alarms of all readers.
+// change runs f under the lock. It then recomputes when each waiting reader wakes up, because f may have cut or healed
+// a link.
 func (n *Network) change(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

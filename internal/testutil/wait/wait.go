@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// patience is how long Until waits. It is generous because the machine may be loaded, and asserts nothing about speed.
+// patience is how long Until waits. It is generous because the machine may be under load.
 const patience = 30 * time.Second
 
 // Until polls a cheap condition until it is true, and fails the test if that takes too long.
