@@ -90,8 +90,8 @@ func decryptBatch(r *gate.Request, q *kms.DecryptBatchRequest) (any, error) {
 type batch struct {
 	r       *gate.Request
 	decided map[groupID]*itemGroup
-	// allowed holds, by key id, the allow decisions that never read the encryption context and so apply to every
-	// context.
+	// allowed holds, by key id, a group that was authorized without any policy or grant reading the encryption context.
+	// That authorization is valid for every other context too, so later groups with the same key reuse it.
 	allowed map[[16]byte]*itemGroup
 	groups  []*itemGroup // all groups, ordered by their first item
 	context []byte       // canonical encryption context of the current item
@@ -109,15 +109,16 @@ type itemGroup struct {
 	key        *catalog.Key
 	resource   audit.Resource
 	refusal    error
-	malformed  bool // The item is invalid, so the refusal does not depend on the state.
-	keyUnknown bool // The ciphertexts name no key that the caller may know about.
+	malformed  bool // The item itself is invalid, whatever keys and policies exist.
+	keyUnknown bool // The ciphertexts' key does not exist, or its existence is hidden from the caller.
 
 	items, served int
 	failure       error // error of the first item that failed
 	failures      map[kms.Code]int
 }
 
-// serveBatch serves each item and stores the call's audit records in r.Parts.
+// serveBatch calls serve for each item of a batch request and collects the results. It passes the batch's audit records
+// to r.SetParts.
 func serveBatch[Item any](r *gate.Request, items []Item, serve func(*batch, *Item, *kms.BatchResult) (
 	*itemGroup, error)) (any, error) {
 	b := &batch{r: r, decided: make(map[groupID]*itemGroup, len(items)), allowed: map[[16]byte]*itemGroup{}}
@@ -191,9 +192,9 @@ func (b *batch) group(key [16]byte, context map[string]string, malformed error,
 	return p
 }
 
-// parts builds one audit record per key, or several if the key's contexts do not fit in one. Denied items get a
-// separate record so that a search for denials finds them. Other items without a key are recorded with the first key of
-// the caller's account.
+// parts builds the batch's audit records: one per key, or several if the key's encryption contexts do not fit in one
+// record. Denied items get a separate record, so that a search for denials finds them. An item that failed in another
+// way before its key was found is added to the record of the batch's first key in the caller's account.
 func (b *batch) parts() (parts []gate.Part) {
 	type subject struct {
 		audit.Resource

@@ -21,8 +21,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// reEncryptFrom is the action that ReEncrypt needs on the source key. The destination key is checked against the
-// operation's own action.
+// reEncryptFrom is the permission that ReEncrypt needs on the source key. On the destination key it needs
+// kms.OpReEncrypt.Action.
 const reEncryptFrom = "kms:ReEncryptFrom"
 
 // Bind registers the handlers of the operations that use keys. Call it after the other packages' Bind functions,
@@ -103,10 +103,12 @@ func onSameKey(r *gate.Request, q *kms.ReEncryptRequest) bool {
 	return err == nil && to.Raw == header.KeyID
 }
 
-// checkUsable returns nil if the key's state and usage allow the operation. It also records the key as used.
+// checkUsable returns nil if the key's state and usage allow the operation. It also records the key as used. For an
+// asymmetric key, whose operations are slow, it waits for the account's turn on a CPU core.
 func checkUsable(r *gate.Request, k *catalog.Key) error {
 	state := k.State
-	if k.Origin == kms.OriginExternal { // Only imported material expires, and reading the log time costs a system call.
+	// Only imported material expires. Other keys skip the check, because reading the clock costs a system call.
+	if k.Origin == kms.OriginExternal {
 		state = k.StateAt(r.LogNow())
 	}
 	if err := kms.CheckState(r.Op.States, state, k.ARN); err != nil {
@@ -133,8 +135,8 @@ func currentMaterial(r *gate.Request, k *catalog.Key) (*material.Key, error) {
 	return r.View.Material(k, k.Current().Version)
 }
 
-// materialOfVersion returns the decrypted material of a version. The version may come from an invalid ciphertext, so it
-// need not exist.
+// materialOfVersion returns the decrypted material of one version of k. If k has no such version, it returns the error
+// for an invalid ciphertext, because the version number may have been read from a ciphertext.
 func materialOfVersion(r *gate.Request, k *catalog.Key, version uint32) (*material.Key, error) {
 	if _, ok := k.MaterialVersion(version); !ok {
 		return nil, invalidCiphertext()
@@ -145,8 +147,8 @@ func materialOfVersion(r *gate.Request, k *catalog.Key, version uint32) (*materi
 	return r.View.Material(k, version)
 }
 
-// decryptVersion decrypts with the material of a version. The version may come from an invalid ciphertext, so it need
-// not exist.
+// decryptVersion decrypts a ciphertext by calling open with the material of one version of k. If k has no such version,
+// it returns the error for an invalid ciphertext.
 func decryptVersion(r *gate.Request, k *catalog.Key, version uint32, open func(*material.Key) ([]byte, error)) (
 	[]byte, kms.Material, error) {
 	if int(version) < k.MinDecryption {
@@ -242,8 +244,9 @@ func materialID(k *catalog.Key, m kms.Material) string {
 	return ""
 }
 
-// keyForEncryption returns the request's key, authorized and usable for encryption. A missing managed key is created
-// only for the symmetric algorithm, because managed keys support no other.
+// keyForEncryption returns the request's key, after checking that the caller may encrypt with it and that it is usable.
+// The key of an alias/aws/NAME alias is normally created on first use. Such keys are symmetric, so a request for
+// another algorithm does not create one.
 func keyForEncryption(r *gate.Request, action string, a kms.EncryptionAlgorithm, context map[string]string) (
 	*catalog.Key, error) {
 	k, err := r.UseKey(r.Key, action, context)
@@ -367,7 +370,7 @@ func sourceKey(r *gate.Request, s source) (*catalog.Key, error) {
 			return nil, err
 		}
 		k, err := r.UseKey(ref, s.action, s.context)
-		err = gate.WithoutCreate(err) // A key created now cannot have encrypted the ciphertext.
+		err = gate.WithoutCreate(err) // Do not create a missing key: it cannot have encrypted the ciphertext.
 		if err == nil && header != (material.Header{}) && k.Raw != header.KeyID {
 			err = kms.Errorf(kms.CodeIncorrectKey, "The key ID in the request does not identify a CMK that can perform this operation.")
 		}
@@ -376,7 +379,7 @@ func sourceKey(r *gate.Request, s source) (*catalog.Key, error) {
 		}
 		return k, err
 	}
-	// Check the grant tokens before the key lookup, so that this error does not depend on the key.
+	// Check the grant tokens first, so that the error for a bad token does not reveal whether the key exists.
 	if err := r.OpenTokens(); err != nil {
 		return nil, err
 	}
@@ -440,7 +443,8 @@ func reEncrypt(r *gate.Request, q *kms.ReEncryptRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Decrypt first, so that an invalid ciphertext does not cause a managed key to be created.
+	// Decrypt first. Looking up the destination may create its key (for alias/aws/NAME), and a request with an invalid
+	// ciphertext must not create a key.
 	var plaintext []byte
 	var m kms.Material
 	if s.ignoreCiphertext {
@@ -494,14 +498,14 @@ func generateRandom(r *gate.Request, q *kms.GenerateRandomRequest) (any, error) 
 	return &kms.GenerateRandomAnswer{Plaintext: plaintext}, nil
 }
 
-// parseDestinationKey parses the destination key of a ReEncrypt request. parseSourceKey does the same for the source
-// key.
+// parseDestinationKey parses the destination key of a ReEncrypt request into r.Key.
 func parseDestinationKey(r *gate.Request, _ *validate.Field, v reflect.Value) (err error) {
 	r.Note("destinationKeyId", v.String())
 	r.Key, err = r.ParseKey(v.String())
 	return err
 }
 
+// parseSourceKey validates the identifier of the key that decrypts the request's ciphertext.
 func parseSourceKey(r *gate.Request, m *validate.Field, v reflect.Value) (err error) {
 	r.Note(m.Name, v.String())
 	_, err = r.ParseKey(v.String())

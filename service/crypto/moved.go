@@ -13,9 +13,8 @@ import (
 )
 
 // vaultPrefix marks a symmetric ciphertext in Vault's text format, vault:vN:BASE64. The payload is either a Lockstep
-// ciphertext or a ciphertext that Vault produced before the key was moved. The key id tells them apart: a Lockstep
-// ciphertext has the id where a Vault ciphertext has random bytes.
-
+// ciphertext or a ciphertext that Vault produced before the key was migrated to Lockstep. A Lockstep ciphertext is
+// recognized by the key id in its header. A Vault ciphertext has random bytes at that position.
 var vaultPrefix = []byte(kms.VaultPrefix)
 
 // isVaultText reports whether the ciphertext is in Vault's text format.
@@ -61,8 +60,9 @@ func decryptVaultText(r *gate.Request, k *catalog.Key, s source) ([]byte, kms.Ma
 		s.ciphertext = inside
 		return decryptWithKey(r, k, s)
 	}
-	// All material that was moved from Vault into a key has the same VaultForm. A merged history may have reached the
-	// same version number by rotation, so prefer material that came from Vault.
+	// Find the cipher and key derivation (the VaultForm) with which Vault used this version. k.Merged holds material
+	// from a diverged copy of the cluster, so two materials can have the same version number, of which only one may
+	// have come from Vault. Any material from Vault will do, because all of them have the same VaultForm.
 	made, _ := k.DecryptingMaterial(version)
 	for _, m := range k.Merged {
 		if m.Version == version && m.Vault != nil {
@@ -81,12 +81,12 @@ func decryptVaultText(r *gate.Request, k *catalog.Key, s source) ([]byte, kms.Ma
 	})
 }
 
-// vaultContext extracts Vault's context and associated data from the encryption context. Policies may depend on any
-// pair in the encryption context, so it rejects pairs that the ciphertext does not authenticate, as well as
-// non-canonical base64.
+// vaultContext extracts Vault's context and associated data from the encryption context. It rejects any other pair, and
+// base64 that is not canonical. The ciphertext does not authenticate such input, so a caller could otherwise choose it
+// freely to satisfy a policy.
 //
-// Vault ignores the context of a key that is not derived, but its clients send a context anyway. Such a caller must
-// also be authorized without that context.
+// Vault uses its context only for key derivation, but clients also send one for keys without derivation. The ciphertext
+// does not authenticate the context then, so the policies must also allow the request without it.
 func vaultContext(r *gate.Request, k *catalog.Key, s source, derived bool) (context, associated []byte, err error) {
 	for name, text := range s.context {
 		value, err := base64.StdEncoding.DecodeString(text)

@@ -31,7 +31,6 @@ func signHandlers(all map[*kms.Operation]*gate.Handler) {
 }
 
 // signConditions resolves the condition keys of a Sign request.
-
 func signConditions(_ *gate.Facts, q *kms.SignRequest, name string) (policy.Values, bool) {
 	return signingConditions(name, q.SigningAlgorithm, q.MessageType)
 }

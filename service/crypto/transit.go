@@ -19,8 +19,8 @@ import (
 // for the ordinary operations. Permissions, condition keys, key states, audit records and output bytes are the same as
 // at every other door.
 type (
-	// TransitRequest is the Vault door's request for Encrypt, Decrypt, ReEncrypt (within one key) and GenerateDataKey
-	// with and without plaintext.
+	// TransitRequest is the Vault door's request for Encrypt, Decrypt, ReEncrypt (within one key), GenerateDataKey and
+	// GenerateDataKeyWithoutPlaintext.
 	TransitRequest struct {
 		KeyID             string            `is:"required,Key"`
 		EncryptionContext map[string]string `is:"Context"`
@@ -46,7 +46,7 @@ type (
 // ErrTooOld is the cause of a CodeKeyDisabled error when the key version is disabled but the key itself is not.
 var ErrTooOld = errors.New("the version is below the minimum")
 
-// Text returns Vault's form, vault:vN:BASE64.
+// Text returns v in Vault's text format, vault:vN:BASE64.
 func (v Versioned) Text(e *base64.Encoding) string {
 	return fmt.Sprintf("%s%d:%s", kms.VaultPrefix, v.Version, e.EncodeToString(v.Bytes))
 }
@@ -99,8 +99,8 @@ func transitConditions(f *gate.Facts, name string) (policy.Values, bool) {
 	return algorithmCondition(name, transitAlgorithm(f.Key))
 }
 
-// replaceNote records an audit parameter that depends on the key. It replaces any earlier value, because a request can
-// be decided more than once.
+// replaceNote sets a parameter of the audit record. It replaces any earlier value, because the gate may run a handler
+// more than once for the same request.
 func replaceNote[T ~string](r *gate.Request, name string, value T) {
 	r.ReplaceNote(name, string(value))
 }
@@ -121,8 +121,8 @@ func transitKey(r *gate.Request, q *TransitRequest) (*catalog.Key, error) {
 	return k, checkAlgorithm(k, transitAlgorithm(k), q.EncryptionContext)
 }
 
-// chosenVersion returns the key version that a request names, or the latest version for 0. It rejects material that is
-// still waiting to be rotated in.
+// chosenVersion validates the key version that a request names and returns it. Version 0 selects the key's current
+// version. A higher version is rejected, even if its material has already been imported for the next rotation.
 func chosenVersion(r *gate.Request, k *catalog.Key, version int) (uint32, error) {
 	latest := int(k.Current().Version)
 	version = cmp.Or(version, latest)
@@ -157,9 +157,11 @@ func transitEncryptBytes(r *gate.Request, k *catalog.Key, q *TransitRequest, pla
 	return answer, err
 }
 
-// transitDecryptBytes decrypts the request's ciphertext. The version inside a symmetric Lockstep ciphertext overrides
-// the version in the prefix, because other doors do not tell the caller which number to put there. Any other ciphertext
-// may have been produced by Vault before the key was moved.
+// transitDecryptBytes decrypts the request's ciphertext.
+//
+// A symmetric Lockstep ciphertext is decrypted with the key version in its own header, not with the N of its vault:vN:
+// prefix. A caller who got the ciphertext from another API was never told the right N. Any other symmetric ciphertext
+// is treated as one that Vault produced before the key was migrated.
 func transitDecryptBytes(r *gate.Request, k *catalog.Key, q *TransitRequest, action string) ([]byte, error) {
 	_, known := k.DecryptingMaterial(uint32(q.Ciphertext.Version))
 	if q.Ciphertext.Version > int(k.Current().Version) && (!known || len(k.Merged) == 0) {
@@ -210,7 +212,8 @@ func transitRewrap(r *gate.Request, q *TransitRequest) (any, error) {
 		return nil, err
 	}
 	defer secret.Wipe(plaintext)
-	// A ciphertext from Vault may hold more plaintext than the other doors would decrypt.
+	// A ciphertext that Vault produced may hold more plaintext than Lockstep's limit. The other APIs would refuse to
+	// decrypt the re-encrypted result.
 	if err := checkTransitSize(r, plaintext); err != nil {
 		return nil, err
 	}

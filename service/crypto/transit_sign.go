@@ -36,7 +36,7 @@ func (q *TransitSignRequest) hash() crypto.Hash { return cmp.Or(q.Hash, crypto.S
 // ecdsaHashes maps each ECDSA algorithm to its hash. Each curve has exactly one algorithm.
 var ecdsaHashes = map[kms.SigningAlgorithm]crypto.Hash{kms.ECDSASHA256: crypto.SHA256, kms.ECDSASHA384: crypto.SHA384, kms.ECDSASHA512: crypto.SHA512}
 
-// signingParams returns the algorithm and message type that would produce the same signature at another door.
+// signingParams translates Vault's signing options into the equivalent signing algorithm and message type of AWS KMS.
 func (q *TransitSignRequest) signingParams(k *catalog.Key) (kms.SigningAlgorithm, kms.MessageType) {
 	spec, known := k.Spec.Spec()
 	if !known || len(spec.Signing) == 0 {

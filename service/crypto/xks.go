@@ -99,9 +99,10 @@ func xksHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetCallerIdentity].Or(gate.Read(checkXKSHealth, xksHealth, gate.Conditions(xksConditions)))
 }
 
-// Said returns x. It gives access to the metadata of any message that embeds XKS.
+// Said returns x. Every message that embeds XKS inherits the method, and so implements xksMessage.
 func (x *XKS) Said() *XKS { return x }
 
+// xksMessage is any request message that embeds XKS.
 type xksMessage interface{ Said() *XKS }
 
 // fields returns the metadata as name-value pairs, with the names used by the protocol and in audit records.
@@ -171,7 +172,8 @@ func xksDescribe(r *gate.Request, q *XKSDescribeRequest) (any, error) {
 
 func checkXKSHealth(r *gate.Request, q *XKSHealthRequest) error { return checkXKS(r, &q.XKS) }
 
-// checkXKSText rejects lengths outside the range that the protocol requires.
+// checkXKSText checks the lengths of text (a plaintext or ciphertext) and data (the additional authenticated data)
+// against the limits of the XKS protocol.
 func checkXKSText(name string, text, data []byte) error {
 	switch {
 	case len(text) == 0:
@@ -216,8 +218,8 @@ func xksEncrypt(r *gate.Request, q *XKSEncryptRequest) (any, error) {
 }
 
 // xksEncryptBlob encrypts the request's plaintext. If an integrity value is requested, it computes the value first and
-// then verifies that the ciphertext decrypts. Appendix C of the protocol explains this order: a bit flip between the
-// two steps fails the request now, not years later.
+// then verifies that the ciphertext decrypts, as Appendix C of the XKS specification describes. In this order, a
+// ciphertext that was corrupted in memory is detected at once, not years later when somebody needs to decrypt it.
 func xksEncryptBlob(m *material.Key, id [16]byte, version uint32, q *XKSEncryptRequest) (*XKSEncryptAnswer, error) {
 	blob, err := m.EncryptXKS(id, version, q.Data, q.Plaintext)
 	if err != nil {
@@ -277,8 +279,8 @@ func xksDecrypt(r *gate.Request, q *XKSDecryptRequest) (any, error) {
 	return &XKSDecryptAnswer{Plaintext: plaintext}, nil
 }
 
-// xksHealth encrypts and decrypts under the same conditions as a real request: with a confirmed view and the lease. It
-// uses a throwaway key, because a user's key would be recorded as used.
+// xksHealth serves a health check. It checks that the node holds its lease, and then encrypts and decrypts a test
+// message. It uses a throwaway key, because a user's key would be recorded as used.
 func xksHealth(r *gate.Request, _ *XKSHealthRequest) (any, error) {
 	if err := r.Node.Lease(); err != nil {
 		return nil, err

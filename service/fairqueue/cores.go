@@ -7,8 +7,8 @@ import (
 )
 
 // Cores limits how many long computations each account runs at once, so that one account cannot delay all others. Go
-// runs goroutines in the order in which they became ready, so a request would otherwise wait for every earlier request.
-// An account that is alone still gets every core.
+// runs goroutines in the order in which they became ready. Without the limit, a request would wait behind all the
+// requests that a busy account sent earlier. If the limit is the number of cores, one account can still use them all.
 type Cores struct {
 	perAccount int
 	mu         sync.Mutex
@@ -25,12 +25,14 @@ func NewCores(perAccount int) *Cores {
 	return &Cores{perAccount: perAccount, byAccount: map[string]*accountQueue{}}
 }
 
-// Wait waits for the account's turn and returns a function that releases it. ok is false if ctx ends first.
+// Wait blocks until the account may start another computation. The caller must call leave when the computation ends. ok
+// is false if ctx ends first.
 func (c *Cores) Wait(ctx context.Context, account string) (leave func(), ok bool) {
 	running := c.addToQueue(account, 1)
 	select {
 	case running <- struct{}{}:
-		// Take a free turn even if ctx has ended, which also happens when a client half-closes its connection.
+		// A slot is free, so take it even if ctx has ended. The client may still be waiting for the response: ctx also
+		// ends when a client closes only the sending half of its connection.
 	default:
 		select {
 		case running <- struct{}{}:

@@ -18,8 +18,8 @@ func NewQueue(running, total, perAccount int) *Queue {
 	return &Queue{running: make(chan struct{}, running), Turns: NewTurns(total, perAccount)}
 }
 
-// Wait waits for the account's turn and returns a function that releases it. ok is false if too many jobs are waiting
-// or if ctx ends first.
+// Wait blocks until a job of the account may run. The caller must call leave when the job ends. ok is false if too many
+// jobs are waiting or if ctx ends first.
 func (q *Queue) Wait(ctx context.Context, account string) (leave func(), ok bool) {
 	if !q.Enter(account) {
 		return nil, false

@@ -10,14 +10,15 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Waiting is limited because each waiting request holds one of the node's request slots, which all tenants share.
+// Limits on the changes that Lanes queues. Each waiting change counts toward the node's limit on concurrent requests,
+// which all accounts share.
 const (
 	maxLaneChanges           = 256 // changes that are waiting or running
 	maxLaneChangesPerAccount = 64  // the same limit for one account
 )
 
-// Lanes serializes changes to the same record after they have conflicted, in first-in, first-out order. No change waits
-// unless there was a conflict, and changes to different records never wait for each other.
+// Lanes keeps a first-in, first-out queue for each record, so that changes that conflicted on the record can run one at
+// a time. Changes to different records never wait for each other.
 type Lanes struct {
 	slots Turns
 	mu    sync.Mutex
@@ -31,15 +32,15 @@ func NewLanes() *Lanes {
 	return &Lanes{slots: NewTurns(maxLaneChanges, maxLaneChangesPerAccount), queues: map[fsm.Ref][]chan struct{}{}}
 }
 
-// Busy reports whether a change currently holds the turn for a record.
+// Busy reports whether any change is in the record's queue.
 func (l *Lanes) Busy(ref fsm.Ref) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.queues[ref]) > 0
 }
 
-// Enter waits for the turn to change a record and returns a function that passes the turn on. It fails immediately if
-// too many changes are waiting, and it fails if ctx ends first.
+// Enter joins the record's queue and blocks until all earlier changes have left it. The caller must call leave when its
+// change is done. Enter fails immediately if too many changes are waiting, and it fails if ctx ends first.
 func (l *Lanes) Enter(ctx context.Context, account string, ref fsm.Ref) (leave func(), err error) {
 	if !l.slots.Enter(account) {
 		return nil, kms.Errorf(kms.CodeThrottled, "Too many changes wait for others of the same records; try again later.").RetryIn(time.Second)

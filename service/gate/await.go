@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// awaitMembers waits until the members have seen a change, as selected by Call.Wait. By default it waits only for
-// changes that revoke permissions. With WaitAll it returns the members that have not seen the change yet; otherwise it
-// returns nil.
+// awaitMembers waits until the other members have applied the request's change. Call.Wait selects whether and how long
+// it waits. With WaitAll it returns the members that have not applied the change yet. In the other modes it returns
+// nil.
 func (r *Request) awaitMembers(ctx context.Context) []string {
 	var limit time.Duration
 	switch r.Call.Wait {
@@ -33,7 +33,8 @@ func (r *Request) awaitMembers(ctx context.Context) []string {
 	return append([]string{}, awaiting...)
 }
 
-// awaitAll asks the leader which members have not seen the change. With WaitAll it retries while there is no leader.
+// awaitAll waits until every member has applied the request's change or ctx ends, and returns the members that are
+// still behind. With WaitAll it retries after an error, such as the lack of a leader.
 func (r *Request) awaitAll(ctx context.Context) ([]string, error) {
 	const pause = 100 * time.Millisecond
 	for {

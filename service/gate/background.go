@@ -27,7 +27,8 @@ func (s *Gate) Background(ctx context.Context) (*Request, error) {
 // Background is Gate.Background for an operation that commits transactions of its own.
 func (r *Request) Background(ctx context.Context) (*Request, error) { return r.gate.Background(ctx) }
 
-// BackgroundForCaller is Background for work whose audit events name the caller of r as their cause.
+// BackgroundForCaller is like Background, but the audit events of the returned request name the caller of r as their
+// cause.
 func (r *Request) BackgroundForCaller(ctx context.Context) (*Request, error) {
 	b, err := r.gate.Background(ctx)
 	if err == nil {
@@ -45,8 +46,9 @@ func (s *Gate) BackgroundIn(ctx context.Context, scope kms.Scope) (*Request, err
 	return r, err
 }
 
-// CommitAsCaller is Commit for a change that needs the caller's rights. It authenticates the caller before each plan,
-// and the transaction guards the records that authorized the plan.
+// CommitAsCaller is like Commit, for a change that needs the caller's permissions. It authenticates the caller before
+// each call of plan. The transaction fails if a record that authorized the change, such as a policy, has been modified
+// in the meantime.
 func (r *Request) CommitAsCaller(ctx context.Context, plan func() (*Change, error)) (done bool, err error) {
 	guarding := r.guarding
 	r.guarding = true
@@ -92,8 +94,8 @@ func (r *Request) Commit(ctx context.Context, plan func() (*Change, error)) (don
 	return false, errContended()
 }
 
-// AuditEvent writes the audit record of an action that the cluster took, or may have taken, by itself. If the record
-// cannot be written now, it is queued for later.
+// AuditEvent writes the audit record of an action that the cluster took by itself on the key arn. err is the action's
+// error, if any. If the record cannot be written now, AuditEvent queues it for later and returns the write error.
 func (r *Request) AuditEvent(name string, s kms.Scope, arn string, err error, details ...audit.Pair) error {
 	rec := audit.Record{
 		Time: r.gate.Now(), RequestID: r.Call.RequestID, Source: "kms.amazonaws.com", Name: name, Region: s.Region,
@@ -123,8 +125,8 @@ func (r *Request) ObserveScheduled(event string, err error) {
 	r.gate.Observer.Scheduled(event, kms.CodeOf(err))
 }
 
-// NodeWideError wraps a proposal error that is caused by the node's condition, so the next transaction would fail in
-// the same way.
+// NodeWideError wraps an error from proposing a transaction when the cause lies with the node, such as a lost quorum.
+// Any other transaction would currently fail in the same way.
 type NodeWideError struct{ error }
 
 // Unwrap returns the wrapped error.

@@ -18,14 +18,14 @@ const (
 	WaitNone             // WaitNone does not wait.
 )
 
-// Call is one request as a door passes it to the gate. The service does not retain it.
+// Call is one request as a door passes it to the gate. The gate keeps no reference to the Call after Do returns.
 type Call struct {
 	Operation *kms.Operation
 	Request   any // pointer to the operation's request type, or to an XKS request type
 	Auth      auth.Request
 
-	// Refused is set if the door could not read the request. Such a call is only audited and refused. Its caller is not
-	// authenticated, and Request is ignored.
+	// Refused is set if the door could not read the request. The gate then only audits the call and returns this error.
+	// It does not authenticate the caller, and it ignores Request.
 	Refused error
 
 	// Malformed is set if the door could read the request but found it invalid. The caller gets this error after being
@@ -39,24 +39,24 @@ type Call struct {
 	Door      string // name of the door, such as "rest"
 	TLS       bool
 
-	// OrAlias is a fallback alias that is used if the alias in Request does not exist. It is needed because some paths
-	// can be parsed in two ways.
+	// OrAlias is a second alias name that the request may mean. It is used if the alias in Request does not exist. A
+	// REST path that ends in alias/a, for example, can name either alias/alias/a or alias/a.
 	OrAlias string
 
 	MaxPlaintext       int    // Encrypt's size limit in bytes for this door; default 4096, as at AWS
 	IdempotencyKey     string // "" if the call will not be retried
-	MinEpoch, MinIndex uint64 // oldest state that may serve the call; 0 means any
-	Stale              bool   // lets a control read rely on the lease instead of confirming the view
+	MinEpoch, MinIndex uint64 // oldest replicated state that may serve the call; 0 means any
+	Stale              bool   // lets a read use this node's state without checking with the leader
 	Wait               WaitMode
-	// Timeout limits WaitAll. When it expires, the response names the members that are still awaited.
+	// Timeout limits the wait under WaitAll. When it expires, Result.Awaiting names the members that are still behind.
 	Timeout time.Duration
 }
 
 // Result is the response to a call. If the call failed, only Epoch and Index are set.
 type Result struct {
 	Answer any // pointer to the operation's response type, or to an XKS response type
-	// Epoch and Index identify the state on which the call was decided or, for a change, the state that the change
-	// produced.
+	// Epoch and Index identify a version of the replicated state. For a change, it is the version that the change
+	// produced. For any other call, it is the version that the call read.
 	Epoch, Index uint64
 
 	// Awaiting names the members that may still act on the old state, if the change was made but WaitAll timed out. It

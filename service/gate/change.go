@@ -17,13 +17,14 @@ import (
 // Change holds the writes that an operation has decided on, and the response to return once they are applied.
 type Change struct {
 	Event  string
-	Guards []fsm.Guard      // guards for the records that the operation read; the gate adds its own
-	Below  []fsm.ScopeGuard // guards for the scopes that the operation read or adds records to
+	Guards []fsm.Guard      // records that must be unchanged at commit; the gate adds more
+	Below  []fsm.ScopeGuard // conditions on sets of records, such as a limit on their number
 	Writes []fsm.Write
 	Answer any
 }
 
-// Put adds a write that stores a record, encrypted for the request's view.
+// Put adds a write that stores body in the record ref, encrypted with the keyring of r.View. The record becomes a
+// member of the given scopes (sets of records).
 func (c *Change) Put(r *Request, ref fsm.Ref, body any, scopes ...fsm.ScopeID) error {
 	return c.write(r.View.Put(ref, body, scopes...))
 }
@@ -38,11 +39,12 @@ func (c *Change) write(w fsm.Write, err error) error {
 	return err
 }
 
-// Guard adds guards for records that the decision read.
+// Guard adds preconditions to the change. Each guard makes the transaction fail if a record was modified after the
+// operation read it.
 func (c *Change) Guard(guards ...fsm.Guard) { c.Guards = append(c.Guards, guards...) }
 
-// Absent adds a guard that the record ref does not exist. err is the result of looking the record up. If the record
-// exists, Absent returns CodeAlreadyExists with a message built from format and args.
+// Absent makes the change conditional on the record ref not existing. err is the result of looking the record up. If
+// the record exists already, Absent returns CodeAlreadyExists with a message built from format and args.
 func (c *Change) Absent(err error, ref fsm.Ref, format string, args ...any) error {
 	if err == nil {
 		return kms.Errorf(kms.CodeAlreadyExists, format, args...)
@@ -54,8 +56,8 @@ func (c *Change) Absent(err error, ref fsm.Ref, format string, args ...any) erro
 	return nil
 }
 
-// RequireBelow adds a guard that scope contains fewer than limit records. If the scope is already full, it returns
-// CodeLimitExceeded with a message that names the owner and the kind of items.
+// RequireBelow makes the change conditional on scope, a set of records, having fewer than limit members. If the scope
+// is already full, it returns CodeLimitExceeded with a message that names the owner and the kind of items.
 func (c *Change) RequireBelow(r *Request, scope fsm.ScopeID, limit uint64, owner, items string) error {
 	if r.View.Members(scope) >= limit {
 		return kms.Errorf(kms.CodeLimitExceeded, "%s has %d %s, which is the limit.", owner, limit, items)
@@ -64,15 +66,18 @@ func (c *Change) RequireBelow(r *Request, scope fsm.ScopeID, limit uint64, owner
 	return nil
 }
 
-// change decides and proposes a change, and retries after conflicts for at most conflictRetryTimeout. After a conflict,
-// it queues behind this node's other changes to the same record. It also queues if such changes are already waiting.
+// change serves an operation that writes: it builds the transaction and proposes it. If a concurrent change conflicts,
+// it starts over, for at most conflictRetryTimeout.
+//
+// To avoid repeated conflicts, the request joins this node's queue for the first record that it writes. It does so
+// after a conflict, or if other changes are already in that queue.
 func (r *Request) change(ctx context.Context) (any, error) {
 	if err := r.gate.Audit.Healthy(); err != nil {
 		return nil, err
 	}
 	r.guarding = true
 	until := time.Now().Add(conflictRetryTimeout)
-	var leave func() // releases the lane; nil if the request holds no lane
+	var leave func() // leaves the record's queue; nil if the request has not joined one
 	defer func() {
 		if leave != nil {
 			leave()
@@ -107,10 +112,10 @@ func (r *Request) change(ctx context.Context) (any, error) {
 			if outcome.Status == fsm.Repeated && r.Call.IdempotencyKey != "" {
 				return r.repeat(ctx, outcome.Refs, len(txn.Writes) > 0)
 			}
-			return answer, nil // The response is also correct if this same transaction was applied before.
+			return answer, nil // Without an idempotency key, Repeated means that this very txn was applied.
 		case fsm.Full:
-			// The table of remembered transactions reserves space for changes that revoke permissions, but only with
-			// the short retention time.
+			// The table in which the cluster remembers recent transaction ids is full. It has spare room for changes
+			// that revoke permissions, but only for ids with the short retention time. Retry a revocation that way.
 			if !txn.Long || !r.Op.Revokes {
 				return nil, outcomeError(outcome)
 			}
@@ -129,7 +134,8 @@ func (r *Request) change(ctx context.Context) (any, error) {
 	return nil, errContended()
 }
 
-// mayDecideAgain returns an error if retrying a conflicted transaction would only hit the same conflict.
+// mayDecideAgain checks whether a transaction that conflicted is worth retrying. It returns an error if a restore
+// blocks the transaction or the node is being sealed, because every retry would then conflict too.
 func (r *Request) mayDecideAgain(txn *fsm.Txn) error {
 	if r.View.State().Fences(txn) {
 		return kms.Errorf(kms.CodeUnavailable, "A backup is being restored, so no key material or secret is written "+
@@ -142,10 +148,14 @@ func errContended() error {
 	return kms.Errorf(kms.CodeConflict, "Other changes came first each time; nothing was changed.")
 }
 
-// repeat responds to a request whose idempotency key was used before, using the records that the first request wrote.
-// No transaction guards the caller's permissions here, and the outcome may come from this node's own state. The request
-// is therefore confirmed, authenticated and authorized like a read. If sent is true, this call proposed the writes, so
-// it may itself be the first request, proposed twice.
+// repeat responds to a request whose idempotency key was used before. It rebuilds the response from refs, the records
+// that the first request wrote.
+//
+// No transaction is committed here that would fail if the caller had lost its permissions. So repeat first catches up
+// with the leader, and then authenticates and authorizes the caller again.
+//
+// sent reports whether this call proposed the writes. If so, the "first request" may be this call itself, whose
+// proposal was delivered twice.
 func (r *Request) repeat(ctx context.Context, refs []fsm.Ref, sent bool) (answer any, err error) {
 	if err = r.confirm(ctx); err == nil {
 		answer, err = r.attempt(func(r *Request) (any, error) { return r.handler.replay(r, &Records{r, refs}) })
@@ -169,15 +179,17 @@ func outcomeError(o fsm.Outcome) error {
 	}
 }
 
-// plan decides a change on the current view and builds its transaction in txn.
+// plan runs the operation's handler on the current view of the state. It builds the transaction in txn and returns the
+// response to send once txn is applied.
 func (r *Request) plan(txn *fsm.Txn) (any, error) {
 	known, err := r.assignTxnID(txn)
 	if err != nil {
 		return nil, err
 	}
 	if known {
-		// Only the log can say whether this is the same request as the first. If the first request has just been
-		// forgotten, the guard fails and the change is decided normally.
+		// The idempotency key was used before. Propose a transaction without writes, so that the state machine reports
+		// whether the earlier request was the same. If the state machine has forgotten the key by then, failingGuard
+		// causes a conflict, and the retry treats the request as new.
 		txn.Event, txn.Guards, txn.Writes = "request.repeated", failingGuard(), nil
 		return nil, nil
 	}
@@ -190,8 +202,9 @@ func (r *Request) plan(txn *fsm.Txn) (any, error) {
 	return c.Answer, nil
 }
 
-// LogNow returns the time, in ms, to use for timestamps that the request writes. It is the voters' median clock, but no
-// earlier than the last change, unless wrong clocks dated that change too far ahead.
+// LogNow returns the current time, in Unix ms, for timestamps that the request writes. It is the median of the voters'
+// clocks. To keep timestamps in order, LogNow returns the time of the last change instead if that is later, but only if
+// it is later by at most fsm.TimeAhead. A larger difference means that wrong clocks dated the change.
 func (r *Request) LogNow() int64 {
 	now := r.gate.Node.Clock()
 	if last := r.View.LogTime(); last-now <= fsm.TimeAhead {
@@ -200,7 +213,8 @@ func (r *Request) LogNow() int64 {
 	return now
 }
 
-// basedAt returns the value of Txn.Based for a transaction that is built now.
+// basedAt returns the time, in ms, at which a new transaction counts as built (Txn.Based). It is the later of the
+// voters' median clock and the time of the last change.
 func (r *Request) basedAt() int64 { return max(r.gate.Node.Clock(), r.View.LogTime()) }
 
 // newTxnID returns a random transaction id.
@@ -209,7 +223,8 @@ func newTxnID() (id fsm.TxnID) {
 	return id
 }
 
-// assignTxnID sets the transaction's id, and reports whether the view remembers a transaction with that id.
+// assignTxnID sets the transaction's id. The id is derived from the call's idempotency key, or is random if the call
+// has none. known reports whether a transaction with that id was applied recently.
 func (r *Request) assignTxnID(txn *fsm.Txn) (known bool, err error) {
 	txn.Based = r.basedAt()
 	key := r.Call.IdempotencyKey
@@ -247,12 +262,13 @@ func canonicalFields(request any) ([]string, error) {
 	return fields, nil
 }
 
-// failingGuard returns a guard that fails in every state, because no record has its id.
+// failingGuard returns a precondition that no transaction can meet: it requires a record that never exists.
 func failingGuard() []fsm.Guard {
 	return []fsm.Guard{{Kind: fsm.KindMaterial, ID: "-", Revision: 1}}
 }
 
-// guards returns the guards for all records that the decision read, without duplicates.
+// guards returns all preconditions of the request's transaction, without duplicates. Besides own, which come from the
+// operation, they require that the keyring and the records that authorized the caller are unchanged.
 func (r *Request) guards(own []fsm.Guard) []fsm.Guard {
 	all := make([]fsm.Guard, 0, len(own)+8)
 	add := func(g fsm.Guard) {
@@ -277,7 +293,8 @@ func (r *Request) guards(own []fsm.Guard) []fsm.Guard {
 	return all
 }
 
-// Records gives access, in the current view, to the records written by the first request with an idempotency key.
+// Records identifies the records that a request wrote. When the request is retried with the same idempotency key, the
+// response is rebuilt from them; see Record.
 type Records struct {
 	request *Request
 	Refs    []fsm.Ref

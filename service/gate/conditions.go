@@ -25,12 +25,12 @@ type Facts struct {
 	Region            string            // region in which the action takes place
 	Key               *catalog.Key      // nil if the action does not involve a key
 	Alias             string            // the alias by which the request named the key
-	EncryptionContext map[string]string // for this part of the request; read it through the context method
+	EncryptionContext map[string]string // read it only through the context method
 	Tags              map[string]string // tags of the resource, if it is not a key
 	Known             Known             // additional condition keys of this decision
 	Simulated         bool              // whether the decision is about a simulated request rather than the call
-	// Given holds the condition keys of a simulation, by case-folded name. Only the principal's condition keys take
-	// precedence over them.
+	// Given holds the condition keys that the caller of a policy simulation supplied, by case-folded name. They
+	// override all other values, except for the condition keys that describe the principal.
 	Given map[string][]string
 	Err   error // set if a condition key could not be read, which prevents a decision
 
@@ -52,7 +52,8 @@ func (f *Facts) context() map[string]string {
 // Known maps the lower-case names of condition keys, as policies request them, to their values.
 type Known map[string][]string
 
-// cachedValues is a cache entry for a condition key whose name has no variable part.
+// cachedValues is the cached result of looking up one condition key. Condition keys with a variable suffix, such as
+// aws:ResourceTag/NAME, are not cached.
 type cachedValues struct {
 	name   string
 	values policy.Values
@@ -188,8 +189,9 @@ func (f *Facts) lookupKey(name, sub string) (v policy.Values, ok, known bool) {
 // MaxAliasesOfKey is the maximum number of aliases of one key.
 const MaxAliasesOfKey = 50
 
-// aliases returns the names of the key's aliases. For a change, it also adds a guard that the set of aliases stays the
-// same. If an alias cannot be decrypted, it sets f.Err, which prevents a decision.
+// aliases returns the names of the key's aliases. If the request is a change, its transaction is made to fail if the
+// aliases are modified concurrently. If an alias cannot be decrypted, aliases sets f.Err, which fails the
+// authorization.
 func (f *Facts) aliases() []string {
 	r := f.Request
 	scope := r.View.IDs().AliasesOf(f.Key.Scope, f.Key.ID)
@@ -242,7 +244,8 @@ func lookupNamed(n *auth.Names, all map[string]string, name string) (policy.Valu
 // One returns v as the single value of a condition key. An empty v counts as absent.
 func One(v string) (policy.Values, bool) { return policy.One(v), v != "" }
 
-// When returns value if name, the requested condition key, equals want. An empty value counts as absent.
+// When resolves a single condition key. It returns value if name, the key that a policy asks for, equals want.
+// Otherwise, or if value is empty, it reports the key as absent.
 func When(name, want, value string) (policy.Values, bool) {
 	if name != want {
 		return policy.Values{}, false

@@ -22,29 +22,31 @@ type Node interface {
 	// Propose submits a transaction and returns once this node's catalog has reached the outcome's index. An error is
 	// CodeOutcomeUnknown unless it is certain that the transaction was not and will not be applied.
 	Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error)
-	// Confirm returns once the catalog has reached a read index that was requested after the call began. Otherwise it
-	// returns CodeCannotConfirm within 1 s.
+	// Confirm returns once the catalog includes every change that was committed before the call (a Raft read index). If
+	// that takes more than 1 s, it returns CodeCannotConfirm.
 	Confirm(ctx context.Context) error
 	// Lease returns nil while the freshness lease is valid, and otherwise CodeNoLease with a reason. It is called twice
-	// for every operation that is not confirmed, so it must be very cheap.
+	// for every cryptographic operation, so it must be very cheap.
 	Lease() error
 	// AwaitAll blocks until every member has reached the index in its catalog, has sealed itself, or can no longer hold
 	// a lease. If ctx ends first, it returns the members that are still awaited and no error.
 	AwaitAll(ctx context.Context, index uint64) (awaiting []string, err error)
 	// Clock returns the node's reading of the voters' median clock, in ms.
 	Clock() int64
-	// Due reports, on the leader, whether a majority of the voters agree that time t, in ms, has passed, with no recent
-	// election or clock jump. The scheduler checks Due before it acts.
+	// Due reports whether time t, in ms, has safely passed: a majority of the voters agree that it has, and there was
+	// no recent election or clock jump. Only the leader can tell. The scheduler checks Due before it acts.
 	Due(t int64) bool
-	// Seen returns the state's measure of how much time the cluster has seen pass.
+	// Seen returns the record, in v, of which intervals of time the cluster observed and which it missed, for example
+	// because it was down.
 	Seen(v *fsm.View) fsm.Clock
 }
 
 // Cluster is the interface through which operations inspect and manage the cluster. Errors are *kms.Error.
 type Cluster interface {
 	Members(ctx context.Context) ([]kms.Member, error)
-	// AllowMember, AllowKey and RemoveMember return the index at which the change was applied. AllowKey also allows the
-	// certificate key of a removed node, by its fingerprint.
+	// AllowMember lets the named node join the cluster, and RemoveMember removes it. AllowKey is like AllowMember, but
+	// also readmits the certificate key of a removed node, given by its fingerprint. Each returns the log index at
+	// which the change was applied.
 	AllowMember(ctx context.Context, name string) (index uint64, err error)
 	AllowKey(ctx context.Context, name, key string) (index uint64, err error)
 	RemoveMember(ctx context.Context, name string) (index uint64, err error)
@@ -63,12 +65,12 @@ type Cluster interface {
 	SaveSnapshot() *ceremony.SnapshotAnswer
 	// OpenPrevious returns the backup with the given file name, which this node saved before a restore.
 	OpenPrevious(file string) (*ceremony.SnapshotAnswer, error)
-	// ReadStaged decrypts a staged backup with its key shares and calls read with a view of it. Afterwards it discards
-	// the staged backup, unless read returns true for keep.
+	// ReadStaged decrypts the backup that StageSnapshot uploaded, using the backup's key shares, and calls read with
+	// its contents. Afterwards it discards the upload, unless read returns true for keep.
 	ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
 		read func(*catalog.View) (keep bool, err error)) (index uint64, err error)
 	// StageSnapshot uploads one part of a backup to the cluster. RestoreSnapshot replaces the cluster's state with the
-	// staged state.
+	// uploaded backup.
 	StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotRequest) (index uint64, err error)
 	RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest) (answer *ceremony.RestoreSnapshotAnswer, index uint64, err error)
 	// Copies reports the age of the oldest copies of records that this node keeps.
@@ -100,7 +102,7 @@ type Watch interface {
 type Observer interface {
 	// Request reports a call that Do is about to return from. code is "" if the call succeeded.
 	Request(op *kms.Operation, door string, code kms.Code, took time.Duration)
-	// Used reports a key that a cryptographic operation used, after the operation has succeeded.
+	// Used reports that a cryptographic operation succeeded with the given key.
 	Used(op *kms.Operation, spec kms.KeySpec, keyID string)
 	// PendingDeletion reports that an authorized caller was refused because the key is pending deletion.
 	PendingDeletion(arn string)

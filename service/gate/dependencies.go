@@ -6,7 +6,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal/provider"
 )
 
-// NodeState is the part of Node that operations may use. It can neither propose nor confirm.
+// NodeState is the read-only part of Node, which the handlers of operations may use. See Node for the methods.
 type NodeState interface {
 	Lease() error
 	Due(t int64) bool
@@ -25,13 +25,13 @@ func (r *Request) MaxKeys() uint64 { return r.gate.MaxKeys }
 // OIDC returns the verifier of web identities, or nil if the node accepts none.
 func (r *Request) OIDC() *oidc.Verifier { return r.gate.OIDC }
 
-// LoopbackIssuers reports whether issuers of web identities may be reached over HTTP on loopback.
+// LoopbackIssuers reports whether OIDC issuers on loopback addresses may use plain HTTP.
 func (r *Request) LoopbackIssuers() bool { return r.gate.LoopbackIssuers }
 
 // Provider returns the provider that unseals this node, or nil if there is none.
 func (r *Request) Provider() provider.Provider { return r.gate.Provider }
 
-// ProviderAt returns the value of the setting auto_unseal that names the provider.
+// ProviderAt returns the value of the auto_unseal setting, which selects this node's auto-unseal provider.
 func (r *Request) ProviderAt() string { return r.gate.ProviderAt }
 
 // Collector returns the collector of key shares, or nil if shares are only accepted all at once.

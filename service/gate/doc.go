@@ -2,23 +2,27 @@
 // is through Gate.Do. The package knows no operation by name. Packages keys, crypto, iam and operator each define their
 // own operations (see Handler and Option), and package service assembles them.
 //
-// Do performs these steps in order. It waits for the index that the caller has already seen, authenticates the caller,
-// validates the request, and resolves each name once. It then authorizes and decides the request on one immutable view.
-// It computes the result, or proposes a transaction that guards every record the decision read. Finally it writes the
-// audit record, waits for the other members if permissions were revoked, and responds.
+// A view is an immutable snapshot of the node's decrypted state. To confirm a view is to check with the leader that it
+// includes every committed change. To decide a request is to authorize it and compute its result from one view. A guard
+// is a precondition of a transaction: it requires that a record is unchanged since it was read.
+//
+// Do performs these steps in order. It waits until the node has caught up with the state that the caller has already
+// seen. It authenticates the caller, validates the request, and decides it. For a change, it then proposes a
+// transaction that guards every record the decision read. Finally it writes the audit record, waits for the other
+// members if permissions were revoked, and responds.
 //
 // The gate guarantees the following:
 //
 //   - No key is used without the freshness lease, which is checked before the use and again before the response is
 //     sent. A cryptographic operation writes no Raft entry.
-//   - A control read returns a state that was confirmed after the request arrived, unless the caller accepts a stale
-//     read.
-//   - A refusal that a stale view could have caused is sent only after the node has confirmed its view and has
-//     authenticated and decided the request again. Malformed input is refused at once.
+//   - Any other read, such as DescribeKey, sees every change that was committed before the request arrived, unless the
+//     caller accepts a stale read.
+//   - Before the node sends a refusal that outdated state could have caused, it catches up with the leader and runs the
+//     request again. Malformed input is refused at once.
 //   - Each item of a batch gets the outcome that a single call would get.
-//   - A change is decided again, for at most 5 s, whenever a record that the decision read has changed. On one node,
-//     conflicting changes to the same record take turns. Across nodes, the cluster layer ensures that each change gets
-//     through.
+//   - If a record that a change read is modified before the change commits, the change is retried, for at most 5 s. On
+//     one node, conflicting changes to the same record run one at a time. Across nodes, the cluster layer ensures that
+//     each change gets through.
 //   - A retry with the same idempotency key gets a response built from the records that the first request wrote.
 //   - No response is sent without an audit record, not even a refusal.
 //
@@ -36,12 +40,14 @@
 //	| members, while a revocation was awaited | changed    | the response, with the members |
 //	|                                         |            | that are still awaited         |
 //
-// Work that no caller requested (scheduled rotations and deletions, usage records, heads of audit trails) goes through
-// Background and Commit. Like a request, such work is decided on a view, guards the key, and has its own audit record.
+// Work that no caller requested, such as scheduled rotations and deletions or the writing of usage records, goes
+// through Background and Commit. Like a request, such work reads one view, guards the records that it depends on, and
+// has its own audit record.
 //
 // The gate does not promise informative errors to callers that cannot be authenticated. It also does not limit the
 // number of concurrent requests; the doors do.
 //
-// The most important invariant is that all inputs of a decision are read from a single view. They are then guarded (for
-// a change), covered by the lease (for cryptography) or confirmed (for a read or a refusal).
+// The most important invariant is that all inputs of a decision are read from a single view, and that the gate checks
+// that this view is recent enough. For a change, the transaction's guards are that check. For a cryptographic
+// operation, it is the lease. For any other read, and for a refusal, the view is confirmed with the leader.
 package gate

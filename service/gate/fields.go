@@ -11,9 +11,9 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// FieldParser parses a message field that needs more than validation against its shape. It rejects values that are
-// invalid regardless of the state, stores valid values in the request, and notes the values that the audit record may
-// show.
+// FieldParser parses a message field that needs more than the standard validation of its validate.Shape. A parser
+// rejects values that can never be valid, whatever is stored in the cluster. It may save the parsed value in the
+// Request and add it to the audit record.
 type FieldParser func(r *Request, m *validate.Field, v reflect.Value) error
 
 // messageField is a field of a message together with its parser.
@@ -22,7 +22,8 @@ type messageField struct {
 	parse FieldParser
 }
 
-// commonParsers maps shape names to the FieldParsers that all operations share.
+// commonParsers holds the FieldParsers that all operations share. The map key is the name of a validate.Shape, as it
+// appears in a field's `is` struct tag.
 var commonParsers = map[string]FieldParser{
 	"Recipient":         refuseRecipient,
 	"DryRun":            func(r *Request, _ *validate.Field, _ reflect.Value) error { r.noteDryRun(true); return nil },
@@ -70,7 +71,8 @@ func fieldsOf(t reflect.Type, parserFor func(shape string) FieldParser) (all []m
 	return all
 }
 
-// ParseShape is the FieldParser for fields that only need validation against their shape.
+// ParseShape is the default FieldParser. It validates a field against the constraints in its validate.Shape. If the
+// field's struct tag says "noted", it also adds the value to the audit record.
 func ParseShape(r *Request, m *validate.Field, v reflect.Value) error {
 	if err := m.Refuse("", v); err != nil || !m.Noted {
 		return err

@@ -10,22 +10,24 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// finish audits the call and decides whether its response or refusal may be sent. The audit record must be written
-// first. A response also requires that the lease still holds and that the node was not sealed in the meantime.
+// finish writes the call's audit record and returns the response or error to send. If the record cannot be written, the
+// caller gets an audit error instead. A response is also withheld if the lease that it relied on has expired, or if the
+// node was sealed in the meantime.
 func (r *Request) finish(answer any, err error) (any, error) {
 	r.answer = answer
 	if kms.CodeOf(err) == kms.CodeSealed && r.held && !r.gate.Catalog.Sealed() && r.hold.Err() == nil {
-		// The node is not sealed. The key was destroyed while this call was using it, which wiped its material.
+		// Wiped key material reports CodeSealed, but the node is not sealed. So the material was wiped because the key
+		// was destroyed while this call was using it.
 		err = kms.Errorf(kms.CodeUnavailable, "The key material was taken away while it was used; try again.").RetryIn(time.Second)
 	}
 	blocked := r.audit(answer, err)
-	if blocked != nil && !(r.handler.urgent && r.applied) { // An urgent change that was applied is audited later.
+	if blocked != nil && !(r.handler.urgent && r.applied) { // An applied Urgent change is audited later.
 		WipeAnswer(answer)
 		return nil, r.auditBlocked(blocked)
 	}
 	if err == nil {
-		// Serving and auditing took time, so check again. The call already has its audit record, so a withheld response
-		// is recorded as a separate event.
+		// The lease may have expired, or the node may have been sealed, while the call was served and audited. The
+		// call's audit record is already written, so withholding the response is recorded as a separate event.
 		if err = r.stillValid(); err != nil {
 			if blocked := r.auditWithheld(err); blocked != nil {
 				err = r.auditBlocked(blocked)
@@ -67,8 +69,8 @@ func (r *Request) auditBlocked(err error) error {
 		RetryIn(kms.AsError(err).RetryAfter).WithCause(fmt.Errorf("%w: %w", ErrApplied, err))
 }
 
-// finishAfterPanic ends a call that panicked. It releases all resources, then counts and audits the call like any
-// other. A change is treated as applied, because its progress is unknown.
+// finishAfterPanic ends a call that panicked. It releases all resources, then reports the call to the metrics and
+// audits it like any other. A change is treated as applied, because it is unknown how far the call got.
 func (r *Request) finishAfterPanic() {
 	r.generated.Wipe()
 	r.Release()

@@ -61,8 +61,8 @@ func New(c Config, t *Table) *Gate {
 }
 
 // Do serves one call: it authenticates the caller, authorizes and carries out the operation, and writes the audit
-// record. Errors are *kms.Error. On error, Result identifies the state on which the call was decided, or is nil if the
-// call never reached a state.
+// record. Errors are *kms.Error. On error, the Result holds only the epoch and index of the state that the call read.
+// It is nil if the call failed before it read any state.
 func (s *Gate) Do(ctx context.Context, c *Call) (*Result, error) {
 	traced := trace.From(ctx).Trace
 	ctx = trace.With(ctx, trace.Request{ID: c.RequestID, Trace: traced})
@@ -136,9 +136,9 @@ func (s *Gate) backOff(ctx context.Context, r *Request, err error) error {
 	return kms.Errorf(kms.CodeThrottled, "Too many requests that are not authenticated come from this address; try again later.").RetryIn(wait)
 }
 
-// untilCanceled returns a context that ends when ctx is canceled because the caller went away, but not at ctx's
-// deadline. Some doors set a deadline for the cluster's response. If that deadline cut the back-off short, secrets
-// could be guessed faster through those doors.
+// untilCanceled returns a context that ends when ctx is canceled, but ignores ctx's deadline. It is used for the delay
+// after a failed authentication. Some doors put a deadline on every request. If that deadline cut the delay short, an
+// attacker could guess secrets faster through those doors.
 func untilCanceled(ctx context.Context) (context.Context, context.CancelFunc) {
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {

@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
+// grantPurpose labels encrypted grant tokens, so that a token of another kind is not accepted as one.
 const grantPurpose = "grant"
 
 // grantTokenFormat is the first byte of a grant token's plaintext. The account, region, key id and grant id follow,
@@ -26,7 +27,7 @@ func (r *Request) SealGrantToken(g *kms.Grant) (string, error) {
 	return hex.EncodeToString(token), err
 }
 
-// OpenGrantToken decrypts a grant token and returns the scope, key id and grant id in it.
+// OpenGrantToken decrypts a grant token and returns the account and region, key id and grant id in it.
 func (r *Request) OpenGrantToken(token string) (s kms.Scope, keyID, grantID string, err error) {
 	invalid := kms.Errorf(kms.CodeInvalidGrantToken, "A grant token is not one that this cluster gave.")
 	raw, err := hex.DecodeString(token)
@@ -58,8 +59,9 @@ func (r *Request) OpenGrantToken(token string) (s kms.Scope, keyID, grantID stri
 	return kms.Scope{Account: parts[0], Region: parts[1]}, parts[2], parts[3], nil
 }
 
-// OpenTokens returns an error if any of the grant tokens is invalid. A token from a retired keyring term cannot be
-// checked and is skipped. It is not needed, because every node has long known its grant.
+// OpenTokens returns an error if any of the request's grant tokens is invalid. It skips a token whose encryption key
+// has been retired from the keyring, because such a token cannot be checked. Skipping is harmless: a grant applies with
+// or without its token.
 func (r *Request) OpenTokens() error {
 	for _, t := range r.tokens {
 		if raw, err := hex.DecodeString(t); err == nil && r.View.HasRetiredTerm(raw) {

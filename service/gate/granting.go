@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// grantsOf finds grants on the key that the decision is about. Grants hold on every node as soon as they are
-// acknowledged, so it does not matter whether a request brings their tokens.
+// grantsOf adapts a Request to policy.Grants. It searches the grants of the key that is being authorized. A grant
+// applies as soon as its creation is acknowledged, so the search ignores the request's grant tokens. See
 // https://docs.aws.amazon.com/kms/latest/developerguide/grants.html
 type grantsOf Request
 
@@ -105,18 +105,19 @@ func contains(all, some map[string]string) bool {
 	return true
 }
 
-// guardGrant adds a guard for the grant that allowed the request.
+// guardGrant makes the request's transaction fail if the grant that allowed the request is deleted or modified first.
 func (r *Request) guardGrant(k *catalog.Key, id string) {
 	if g, err := r.View.Grant(k.Scope, k.Raw, id); err == nil {
 		r.granted = append(r.granted, g.Guard())
 	}
 }
 
-// MayRetire checks that the caller may retire a grant. The grant itself determines this, not the key policy; see
-// retireGrants. The key's account can also allow it through identity policies, and a Deny in an identity policy always
-// applies. See https://docs.aws.amazon.com/kms/latest/developerguide/grant-delete.html
+// MayRetire checks that the caller may retire a grant. The key policy plays no part. The grant itself names who may
+// retire it; see retireGrants. An identity policy in the key's account can also allow it, and a Deny in an identity
+// policy always applies. See https://docs.aws.amazon.com/kms/latest/developerguide/grant-delete.html
 func (r *Request) MayRetire(k *catalog.Key, g *catalog.Grant) error {
-	// The grantee does not need a policy of its own.
+	// Treat the key as if it were in the caller's account. A caller from another account then needs only the grant, and
+	// no identity policy of its own.
 	return r.Allow(&auth.Query{Resource: k.ARN, ResourceAccount: r.Principal.Account,
 		Key: true, Policy: r.View.DefaultPolicy(k.Scope.Account).Policy(), Grants: &retireGrants{r, g}},
 		Facts{Key: k, Owner: k.Scope.Account})

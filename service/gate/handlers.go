@@ -15,8 +15,8 @@ import (
 type Table struct {
 	Handlers map[*kms.Operation]*Handler
 	Parsers  map[string]FieldParser // field parsers by shape name
-	// Answers holds the handlers for questions from other members, by question number. The numbers must be the same in
-	// all releases.
+	// Answers holds the handlers for the queries that other members send with AskMembers, by the number that identifies
+	// the kind of query. The numbers must be the same in all releases.
 	Answers map[uint64]questionHandler
 }
 
@@ -47,15 +47,15 @@ type Handler struct {
 	fields       []messageField            // fields of the message
 	fieldParsers map[string]FieldParser    // field parsers that override the table's for this operation
 	alternates   map[reflect.Type]*Handler // handlers for other message types of the same operation
-	// check validates the rules that depend neither on the state nor on a single field. The audit record shows only the
-	// parameters that check and the field parsers record. That allow-list must never include plaintexts, ciphertexts or
-	// secrets.
+	// check validates the request message without reading the stored state. The audit record shows only the parameters
+	// that check and the field parsers add to it. They must never add plaintexts, ciphertexts or secrets.
 	check func(*Request) error
 	// Read authorizes the request and computes the response from the request's view.
 	Read func(*Request) (any, error)
 	// Change authorizes the request and decides what to write, based on the request's view.
 	Change func(*Request) (*Change, error)
-	// replay authorizes a retried change and rebuilds the response of the earlier request with the same id.
+	// replay serves a change that is retried with the same idempotency key. It authorizes the caller again and rebuilds
+	// the response of the first request.
 	replay func(*Request, *Records) (any, error)
 	// Authorize and act serve operations on the cluster itself. act returns the log index of its change, or 0.
 	Authorize func(*Request) error
@@ -65,8 +65,8 @@ type Handler struct {
 	lasting  bool // see Lasting
 	fresh    bool // see Fresh
 	itemized bool // see Itemized
-	// OnMissingAlias is called when an alias does not exist. It returns a *NeedsCreate if the alias's key is created on
-	// first use, and refusal otherwise.
+	// OnMissingAlias is called when the request names an alias that does not exist. It returns a *NeedsCreate if the
+	// alias and its key should be created now. Otherwise it returns its argument refusal.
 	OnMissingAlias func(r *Request, alias string, refusal error) error
 
 	// conditions resolves the condition keys that describe the request. Tag condition keys are not included, because
@@ -92,15 +92,16 @@ type Option func(*Handler)
 // Urgent marks an operation that runs even without a quorum, and even if it cannot be audited.
 func Urgent(u *Handler) { u.urgent = true }
 
-// Lasting marks an operation whose response stays valid after the state changes, such as a session. Such a response is
-// never computed from a stale view.
+// Lasting marks an operation whose response stays usable after the state changes, such as the credentials of a session.
+// The gate always catches up with the leader before it serves such an operation, even if Call.Stale is set.
 func Lasting(u *Handler) { u.lasting = true }
 
-// Fresh marks a change whose decision has side effects. Even its first decision uses a view that is at least as recent
-// as the request.
+// Fresh marks a change whose handler has side effects, such as fetching key shares. The gate catches up with the leader
+// before it runs such a handler. Other changes are first tried on whatever state the node has.
 func Fresh(u *Handler) { u.fresh = true }
 
-// WithFieldParser sets the operation's own FieldParser for the fields of the given shape.
+// WithFieldParser overrides a FieldParser for one operation. It applies to the fields whose `is` struct tag names
+// shape.
 func WithFieldParser(shape string, take FieldParser) Option {
 	return func(u *Handler) {
 		if u.fieldParsers == nil {
@@ -134,8 +135,9 @@ func ConditionKey[Q any](key string, says func(*Q) string) Option {
 	})
 }
 
-// Within is an option for the operation that delegates a grant. A grant allows that operation only if within reports
-// that the request stays within the grant.
+// Within is an option for CreateGrant, which a grantee may call to pass its permissions on. An existing grant
+// authorizes such a request only if the function within reports that the new grant allows no more than the existing
+// one.
 func Within[Q any](within func(*Q, *kms.Grant) bool) Option {
 	return func(u *Handler) {
 		u.within = func(message any, g *kms.Grant) bool { return within(message.(*Q), g) }
@@ -157,7 +159,8 @@ func (u *Handler) with(options []Option) *Handler {
 	return u
 }
 
-// Read returns the handler of an operation that computes its response from the view.
+// Read returns the handler of an operation that changes nothing. check, which may be nil, validates the request
+// message. read authorizes the request and computes the response.
 func Read[Q any](check func(*Request, *Q) error, read func(*Request, *Q) (any, error), options ...Option) *Handler {
 	u := &Handler{
 		message: reflect.TypeFor[Q](),
@@ -167,7 +170,9 @@ func Read[Q any](check func(*Request, *Q) error, read func(*Request, *Q) (any, e
 	return u.with(options)
 }
 
-// Write returns the handler of an operation that proposes a transaction.
+// Write returns the handler of an operation that changes the state. check, which may be nil, validates the request
+// message. decide authorizes the request and returns what to write. replay responds to a retry with the same
+// idempotency key.
 func Write[Q any](check func(*Request, *Q) error, decide func(*Request, *Q) (*Change, error),
 	replay func(*Request, *Records) (any, error), options ...Option) *Handler {
 	u := &Handler{
@@ -208,8 +213,9 @@ func Admin[Q any](check func(*Request, *Q) error, act func(context.Context, *Req
 	return u.with(options)
 }
 
-// typedCheck wraps check so that it first rejects a request of the wrong type, or with fields that violate their struct
-// tags. Later code can rely on both. Rules that span several fields are left to check, which may be nil.
+// typedCheck returns a function that validates a request in three steps. It checks that the message has type *Q, parses
+// each field according to its struct tag, and finally calls check for the rules that span several fields. check may be
+// nil.
 func typedCheck[Q any](check func(*Request, *Q) error) func(*Request) error {
 	return func(r *Request) error {
 		q, ok := r.Call.Request.(*Q)
@@ -233,7 +239,7 @@ func typedCheck[Q any](check func(*Request, *Q) error) func(*Request) error {
 	}
 }
 
-// OrElse returns *given, or otherwise if given is nil.
+// OrElse returns *given, or the second argument as a default if given is nil.
 func OrElse(given *int, otherwise int) int {
 	if given == nil {
 		return otherwise

@@ -15,8 +15,8 @@ const (
 	maxHeavyPerAccount = 8  // the same limit for a single account
 )
 
-// Generate generates key material. It does so only once per request, even if the request is decided again. The material
-// is wiped when the request ends.
+// Generate generates key material. If the gate runs the handler again for the same request, Generate returns the same
+// material. The material is wiped when the request ends.
 func (r *Request) Generate(spec kms.KeySpec) (secret.Bytes, error) {
 	if r.generated != nil {
 		return r.generated, nil
@@ -30,7 +30,8 @@ func (r *Request) Generate(spec kms.KeySpec) (secret.Bytes, error) {
 	return r.generated, err
 }
 
-// WipeGenerated wipes the material that Generate made. Only a background request has to call it.
+// WipeGenerated wipes the material that Generate made. Gate.Do does this by itself, so only the owner of a request from
+// Gate.Background has to call it.
 func (r *Request) WipeGenerated() { r.generated.Wipe() }
 
 // newHeavyWork returns the queue that limits concurrent RSA key generation, which occupies a core for seconds. The

@@ -8,14 +8,17 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// Itemized marks an operation whose request has items that each get their own outcome. See Request.ItemOutcome and
-// Part.
+// Itemized marks a batch operation, in which each item of the request succeeds or fails separately. See
+// Request.ItemOutcome and Part.
 func Itemized(u *Handler) { u.itemized = true }
 
-// ItemOutcome classifies an item's error as either the outcome of that item, or an error that ends the whole decision.
-// The decision ends if the node cannot serve requests. It also ends at a refusal that is not yet confirmed, and is then
-// made again. If the node cannot confirm its view, the other items are still served under the lease, as single calls
-// would be.
+// ItemOutcome decides how to handle err, the error of one item of a batch. It returns either outcome, which is reported
+// for that item alone, or end, which aborts the batch.
+//
+// An error that is not a refusal (see kms.IsRefusal) aborts the batch. A refusal may be due to outdated state, so at
+// first it aborts the batch too. The gate then catches up with the leader and runs the batch again, and this time
+// refusals are reported per item. If the node could not catch up, the refused items get that error instead, and the
+// other items are still served.
 func (r *Request) ItemOutcome(err error) (outcome, end error) {
 	switch err = WithoutCreate(err); {
 	case !kms.IsRefusal(err):
@@ -28,8 +31,8 @@ func (r *Request) ItemOutcome(err error) (outcome, end error) {
 	return nil, err
 }
 
-// Part describes one audit record of an itemized call. Each record covers a single key, so that the key's owner can
-// find the record but learns nothing about the other keys.
+// Part describes one audit record of a batch call. Each record covers a single key, so that the key's owner can find
+// the record but learns nothing about the other keys.
 type Part struct {
 	Resource   audit.Resource // zero if no key was found
 	Parameters []audit.Pair   // appended to the call's parameters
@@ -40,8 +43,8 @@ type Part struct {
 	eventID [16]byte
 }
 
-// TakeResource returns the most recently noted resource, if any, for use in a Part. It clears the request's list of
-// resources.
+// TakeResource returns the resource that was last added to the audit record, if any, for use in a Part. It clears the
+// request's list of resources.
 func (r *Request) TakeResource() (last audit.Resource) {
 	if r.found > 0 {
 		last = r.resources[r.found-1]
@@ -50,7 +53,8 @@ func (r *Request) TakeResource() (last audit.Resource) {
 	return last
 }
 
-// SetParts replaces the call's audit record by one for each part. The parts also say which keys were used.
+// SetParts makes the gate write one audit record for each part, instead of a single record for the call. The keys in
+// parts replace any keys that NoteKeyUsed has recorded as used.
 func (r *Request) SetParts(parts []Part) { r.parts, r.usedKeys = parts, 0 }
 
 // DependsOnContext calls decide, and reports whether a policy or a grant asked for the encryption context meanwhile.

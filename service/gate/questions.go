@@ -9,15 +9,16 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// A member can query the other members for data that only they hold. Questions and responses are CBOR, encrypted like
-// tokens, so that key usage stays confidential between nodes too. Each response is bound to its question.
+// A member can query the other members for data that only they hold, such as recent uses of a key. Questions and
+// responses are CBOR, encrypted with the keyring. These labels keep the two kinds of message apart from each other and
+// from other encrypted tokens. Each response is cryptographically bound to its question.
 const (
 	questionPurpose = "member question"
 	answerPurpose   = "member answer"
 )
 
-// schemaField is the key of the schema version in a question. A question is a map in which this key has the value 1,
-// and the question's number maps to its parameters.
+// schemaField is the map key of a question's schema version. A question is encoded as the CBOR map {schemaField: 1, N:
+// parameters}, where the number N identifies the kind of question.
 const schemaField = 0
 
 // questionHandler handles one kind of question from other members.
@@ -34,9 +35,9 @@ func Answering[Q any](answer func(context.Context, *Gate, *catalog.View, *Q) (an
 	}
 }
 
-// AskMembers sends the question with the given number to the other members, and passes each readable response to take.
-// A member counts as silent if its response cannot be read or take rejects it, so that one faulty member does not fail
-// the call.
+// AskMembers sends a question to the other members and passes each response to take. number identifies the kind of
+// question; see Table.Answers. silent is the number of members without a usable response: they did not respond, their
+// response was unreadable, or take returned false. Such members do not fail the call.
 func AskMembers[A any](r *Request, number uint64, question any, take func(A) bool) (silent int, err error) {
 	sealed, err := sealMessage(r.View, questionPurpose, nil, map[uint64]any{schemaField: 1, number: question})
 	if err != nil {

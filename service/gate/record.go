@@ -12,14 +12,14 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// recorded is what the audit record shows of the request and of what it found.
+// recorded holds the data that a request collects for its audit record.
 type recorded struct {
-	noted      [6]audit.Pair
-	parameters []audit.Pair      // filled during validation; backed by noted as long as the parameters fit
+	noted      [6]audit.Pair     // initial storage for parameters, to avoid an allocation
+	parameters []audit.Pair      // request parameters, added by Note and its variants
 	resources  [2]audit.Resource // the resources that the request resolved
-	found      int
-	parts      []Part   // set only for an itemized call
-	eventID    [16]byte // event id of the audit record
+	found      int               // number of entries of resources that are in use
+	parts      []Part            // set only for a batch call
+	eventID    [16]byte          // event id of the audit record
 }
 
 // audit writes the audit record of a call that ends with the given response or error. If the call made a change, or may
@@ -68,8 +68,8 @@ func (r *Request) audit(answer any, err error) error {
 	return blocked
 }
 
-// identityOf converts a principal to CloudTrail's form. The session of a client certificate lasts for one call, so it
-// gets at as its creation time.
+// identityOf converts a principal to CloudTrail's form. The argument at is the time of the call. It serves as the
+// creation time of a client certificate's session, because such a session lasts for only one call.
 func identityOf(p *auth.Principal, at time.Time) audit.Identity {
 	i := audit.Identity{Type: p.Type, PrincipalID: p.UserID, ARN: p.ARN, AccountID: p.Account, AccessKeyID: p.AccessKeyID}
 	switch p.Type {
@@ -154,7 +154,8 @@ func (r *Request) NoteTrue(key string, chosen bool) {
 // NotePair adds a parameter to the audit record, even if it is empty or false.
 func (r *Request) NotePair(p audit.Pair) { r.parameters = append(r.parameters, p) }
 
-// ReplaceNote is Note for a parameter that an earlier decision of the request may have noted already.
+// ReplaceNote is like Note, but first removes an existing parameter with the same key. Handlers use it because the gate
+// may run them more than once for the same request.
 func (r *Request) ReplaceNote(key, value string) {
 	if i := slices.IndexFunc(r.parameters, func(p audit.Pair) bool { return p.Key == key }); i >= 0 {
 		r.parameters = slices.Delete(r.parameters, i, i+1)
@@ -173,7 +174,8 @@ func (r *Request) NoteKeyUsed(k *catalog.Key) {
 // NoteOnlyKeyUsed is NoteKeyUsed, but it replaces the keys that were noted before.
 func (r *Request) NoteOnlyKeyUsed(k *catalog.Key) { r.used[0], r.usedKeys = k, 1 }
 
-// NotePendingDeletion notes for the observer that k was refused because it is to be deleted.
+// NotePendingDeletion records that the use of k was refused because k is pending deletion. The gate reports this to
+// Observer.PendingDeletion when the call ends.
 func (r *Request) NotePendingDeletion(k *catalog.Key) { r.pendingDeletion = k }
 
 // noteDryRun sets r.DryRun and, for a dry run, notes it in the audit record.
@@ -184,7 +186,7 @@ func (r *Request) noteDryRun(dryRun bool) {
 
 // noteUse records the use of the caller's access key and of the keys that the call used.
 func (r *Request) noteUse() {
-	at := r.started.UnixMilli() // The local clock is used because reading log time costs more.
+	at := r.started.UnixMilli() // The local clock is cheaper to read than the cluster's (LogNow).
 	if id := r.Principal.AccessKeyID; id != "" && r.Principal.Session == nil {
 		service, _, _ := strings.Cut(r.Op.Action, ":")
 		r.hold.View().NoteAccessKey(id, at, service, r.Scope.Region)

@@ -15,21 +15,21 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// Request is one call while it is served. It belongs to the goroutine of Do.
+// Request holds the state of one call while the gate serves it. Only the goroutine that runs Gate.Do may use it.
 //
-// The exported fields are all that an operation sees of the call. Operations only read them, except that the check of
-// an operation may set Key. Everything else is the gate's bookkeeping, which operations change through methods.
+// The handlers of operations see only the exported fields. They must not modify them, except that they may set Key. The
+// unexported fields are the gate's own bookkeeping, which handlers change through methods.
 type Request struct {
 	Ctx       context.Context // Ctx is the context passed to Do. It identifies the request in log lines.
 	Call      *Call
 	Op        *kms.Operation
 	Principal *auth.Principal
 	Scope     kms.Scope     // the caller's account and the call's region
-	View      *catalog.View // View changes only between decisions.
+	View      *catalog.View // snapshot of the state; fixed during one run of the handler
 	Key       kms.KeyRef    // the key that the request is about
 	DryRun    bool          // the caller only asks whether the request would succeed
 
-	// These dependencies are the ones in Config. Methods return those that few operations need.
+	// These fields are copied from Config. Less common dependencies are available through methods.
 	Partition string
 	Node      NodeState
 	Cluster   Cluster
@@ -54,21 +54,21 @@ func (s *Gate) newRequest(ctx context.Context, c *Call) *Request {
 	}
 }
 
-// parsed is what the operation's check has read from the message.
+// parsed holds the results of validating the request message.
 type parsed struct {
 	checked   bool     // whether validation has run
 	malformed error    // validation error from the check or the door
 	tokens    []string // grant tokens, already checked for syntax
 }
 
-// decision has the state that a decision is based on, and what allowed it. When the view changes, the request is
-// decided again.
+// decision holds the state of authorizing and running the request on one view of the catalog. If the gate switches to a
+// newer view, it runs the request again.
 type decision struct {
-	hold       catalog.Hold
-	held       bool
-	confirmed  bool  // The view includes everything that was committed when the request arrived.
-	confirmErr error // error from the failed attempt to confirm the view
-	leased     bool  // The response relies on the lease, not on a confirmed view.
+	hold       catalog.Hold // keeps the catalog from being wiped while the request reads it
+	held       bool         // whether hold has been acquired and not yet released
+	confirmed  bool         // The view includes everything that was committed when the request arrived.
+	confirmErr error        // error from the failed attempt to confirm the view
+	leased     bool         // The request is served under the lease, without asking the leader.
 
 	work          policy.Work     // remaining budget for policy evaluation
 	loopWorkSpent policy.Work     // budget spent on earlier items; see NextItem
@@ -81,18 +81,19 @@ type decision struct {
 
 	sawContext bool // A policy or a grant has read the encryption context.
 
-	// Guarding makes the request collect the records that authorize it, so that its transaction can guard them.
+	// guarding makes the request collect the records that authorize it in the three fields below. The request's
+	// transaction then fails if one of these records changes before it commits.
 	guarding bool
-	reads    []auth.Decision  // policy decisions that authorized the change
-	granted  []fsm.Guard      // guards on the grants and accounts that authorized the change
-	scanned  []fsm.ScopeGuard // guards on the scopes that were scanned to authorize the change
+	reads    []auth.Decision  // policy decisions, with the records that they read
+	granted  []fsm.Guard      // preconditions on grants and accounts
+	scanned  []fsm.ScopeGuard // preconditions on sets of records, such as a key's aliases
 }
 
 // outcome is the result of the call.
 type outcome struct {
-	epoch, index uint64 // state position reported in the response
+	epoch, index uint64 // version of the state that the response reports
 	applied      bool   // whether a change was applied
-	shortMemory  bool   // The change is remembered only for fsm.ShortMemory.
+	shortMemory  bool   // The cluster keeps the transaction's id only for fsm.ShortMemory.
 	answer       any    // response passed to finish; wiped if it is not sent
 
 	generated       secret.Bytes    // material of the key being created
@@ -104,8 +105,8 @@ type outcome struct {
 	redeemed  *redeemedShares      // shares redeemed by KeyShares
 }
 
-// Once calls find and caches a successful result for the rest of the request, so that repeated decisions see the same
-// value. The type T is the cache key.
+// Once calls find and caches a successful result for the rest of the request. If the gate runs the handler again, Once
+// returns the cached value. The type T is the cache key.
 func Once[T any](r *Request, find func() (T, error)) (T, error) {
 	key := reflect.TypeFor[T]()
 	if before, ok := r.onceCache[key]; ok {
@@ -121,8 +122,8 @@ func Once[T any](r *Request, find func() (T, error)) (T, error) {
 	return now, err
 }
 
-// Release releases the request's hold on the catalog. The catalog cannot be sealed while a request holds it. Release
-// may be called more than once.
+// Release ends the request's use of the catalog. Sealing the node waits up to a few seconds for all requests to do so.
+// Release may be called more than once.
 func (r *Request) Release() {
 	r.endTurn()
 	if r.held {
@@ -131,7 +132,8 @@ func (r *Request) Release() {
 	}
 }
 
-// CheckSealed returns CodeSealed once the node was sealed without waiting for this request. Call it after a long wait.
+// CheckSealed returns CodeSealed if the node was sealed while this request was running. Sealing waits only a few
+// seconds for running requests, so call CheckSealed after a long wait.
 func (r *Request) CheckSealed() error { return r.hold.Err() }
 
 // CheckSealing returns CodeSealed once sealing has begun. From then on the view no longer changes.

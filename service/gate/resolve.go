@@ -47,11 +47,12 @@ func (r *Request) ParseSubject(key string) (err error) {
 	return nil
 }
 
-// FindKey resolves a key identifier in the call's region. An alias is looked up once, in the view that the whole
-// decision uses.
+// FindKey returns the key that ref names in the call's region. It does not authorize the use of a key that exists;
+// UseKey does.
 //
-// FindKey reports a key as missing only if the key would be in the caller's account and the caller would be allowed to
-// use it. Otherwise it returns the same error as for a key that the caller may not use.
+// If the key does not exist, FindKey returns CodeNotFound only to a caller of the same account who would be allowed to
+// perform action on such a key. Any other caller gets an access-denied error, and so cannot tell whether the key
+// exists.
 func (r *Request) FindKey(ref kms.KeyRef, action string) (*catalog.Key, error) {
 	s := r.Scope
 	if ref.Scope.Account != "" && ref.Scope.Account != s.Account {
@@ -99,8 +100,8 @@ func (r *Request) RequireEnabledAccount(account string) error {
 	return err
 }
 
-// LookUp returns the key that an identifier names in a scope, and its ARN. If the error is catalog.ErrNotFound, the ARN
-// is that of the missing key, or "" if the alias is missing.
+// LookUp returns the key that ref names in the account and region s, and the key's ARN. It checks no permissions. If
+// the error is catalog.ErrNotFound, the ARN is that of the missing key, or "" if the alias is missing.
 func (r *Request) LookUp(s kms.Scope, ref kms.KeyRef) (*catalog.Key, string, error) {
 	id := ref.ID
 	if ref.Alias != "" {
@@ -118,7 +119,7 @@ func (r *Request) LookUp(s kms.Scope, ref kms.KeyRef) (*catalog.Key, string, err
 	if err == nil && k.ID == id {
 		return k, k.ARN, nil
 	}
-	if err == nil { // The id has the same bytes but is written in the other id format.
+	if err == nil { // The bytes match, but only one of the two ids has the multi-Region form (mrk-...).
 		err = catalog.ErrNotFound
 	}
 	return nil, kms.ARN(r.Partition, s, "key/"+id), err
@@ -162,7 +163,7 @@ func resourceOf(ref kms.KeyRef) string {
 
 // UseKey finds a key and checks that the caller may perform action on it.
 func (r *Request) UseKey(ref kms.KeyRef, action string, context map[string]string) (*catalog.Key, error) {
-	// Check the grant tokens before the key lookup, so that this error does not depend on the key.
+	// Check the grant tokens first, so that the error for a bad token does not reveal whether the key exists.
 	if err := r.OpenTokens(); err != nil {
 		return nil, err
 	}
@@ -200,8 +201,8 @@ func (r *Request) AllowIn(region, action string) error {
 	return r.Allow(&auth.Query{Action: action, Resource: "*", ResourceAccount: r.Scope.Account}, Facts{Region: region})
 }
 
-// Allow checks that the policies allow the caller to do what q describes. For a change, it also collects the records
-// that the decision read, so that the transaction can guard them.
+// Allow checks that the policies allow the caller to do what q describes. For a change, it also remembers the records
+// that it read, so that the transaction fails if one of them is modified before the commit.
 func (r *Request) Allow(q *auth.Query, f Facts) error {
 	if q.Action == "" {
 		q.Action = r.Op.Action
@@ -249,14 +250,15 @@ func (r *Request) Allow(q *auth.Query, f Facts) error {
 // ExplicitlyDenied reports whether a Deny statement decided the latest call of Allow.
 func (r *Request) ExplicitlyDenied() bool { return r.effect == policy.ExplicitDeny }
 
-// WouldAllow is Allow for a hypothetical request of p. A change does not guard the records that the decision read.
+// WouldAllow is like Allow, but for a hypothetical request of principal p. The records that it reads do not become
+// preconditions of the request's transaction.
 func (r *Request) WouldAllow(p *auth.Principal, q *auth.Query, f Facts) error {
 	defer r.suppose(p)()
 	return r.Allow(q, f)
 }
 
-// Simulate returns the decision on a hypothetical request of q.Principal. Unlike Allow, it takes no defaults from the
-// call. A change does not guard the records that the decision read.
+// Simulate returns the policy decision for a hypothetical request of q.Principal. Unlike Allow, it does not fill empty
+// fields of q and f from the call. The records that it reads do not become preconditions of the request's transaction.
 func (r *Request) Simulate(q *auth.Query, f Facts) (auth.Decision, error) {
 	defer r.suppose(q.Principal)()
 	f.Request, f.Simulated = r, true
@@ -268,7 +270,8 @@ func (r *Request) Simulate(q *auth.Query, f Facts) (auth.Decision, error) {
 	return d, r.facts.Err
 }
 
-// suppose puts p in the place of the caller and turns guarding off, until restore is called.
+// suppose makes p the request's principal until restore is called. In the meantime, authorization checks add no
+// preconditions to the request's transaction.
 func (r *Request) suppose(p *auth.Principal) (restore func()) {
 	caller, guarding := r.Principal, r.guarding
 	r.Principal, r.guarding = p, false
@@ -288,7 +291,7 @@ func (r *Request) Resource(arn, kind string) {
 	}
 }
 
-// HasResource reports whether the current decision has noted a resource.
+// HasResource reports whether a resource has been added to the call's audit record.
 func (r *Request) HasResource() bool { return r.found > 0 }
 
 // ownerOf returns the account of an ARN, or the caller's account if arn is not an ARN.

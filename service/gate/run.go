@@ -31,7 +31,7 @@ func (r *Request) run(ctx context.Context) (any, error) {
 	case r.Op.Crypto, r.Call.Stale && !r.handler.lasting:
 		r.leased = true
 		if err = r.gate.Node.Lease(); err == nil {
-			r.refreshView() // The lease vouches for the current view, not for the view taken earlier.
+			r.refreshView() // A valid lease proves only that the latest view is recent enough, so switch to it.
 		}
 	default:
 		err = r.confirm(ctx)
@@ -59,8 +59,8 @@ func (r *Request) awaitIndex(ctx context.Context) error {
 		return nil
 	}
 	if r.authenticate() != nil || r.Principal.Account == "" {
-		// Do not wait for unauthenticated callers. If this node merely does not know the caller yet, decide confirms
-		// the view before it refuses.
+		// Do not wait on behalf of an unauthenticated caller. The caller's credentials may only be too new for this
+		// node. That case is still served, because decide catches up with the leader before it refuses a request.
 		return nil
 	}
 	if c.MinEpoch == r.epoch {
@@ -78,12 +78,13 @@ func (r *Request) awaitIndex(ctx context.Context) error {
 	return kms.Errorf(kms.CodeIndexNotReached, "This node has not reached %d.%d yet; it is at %d.%d.", c.MinEpoch, c.MinIndex, r.epoch, r.View.Index())
 }
 
-// confirm switches to a view that is at least as recent as the request.
+// confirm catches up with the leader. It switches to a view that includes every change that was committed before the
+// request arrived.
 func (r *Request) confirm(ctx context.Context) error {
 	if err := r.gate.Node.Confirm(ctx); err != nil {
 		return err
 	}
-	// A node that is being sealed confirms its stored records, but not this view.
+	// Once sealing has begun, the view is not updated any more. It may then be outdated although Confirm succeeded.
 	if err := r.hold.Sealing(); err != nil {
 		return err
 	}
@@ -111,15 +112,16 @@ func WithoutCreate(err error) error {
 	return err
 }
 
-// decide authenticates the caller and calls verdict. A refusal may be caused by a stale view, so decide repeats both
-// steps on a confirmed view, and only that result counts. If verdict returns a *NeedsCreate, decide creates the
-// resource and tries again.
+// decide authenticates the caller and calls verdict, which authorizes and runs the operation. If the request is
+// refused, the cause may be that this node's state is outdated. So decide catches up with the leader and repeats both
+// steps, and only the second result counts. If verdict returns a *NeedsCreate, decide creates the resource and tries
+// again.
 func (r *Request) decide(ctx context.Context, verdict func(*Request) (any, error)) (any, error) {
 	for created := false; ; {
 		answer, err := r.attempt(verdict)
 		if !r.confirmed && kms.IsRefusal(err) && err != r.malformed {
 			if r.confirmErr = r.confirm(ctx); r.confirmErr == nil || r.handler.itemized && r.gate.Node.Lease() == nil {
-				r.refreshView() // A lease vouches only for the current view.
+				r.refreshView() // A valid lease proves only that the latest view is recent enough.
 				answer, err = r.attempt(verdict)
 			}
 			if err != nil && r.confirmErr != nil {
@@ -143,9 +145,10 @@ func (r *Request) decide(ctx context.Context, verdict func(*Request) (any, error
 	}
 }
 
-// attempt authenticates and decides once, on the current view.
+// attempt authenticates the caller, validates the request if that has not been done yet, and calls verdict on the
+// current view of the state.
 func (r *Request) attempt(verdict func(*Request) (any, error)) (any, error) {
-	// Discard the guards of the previous decision.
+	// Discard what the previous attempt collected.
 	r.reads, r.granted, r.scanned = r.reads[:0], r.granted[:0], r.scanned[:0]
 	r.work, r.loopWorkSpent = policy.MaxWork, 0
 	r.found, r.usedKeys, r.pendingDeletion, r.parts = 0, 0, nil, nil
@@ -172,7 +175,7 @@ func (r *Request) attempt(verdict func(*Request) (any, error)) (any, error) {
 	WipeAnswer(answer)
 	r.viewOutdated = false
 	r.refreshView()
-	return r.attempt(verdict) // The request still holds its turn.
+	return r.attempt(verdict) // The request keeps its turn on a CPU core, so it does not wait again.
 }
 
 // authenticate identifies the caller. A web identity stays anonymous until the operation has verified the token in the
@@ -188,8 +191,8 @@ func (r *Request) authenticate() error {
 	}
 	if s := p.Session; s != nil {
 		if err := s.CheckIssued(r.started.UnixMilli()); err != nil && s.CheckIssued(r.LogNow()) != nil {
-			// Both this node's clock and the voters' log time must reject the session, so that one wrong clock ends no
-			// session.
+			// The session seems to have been issued in the future. It is rejected only if this node's clock and the
+			// cluster's clock agree on that, so that a single wrong clock does not end valid sessions.
 			return err
 		}
 	}
@@ -213,8 +216,8 @@ func (r *Request) takeQuota() error {
 	return kms.Errorf(kms.CodeThrottled, "The identity makes more requests than it may; try again later.").RetryIn(retry)
 }
 
-// runAdmin authorizes and performs an operation on the cluster itself. It releases the view before acting, because
-// sealing waits for all holders of a view.
+// runAdmin authorizes and performs an operation on the cluster itself. It releases the catalog before it acts. The
+// operation may seal the node, and sealing would otherwise wait for this very request.
 func (r *Request) runAdmin(ctx context.Context) (any, error) {
 	if !r.handler.urgent {
 		if err := r.gate.Audit.Healthy(); err != nil {

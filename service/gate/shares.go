@@ -9,12 +9,14 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// Collector keeps the key shares that holders submit one at a time. Its errors are of type *kms.Error.
+// Collector keeps the key shares that their holders submit one at a time. The shares for one ceremony form a
+// collection. A request can carry a ticket, a string that refers to a collection, in place of the shares. Errors are
+// *kms.Error.
 type Collector interface {
-	// Redeem returns the shares of a ticket and the label of their collection. The shares must have been submitted for
-	// the terms t.
+	// Redeem returns the shares that ticket refers to, and the label of their collection. The shares must have been
+	// submitted for the ceremony and parameters that t describes.
 	Redeem(ctx context.Context, ticket string, t ceremony.Terms) (shares []kms.SensitiveString, label string, err error)
-	// Spend wipes the shares of a ticket.
+	// Spend wipes the shares that ticket refers to, once they have been used.
 	Spend(ctx context.Context, ticket string)
 	// Collections lists the collections of the given kinds.
 	Collections(ctx context.Context, kinds ...ceremony.Kind) []ceremony.Collection
@@ -22,7 +24,8 @@ type Collector interface {
 	Cancel(ctx context.Context, id string) (*ceremony.Collection, error)
 }
 
-// Ticket returns the ticket that a request carries in place of key shares, or "" if there is none.
+// Ticket returns the ticket in given, or "" if given holds actual key shares. A ticket is a string that refers to the
+// shares that a Collector has gathered.
 func Ticket(given []kms.SensitiveString) string {
 	if len(given) == 1 && strings.HasPrefix(string(given[0]), ceremony.TicketPrefix) {
 		return string(given[0])
@@ -30,22 +33,23 @@ func Ticket(given []kms.SensitiveString) string {
 	return ""
 }
 
-// redeemedShares holds the shares that a request obtained with its ticket.
+// redeemedShares holds the key shares that a request fetched from the Collector, and the arguments it fetched them
+// with.
 type redeemedShares struct {
 	ticket string
 	terms  ceremony.Terms
 	shares []kms.SensitiveString
 }
 
-// KeyShares returns the key shares for a change. If given is a ticket, these are the shares collected for the terms t;
-// otherwise they are given itself. The caller must still verify them with ProveShares. Collected shares are wiped once
-// the change is applied.
+// KeyShares returns the key shares that authorize a change. If given holds the shares themselves, it returns given. If
+// given holds a ticket (see Ticket), it fetches the shares that were collected for the ceremony t. Those are wiped once
+// the change is applied. In both cases the caller must verify the shares with ProveShares.
 func (r *Request) KeyShares(given []kms.SensitiveString, t ceremony.Terms) ([]kms.SensitiveString, error) {
 	ticket := Ticket(given)
 	if ticket == "" || r.gate.Collector == nil {
 		return given, nil
 	}
-	if r.redeemed == nil || !r.redeemed.terms.Equal(t) { // The terms may differ when the change is decided again.
+	if r.redeemed == nil || !r.redeemed.terms.Equal(t) { // t may differ when the handler runs again.
 		shares, label, err := r.gate.Collector.Redeem(r.Ctx, ticket, t)
 		if err != nil {
 			return nil, err
@@ -63,8 +67,8 @@ func (r *Request) spendShares() {
 	}
 }
 
-// ProveShares verifies that shares contains at least a threshold of the cluster's current key shares. The returned
-// guard holds for as long as those shares remain current.
+// ProveShares verifies that shares contains at least a threshold of the cluster's current key shares. It returns a
+// precondition for the transaction, which fails if the key shares are replaced before the commit.
 func (r *Request) ProveShares(shares []kms.SensitiveString) (fsm.Guard, error) {
 	present, guard, err := r.View.SealConfig()
 	if err != nil {

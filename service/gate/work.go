@@ -11,7 +11,7 @@ import (
 // maxLoopWork is the total policy evaluation budget of a request that decides on many items.
 const maxLoopWork = 4 * policy.MaxWork
 
-// maxQuickWork is the policy evaluation budget that a decision may use without taking a CPU turn.
+// maxQuickWork is how much work a policy evaluation may do before it has to wait for a CPU core with TakeTurn.
 const maxQuickWork = policy.MaxWork / 20
 
 // evaluate evaluates the policies. If the evaluation exceeds maxQuickWork, it waits for the account's CPU turn and
@@ -39,8 +39,9 @@ func ErrWork() error {
 		"use fewer values with wildcards and policy variables in them, or less context, fewer tags or claims in the request.")
 }
 
-// NextItem lets a loop decide on one more item, with the full budget of a single decision. It returns false once the
-// items together have used up maxLoopWork. It returns an error if the request's context has ended.
+// NextItem must be called before each item of a loop that authorizes many items. It waits for the account's turn on a
+// CPU core and resets the work budget for evaluating policies. It returns false once the items together have used up
+// maxLoopWork. It returns an error if the request's context has ended.
 func (r *Request) NextItem() (bool, error) {
 	if r.Ctx.Err() != nil {
 		return false, r.errContextEnded()
@@ -54,8 +55,8 @@ func (r *Request) NextItem() (bool, error) {
 }
 
 // TakeTurn waits for the account's turn on a CPU core; see fairqueue.Cores. Call it before work that takes much longer
-// than an encryption. The turn lasts until the decision ends, so the decision must not block on anything else
-// afterwards.
+// than an encryption. The request keeps the turn until its handler returns, so the handler must not block on anything
+// else after this call.
 func (r *Request) TakeTurn() error {
 	if r.releaseTurn != nil {
 		return nil
@@ -64,7 +65,8 @@ func (r *Request) TakeTurn() error {
 	if r.releaseTurn, ok = r.gate.cores.Wait(r.Ctx, r.Principal.Account); !ok {
 		return r.errContextEnded()
 	}
-	// the line can be seconds long: attempt begins again
+	// The wait can take seconds, during which the key may have been disabled. If the state has changed, fail a
+	// cryptographic operation here. Request.attempt sees viewOutdated and runs it again on the new state.
 	if r.viewOutdated = r.Op.Crypto && r.leased && r.hold.View() != r.View; r.viewOutdated {
 		return kms.Errorf(kms.CodeUnavailable, "The state changed while the request waited; try again.")
 	}

@@ -95,8 +95,9 @@ func createAccessKey(r *gate.Request, q *kms.IdentityRequest) (*gate.Change, err
 	}
 	body := &kms.Credential{Schema: 1, AccessKeyID: id, Account: i.Account, Identity: i.ID, Holder: i.Key(), Secret: kms.Sensitive(sec), Created: r.LogNow()}
 	defer sec.Wipe()
-	// The first access key of a root belongs to no scope, so the count guard alone is not enough. Also guard that the
-	// scope is unchanged.
+	// The scope is the set of the identity's access keys, but a root's first access key is not a member of it. A limit
+	// on the scope's size could therefore admit one key too many. Also require that the scope is unchanged since the
+	// keys were counted above.
 	c := &gate.Change{Event: "access_key.created", Guards: []fsm.Guard{i.Guard()}, Below: []fsm.ScopeGuard{r.View.Unchanged(scope), {Scope: scope, Below: maxAccessKeys}}}
 	c.Answer = accessKeyAnswer(r, body, holderName(i), true)
 	return c, c.Put(r, ids.Credential(id), body, scope)
@@ -178,7 +179,7 @@ func updateAccessKey(r *gate.Request, q *kms.UpdateAccessKeyRequest) (*gate.Chan
 }
 
 // checkRootKeepsAccessKey refuses to delete or deactivate a root's last active access key, because nobody else could
-// create a new key for the root. It adds a guard on the key that remains.
+// create a new key for the root. It makes c fail if the remaining active key is changed concurrently.
 func checkRootKeepsAccessKey(r *gate.Request, c *gate.Change, i *catalog.Identity, gone *catalog.Credential) error {
 	if i.Type != kms.TypeRoot {
 		return nil
@@ -238,6 +239,7 @@ func accessKeyLastUsed(r *gate.Request, q *kms.AccessKeyRequest) (any, error) {
 	return &kms.AccessKeyLastUsedAnswer{UserName: holderName(i), LastUsedDate: kms.When(last.At), ServiceName: last.Service, Region: last.Region, SilentNodes: silent}, nil
 }
 
+// questionAccessKey identifies the query that asks another member when an access key was last used.
 const questionAccessKey = 2
 
 // handleAccessKeyQuestion tells another member when this node last saw an access key used.

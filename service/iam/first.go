@@ -16,8 +16,8 @@ type Bootstrap struct {
 }
 
 // FirstRecords builds the operator account, its root and the root's access key when a cluster is initialized. id is the
-// 12-digit account id, stamp is the log time in milliseconds, and index is the index of the state that the transaction
-// is based on. It returns a CodeValidation error or an error from the barrier.
+// 12-digit account id, stamp is the creation time in Unix ms, and index is the Raft index of the state that the
+// transaction is based on. It returns a CodeValidation error for a bad id, or an error from encrypting with b.
 func FirstRecords(b *seal.Barrier, id string, stamp int64, index uint64) (*Bootstrap, error) {
 	if err := validate.AccountID(id); err != nil {
 		return nil, err

@@ -139,9 +139,9 @@ func findIdentity(r *gate.Request, s *identityType, name string) (*catalog.Ident
 
 const permissionsBoundary = "iam:permissionsboundary"
 
-// boundaryConditionOps lists the operations for which the condition key iam:PermissionsBoundary is the identity's
-// current boundary. Operations that set a boundary also have the key.
-// https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_iam-condition-keys.html
+// boundaryConditionOps lists the operations for which the condition key iam:PermissionsBoundary holds the identity's
+// current permissions boundary. For operations that set a boundary, the condition key holds the requested boundary
+// instead. See https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_iam-condition-keys.html
 var boundaryConditionOps = map[*kms.Operation]bool{
 	kms.OpAttachUserPolicy: true, kms.OpDetachUserPolicy: true, kms.OpPutUserPolicy: true, kms.OpDeleteUserPolicy: true, kms.OpDeleteUserPermissionsBoundary: true,
 	kms.OpAttachRolePolicy: true, kms.OpDetachRolePolicy: true, kms.OpPutRolePolicy: true, kms.OpDeleteRolePolicy: true, kms.OpDeleteRolePermissionsBoundary: true,
@@ -238,7 +238,8 @@ func replayedIdentity(r *gate.Request, rs *gate.Records) (*kms.Identity, error) 
 	return i, allowIdentity(r, i.ARN(r.Partition), f)
 }
 
-// Replays for changes that return the identity, and for changes with an empty response.
+// These functions respond to a change of an identity that is retried with the same idempotency key. replayIdentity
+// returns the identity, and replayIdentityEmpty returns an empty response.
 var (
 	replayIdentity      = gate.Replay(replayedIdentity, identityAnswer)
 	replayIdentityEmpty = gate.Replay(replayedIdentity, gate.EmptyResponse)
@@ -290,8 +291,8 @@ func editAuthorizedIdentity(r *gate.Request, old *catalog.Identity, event string
 	return c, c.Put(r, fsm.Ref{Kind: fsm.KindIdentity, ID: old.Record}, &i, r.View.IDs().IdentitiesOf(i.Account, i.Type))
 }
 
-// deleteIdentity returns the handler function that deletes a user, group or role once nothing belongs to it. The
-// transaction guards the identity's record, a user's access keys and a group's users against concurrent changes.
+// deleteIdentity returns the handler function that deletes a user, group or role. The identity must have no policies,
+// group memberships, access keys or users left. The transaction fails if it gains any of them concurrently.
 func deleteIdentity(s *identityType) func(*gate.Request, *kms.IdentityRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.IdentityRequest) (*gate.Change, error) {
 		old, err := findIdentity(r, s, q.Name)

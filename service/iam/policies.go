@@ -90,8 +90,8 @@ func authorizePolicy(r *gate.Request, arn string) (*catalog.ManagedPolicy, error
 	return p, gate.NotFound(err, "Policy %s does not exist or is not attachable.", arn)
 }
 
-// mayAttach checks that the policy exists, and guards it so that a concurrent delete fails the transaction. Permission
-// to attach is checked against the identity, not here.
+// mayAttach checks that the managed policy arn exists, and makes c fail if the policy is deleted concurrently. It does
+// not check the caller's permission to attach the policy.
 func mayAttach(r *gate.Request, c *gate.Change, arn string) error {
 	if err := parsePolicyARN(r, "policyArn", arn); err != nil {
 		return err
@@ -199,8 +199,8 @@ func listManagedPolicies(r *gate.Request, q *kms.ListRequest) (any, error) {
 		Policies: paging.Each(shown, func(m *catalog.ManagedPolicy) kms.PolicyEntry { return policyEntry(r, &m.ManagedPolicy, attachments) })}, nil
 }
 
-// deletePolicy deletes a policy that no identity uses. It guards the account's identities, so that a concurrent attach
-// fails the transaction.
+// deletePolicy deletes a policy that no identity uses. The transaction fails if any identity of the account changes
+// concurrently, because that change might attach the policy.
 func deletePolicy(r *gate.Request, q *kms.PolicyRequest) (*gate.Change, error) {
 	p, err := authorizePolicy(r, q.PolicyARN)
 	if err != nil {
@@ -262,8 +262,8 @@ func versionEntry(p *kms.ManagedPolicy, v *kms.PolicyVersion, full bool) kms.Pol
 	return e
 }
 
-// replayVersion responds to a retried request with the newest version that has the same document. Either the original
-// request or a later request created that version.
+// replayVersion responds to a retried CreatePolicyVersion. It returns the newest version whose document equals the
+// request's. That is the version that the first request created, unless a later request added the same document again.
 func replayVersion(r *gate.Request, rs *gate.Records) (any, error) {
 	p, err := replayedPolicyRecord(r, rs)
 	if err != nil {

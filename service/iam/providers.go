@@ -261,9 +261,8 @@ func checkUpdateOIDC(r *gate.Request, q *kms.UpdateOIDCProviderRequest) error {
 	return nil
 }
 
-// mayReplace checks that the caller may also delete the provider and create it again with its tags, in addition to
-// updating it. A policy that denies either action is meant to stop the caller from changing which providers the account
-// trusts.
+// mayReplace checks that the caller may delete provider p and create it again with the same tags. Updating a provider
+// requires both permissions, because an update can change whom the account trusts just as a replacement can.
 func mayReplace(r *gate.Request, p *kms.Provider, remove, create *kms.Operation) error {
 	arn := p.ARN(r.Partition)
 	err := r.Allow(&auth.Query{Action: remove.Action, Resource: arn, ResourceAccount: p.Account}, gate.Facts{Tags: p.Tags})

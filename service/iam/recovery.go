@@ -12,9 +12,9 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// NewRootAccessKey creates an access key for the root of an account. The caller needs a threshold of the cluster's key
-// shares. The new key replaces all of the root's access keys, because somebody else may have found a lost key. The
-// caller must wipe the secret. The errors are those of seal.Barrier.Prove, and CodeSealed.
+// NewRootAccessKey creates an access key for the root of an account, to recover from a lost key. shares must hold a
+// threshold of the cluster's key shares. All other access keys of the root are deleted, because somebody else may have
+// found the lost key. The caller must wipe the secret. The errors are those of seal.Barrier.Prove, and CodeSealed.
 func NewRootAccessKey(ctx context.Context, s *gate.Gate, account string, shares []string) (id string, sec secret.Bytes, err error) {
 	r, err := s.Background(ctx)
 	if err != nil {
@@ -32,8 +32,8 @@ func NewRootAccessKey(ctx context.Context, s *gate.Gate, account string, shares 
 	return id, sec, nil
 }
 
-// replaceRootKeys returns the change that replaces the root's access keys. It verifies the shares against the view's
-// seal configuration, and guards that configuration against a concurrent change.
+// replaceRootKeys returns the change that replaces the root's access keys. It verifies that shares are current key
+// shares of the cluster. The change fails if the key shares are replaced before it commits.
 func replaceRootKeys(r *gate.Request, account string, shares []string, id string, sec secret.Bytes) (*gate.Change, error) {
 	config, guard, err := r.View.SealConfig()
 	if err != nil {

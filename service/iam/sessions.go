@@ -78,8 +78,8 @@ func credentialsAudit(id string, until time.Time) audit.Pair {
 	return audit.Members("credentials", audit.Texts("accessKeyId", id, "expiration", audit.Stamp(until))...)
 }
 
-// logins limits how many web identities are verified at once, so that neither a slow issuer nor a single account can
-// take all the slots.
+// logins serves the logins with OpenID Connect tokens. It limits how many tokens are verified at once, in total and per
+// account, so that a slow issuer or a single account cannot block all other requests.
 type logins struct {
 	fairqueue.Turns
 	consoleSignIns fairqueue.Turns // console sign-ins that are waiting for an identity provider
@@ -157,8 +157,10 @@ func checkTransitive(tags map[string]string, keys []string) error {
 }
 
 // assumeRole issues a session if the role's trust policy allows it. The caller's own policies must allow it too, unless
-// the trust policy names the caller directly. A client certificate may get a session of its own role unless a policy
-// denies it. A missing role gives the same error as a denial.
+// the trust policy names the caller directly.
+//
+// A caller with a client certificate needs no permission to assume the role that the certificate maps to, but an
+// explicit Deny still applies. A missing role gives the same error as a denial.
 func assumeRole(r *gate.Request, q *kms.AssumeRoleRequest) (any, error) {
 	w := sessionParams{q.RoleARN, q.RoleSessionName, q.DurationSeconds, q.Policy, q.PolicyARNs, q.Tags}
 	asks, err := inheritTransitiveTags(r, *q)
@@ -239,7 +241,7 @@ func roleByARN(r *gate.Request, arn string) (*catalog.Identity, error) {
 // issueRoleSession creates a session of a role. The request must already be authorized.
 func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *auth.Session) (any, error) {
 	seconds := gate.OrElse(w.duration, defaultRoleSessionSeconds)
-	// The message is AWS's wording.
+	// A session that is requested from another role session (role chaining) lasts an hour at most, as at AWS.
 	if r.Principal.Type == auth.TypeAssumedRole && s.Issuer == r.Principal.ARN && seconds > maxChainedSessionSeconds {
 		return nil, kms.Errorf(kms.CodeValidation, "The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining.")
 	}
@@ -248,7 +250,8 @@ func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *
 	}
 	for _, arn := range w.policies {
 		if r.Principal.Account != i.Account || r.Principal.Type == auth.TypeWebIdentity {
-			// Do not reveal which policies exist in the account. If the policy is missing, the session may do nothing.
+			// Skip the check for a caller from outside the account, who must not learn which policies exist. A session
+			// policy that does not exist grants no permissions.
 			break
 		}
 		p, err := r.View.ManagedPolicy(i.Account, policyNameOf(arn))
@@ -263,9 +266,10 @@ func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *
 	}
 	s.Role, s.RoleID, s.Generation, s.Name = i.Name, i.ID, i.Generation, w.name
 	s.Policy, s.PolicyARNs = string(w.policy), w.policies
-	// A key may be given twice.
+	// The request may list a transitive tag key twice, so remove duplicates.
 	s.Transitive = slices.Compact(slices.Sorted(slices.Values(s.Transitive)))
-	// The clock of the node that revoked sessions may have been ahead of this node's clock.
+	// Sessions issued before i.ValidFrom are revoked. That time may be slightly ahead of this node's clock, so start
+	// the session no earlier.
 	c, err := issueCredentials(r, s, i.Account, seconds, i.ValidFrom)
 	if err != nil {
 		return nil, err
@@ -278,7 +282,8 @@ func issueRoleSession(r *gate.Request, i *catalog.Identity, w sessionParams, s *
 }
 
 // issueCredentials adds an access key and a lifetime to the session s, and encrypts s into a token. The session starts
-// now, or at earliest if that is later. It ends after seconds, or at s.Expires if that is set and sooner.
+// at the later of the current time and earliest, in Unix ms. It lasts for the given number of seconds, but if s.Expires
+// is already set, it ends no later than that.
 func issueCredentials(r *gate.Request, s *auth.Session, account string, seconds int, earliest int64) (
 	*kms.SessionTokenAnswer, error) {
 	id, sec, err := auth.NewSessionKey(rand.Reader)

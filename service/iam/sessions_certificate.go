@@ -7,9 +7,9 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// A client certificate acts as a session of its role for one request, and only the REST door asks for certificates. AWS
-// clients sign requests with credentials, which the holder of a certificate gets by calling AssumeRole on the
-// certificate's own role.
+// A client certificate acts as a session of its role for one request, but only the REST door accepts certificates. AWS
+// clients need an access key to sign their requests. The holder of a certificate gets a temporary access key by calling
+// AssumeRole on the role that the certificate maps to.
 
 // isCertificateRole reports whether the caller authenticated with a client certificate that maps to roleARN.
 func isCertificateRole(r *gate.Request, roleARN string) bool {
@@ -18,8 +18,8 @@ func isCertificateRole(r *gate.Request, roleARN string) bool {
 }
 
 // deniesCertificateSession reports whether a policy explicitly denies the session that issueCertificateSession would
-// create, or whether the evaluation failed. No policy needs to allow the session. The trust policy sees the trust
-// anchor, as it did when the certificate was authenticated.
+// create. It also returns true if the policies cannot be evaluated. The condition key aws:SourceArn holds the ARN of
+// the certificate's trust anchor, as it did when the certificate was authenticated.
 func deniesCertificateSession(r *gate.Request, i *catalog.Identity, q kms.AssumeRoleRequest) bool {
 	q.RoleSessionName = r.Principal.Session.Name
 	err := r.Allow(assumeRoleQuery(r, i, "sts:AssumeRole"),
@@ -31,8 +31,8 @@ func deniesCertificateSession(r *gate.Request, i *catalog.Identity, q kms.Assume
 // role's trust policy already accepted the certificate when the request was authenticated. The session is named after
 // the certificate's serial number, whatever name was requested, and ends no later than the certificate expires.
 //
-// A certificate can also assume its role by role chaining, like any session, if both the role's policies and the trust
-// policy allow it. Only in that case is a name required and the session limited to an hour.
+// This function is not used if the role's own policies and its trust policy allow the role to assume itself, and the
+// request names a session. That request is ordinary role chaining, which limits the session to an hour.
 func issueCertificateSession(r *gate.Request, i *catalog.Identity, w sessionParams) (any, error) {
 	own := r.Principal.Session
 	w.name = own.Name

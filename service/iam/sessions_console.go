@@ -11,9 +11,9 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// withConsoleProvider calls ask with the provider that users of the role's account sign in to the console with.
-// Unauthenticated callers reach this code, so it reveals only a provider that the account has tagged for the console,
-// and nothing about the role.
+// withConsoleProvider finds the OIDC provider for console sign-ins in the role's account, and calls ask with it.
+// Unauthenticated callers reach this code. It therefore reveals only a provider that the account has tagged for the
+// console, and nothing about the role.
 func (l *logins) withConsoleProvider(r *gate.Request, role string,
 	ask func(p *oidc.Provider, clientID string) error) error {
 	account, _, err := parseRole(r, role)

@@ -59,7 +59,7 @@ func simulate(r *gate.Request, q *kms.SimulateRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := r.NextItem(); err != nil { // The IAM door runs up to a hundred simulations for one request.
+	if _, err := r.NextItem(); err != nil { // Wait for a CPU core: one IAM request can run 100 simulations.
 		return nil, err
 	}
 	v, err := simulateDecision(r, p, q.PrincipalARN, q.Action, k, resource, q.Context)
@@ -97,7 +97,7 @@ func simulatedResource(r *gate.Request, resource string) (*catalog.Key, string, 
 	if err != nil {
 		return nil, "", err
 	}
-	if ref.Alias != "" && ref.Scope.Region != "" { // An alias ARN is a resource in its own right.
+	if ref.Alias != "" && ref.Scope.Region != "" { // Simulate on the alias itself, not on its key.
 		return nil, resource, nil
 	}
 	k, err := r.UseKey(ref, readPolicyAction, nil)

@@ -11,7 +11,7 @@ import (
 // TokenRequest is the form of GetCallerIdentity for Vault's clients, which also need to know when their credential
 // expires.
 type TokenRequest struct {
-	Renew bool // The caller wants to extend the credential, which is denied if the credential expires.
+	Renew bool // The caller asks to extend the credential. This is denied for a session.
 }
 
 // Token is the response to a TokenRequest.

@@ -34,8 +34,9 @@ func WriteUsage(ctx context.Context, s *gate.Gate) error {
 // accessKeyBatch is the number of access key usage records that one transaction writes.
 const accessKeyBatch = 64
 
-// planAccessKeyUse returns the change that records the last use of each access key that still exists, if that use is
-// later than the stored one. Uses are timed by this node's clock, so they are capped at log time.
+// planAccessKeyUse returns the change that stores the last use of each of the given access keys. It skips deleted keys
+// and keys whose stored use is at least as recent. Uses are timed by this node's clock, which may be fast, so their
+// times are capped at the cluster's current time.
 func planAccessKeyUse(r *gate.Request, ids []string) (*gate.Change, error) {
 	c := &gate.Change{Event: "access_key.usage_noted"}
 	for _, id := range ids {

@@ -92,8 +92,8 @@ func getGroup(r *gate.Request, q *kms.IdentityListRequest) (any, error) {
 	return &kms.GetGroupAnswer{Group: identityEntry(r, &g.Identity), Users: identityEntries(r, shown), NextMarker: next}, nil
 }
 
-// addUserToGroup adds the group to the user's record, where memberships are stored. It guards the group, so that a
-// concurrent deletion of the group fails the transaction.
+// addUserToGroup adds the group to the user's record, where memberships are stored. The transaction fails if the group
+// is deleted concurrently.
 func addUserToGroup(r *gate.Request, q *kms.GroupMemberRequest) (*gate.Change, error) {
 	g, err := findIdentity(r, group, q.Name)
 	if err != nil {

@@ -104,8 +104,9 @@ func aliasNewKey(r *gate.Request, c *gate.Change, k *kms.Key, document, name str
 }
 
 // resolveAliasName returns the name of the alias that a request refers to, after checking that the caller may change
-// it. It also returns guards for the records on which that choice depends. If the request path could name two aliases,
-// the existing alias is chosen; if both exist, the request is rejected.
+// it. A REST path can be ambiguous between name and r.Call.OrAlias. In that case the alias that exists is chosen, and
+// the request is rejected if both exist. The returned guards fail the transaction if the other alias is created
+// concurrently.
 func resolveAliasName(r *gate.Request, name string) (string, []fsm.Guard, error) {
 	other := r.Call.OrAlias
 	if other == "" {
@@ -173,8 +174,8 @@ func checkSameKind(r *gate.Request, alias *catalog.Alias, to *catalog.Key) error
 	return nil
 }
 
-// findAlias returns an alias and guards the records that it read. If the alias's current target key still exists, the
-// caller must be authorized on that key too.
+// findAlias returns an alias, and makes c fail if the alias or its target key changes concurrently. If the target key
+// still exists, findAlias also checks that the caller may perform the operation on that key.
 func findAlias(r *gate.Request, c *gate.Change, name string) (*catalog.Alias, error) {
 	arn := aliasResource(r, name)
 	old, err := r.View.Alias(r.Scope, name)
@@ -202,7 +203,8 @@ func aliasResource(r *gate.Request, name string) string {
 	return arn
 }
 
-// writeAlias writes an alias of key k. If isNew is true, the key gains an alias, so its alias limit is enforced.
+// writeAlias adds to c the write of an alias that points to key k. isNew reports that the alias did not point to k
+// before. In that case the limit on the aliases of k is enforced.
 func writeAlias(r *gate.Request, c *gate.Change, alias *kms.Alias, k *catalog.Key, isNew bool) (*gate.Change, error) {
 	ids := r.View.IDs()
 	scope := ids.AliasesOf(k.Scope, k.ID)

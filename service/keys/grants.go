@@ -30,8 +30,8 @@ func grantHandlers(all map[*kms.Operation]*gate.Handler) {
 		gate.Conditions(grantConditions))
 }
 
-// grantConditions supplies the condition key kms:GrantIsForAWSResource. It concerns AWS's own services, so it is always
-// false here.
+// grantConditions supplies the condition key kms:GrantIsForAWSResource. At AWS it is true for requests that AWS's own
+// services make, so here it is always false.
 func grantConditions(f *gate.Facts, name string) (policy.Values, bool) {
 	if f.Message == nil { // A policy simulation uses only the values that its caller supplies.
 		return policy.Values{}, false
@@ -378,8 +378,8 @@ func retireGrant(r *gate.Request, q *kms.RetireGrantRequest) (*gate.Change, erro
 	return c, hideKeyInDenial(r, err)
 }
 
-// hideKeyInDenial rewrites an access-denied error from RetireGrant so that it names the key only as the caller did. The
-// error must not reveal the key behind a grant token or an alias.
+// hideKeyInDenial removes the key's ARN from an access-denied error of RetireGrant, if the caller named the key only by
+// a grant token or an alias. The error must not reveal which key the token or alias refers to.
 func hideKeyInDenial(r *gate.Request, err error) error {
 	if kms.CodeOf(err) != kms.CodeAccessDenied {
 		return err

@@ -23,8 +23,9 @@ func deletionWait(k *kms.Key) waitPeriod {
 
 func expiryWait(m *kms.Material) waitPeriod { return waitPeriod{m.Created, m.Expires} }
 
-// end returns the time at which the material is to be destroyed, and whether the cluster's replicated clock allows the
-// destruction yet.
+// end returns the time at which the material is to be destroyed, and whether c allows the destruction. c records the
+// intervals that the cluster did not observe, for example because it was down. Such intervals extend the waiting
+// period, or make it wait for an operator's approval.
 func (w waitPeriod) end(c fsm.Clock) (at int64, allowed bool) {
 	switch {
 	case w.until == 0 || c.Holds(w.from, w.until):
@@ -35,23 +36,24 @@ func (w waitPeriod) end(c fsm.Clock) (at int64, allowed bool) {
 	return c.End(w.from, w.until), c.Elapsed(w.from, w.until)
 }
 
-// isOver reports whether the period has fully elapsed or an operator has agreed to end it. It must be called on the
-// leader.
+// isOver reports whether the waiting period has fully elapsed, or its date has passed and an operator has approved the
+// destruction. It must be called on the leader.
 func (w waitPeriod) isOver(r *gate.Request) bool {
 	at, allowed := w.end(r.Node.Seen(r.View.State()))
 	return allowed && r.LogNow() >= at && r.Node.Due(at)
 }
 
-// windowEnd returns the end of a waiting period that starts now. It counts from the latest time that the cluster has
-// seen, so clocks that are briefly behind do not shorten the period. If the clocks stay behind, their later jump
-// forward is recorded as a gap.
+// windowEnd returns the end, in Unix ms, of a waiting period that starts now. If the clocks are behind the latest time
+// that the cluster has recorded, the period counts from that recorded time, so that slow clocks do not shorten it. If
+// the clocks stay behind and jump forward later, fsm.Clock records the jump and extends the period.
 func windowEnd(r *gate.Request, days int32) int64 {
 	return max(r.LogNow(), cmp.Or(r.View.State().Clock().Seen, r.View.LogTime())) + int64(days)*day
 }
 
-// Held returns the destructions that need an operator's release at time now, earliest date first. These are deletions
-// on hold, and deletions and expiries whose date has passed although their waiting period has not fully elapsed. Held
-// examines at most limit keys, in order of due time.
+// Held returns the destructions of keys and of imported material that are waiting for an operator's approval at time
+// now, earliest date first. A deletion needs approval after a restore or a recovery, or if the cluster did not observe
+// its date. Held also lists deletions and expiries whose date has passed, but whose waiting period the cluster has not
+// fully observed. It examines at most limit keys, in order of due time.
 func Held(v *catalog.View, c fsm.Clock, now int64, limit int) []ceremony.HeldKey {
 	restored := v.Held()
 	horizon := now
@@ -81,11 +83,12 @@ func Held(v *catalog.View, c fsm.Clock, now int64, limit int) []ceremony.HeldKey
 	return all
 }
 
-// guardMaterial returns an error if the destruction of k has already removed some of its material. Otherwise it adds a
-// guard that fails the transaction if material is removed concurrently.
+// guardMaterial checks that k still has all its material, so that its deletion can be canceled. It returns an error if
+// the scheduler has already destroyed some of the material. Otherwise it makes c fail if material is destroyed
+// concurrently.
 func guardMaterial(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	if !k.Destroying {
-		return nil // Destruction starts by writing the key's record, which is already guarded.
+		return nil // Destruction starts by writing the key's record, which already makes c fail.
 	}
 	ids := r.View.IDs()
 	gone := func(m kms.Material) bool { return !m.Missing && !r.View.Has(ids.Material(m.ID)) }
@@ -93,7 +96,7 @@ func guardMaterial(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 		return kms.Errorf(kms.CodeInvalidState, "%s is being destroyed: some of its key material is gone.", k.ARN)
 	}
 	if live := liveMaterials(r, k); len(live) > 0 {
-		c.Guard(r.View.Guard(ids.Material(live[0].ID))) // The first live material is destroyed first.
+		c.Guard(r.View.Guard(ids.Material(live[0].ID))) // The scheduler destroys live[0] first.
 	}
 	return nil
 }

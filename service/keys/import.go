@@ -62,7 +62,7 @@ type importToken struct {
 	Key       string                `cbor:"1,keyasint"` // ARN
 	Algorithm kms.WrappingAlgorithm `cbor:"2,keyasint"`
 	Private   kms.Sensitive         `cbor:"3,keyasint"` // PKCS#8
-	Expires   int64                 `cbor:"4,keyasint"` // Unix milliseconds, log time
+	Expires   int64                 `cbor:"4,keyasint"` // Unix milliseconds, by the cluster's clock
 }
 
 // checkImportable rejects a key whose origin is not EXTERNAL.
@@ -99,7 +99,7 @@ func importParameters(r *gate.Request, q *kms.GetParametersForImportRequest) (an
 	if err := kms.CheckState(r.Op.States, k.State, k.ARN); err != nil {
 		return nil, err
 	}
-	// Reject algorithms that FIPS mode forbids now, before the caller wraps any material.
+	// Reject unusable algorithms, including those that FIPS mode forbids, before the caller wraps any material.
 	if err := cmp.Or(checkWrapping(q.WrappingAlgorithm, q.WrappingKeySpec, k.Spec),
 		material.CheckWrappingAlgorithm(q.WrappingAlgorithm), material.CheckSupported(k.Spec)); err != nil {
 		return nil, err
@@ -265,8 +265,9 @@ func errIncorrectMaterial() error {
 	return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key material is not the one that was imported into this key before; to rotate a symmetric key, announce it with the import type NEW_KEY_MATERIAL.")
 }
 
-// placeImported adds imported material m to changed, a copy of k, and sets m's version. It reports whether the material
-// is new to the key, in which case it must be announced to the related keys.
+// placeImported adds imported material m to changed, a copy of k, and sets m's version. added is true if the material
+// is new to the key, and false if it is imported again. For a multi-Region key, the caller must also add new material
+// to the key's counterparts in the other regions.
 func placeImported(k *catalog.Key, changed *kms.Key, m *kms.Material, how kms.ImportType) (added bool, err error) {
 	if how == "" {
 		how = kms.ImportExistingMaterial
@@ -302,7 +303,8 @@ func placeImported(k *catalog.Key, changed *kms.Key, m *kms.Material, how kms.Im
 	return true, nil
 }
 
-// reimported returns the entry was, updated for a re-import of the same material as m. It also sets m's version.
+// reimported handles material m that is imported a second time. The argument was is the key's existing entry for the
+// material. reimported returns that entry, updated from m, and copies the entry's version to m.
 func reimported(was kms.Material, m *kms.Material) kms.Material {
 	m.Version = was.Version
 	was.Missing, was.Expires, was.Created = false, m.Expires, m.Created
@@ -312,7 +314,8 @@ func reimported(was kms.Material, m *kms.Material) kms.Material {
 	return was
 }
 
-// addNewMaterial makes m the key's first material or, if the key already has material, the announced next material.
+// addNewMaterial makes m the key's first material. If the key already has material, m is stored in k.Announced instead,
+// where it waits for the next rotation.
 func addNewMaterial(k *kms.Key, m kms.Material) {
 	if len(k.Materials) == 0 {
 		k.Materials = []kms.Material{m}
@@ -321,8 +324,8 @@ func addNewMaterial(k *kms.Key, m kms.Material) {
 	}
 }
 
-// announce adds new material to the related multi-Region keys. Each of them marks it as missing until it is imported
-// there too.
+// announce adds an entry for the new material m to the counterparts of multi-Region key k in the other regions. Each
+// entry is marked as missing until the material is imported in that region too.
 func announce(r *gate.Request, c *gate.Change, k *catalog.Key, m kms.Material) error {
 	related, err := related(r, k, c)
 	if err != nil {
@@ -372,8 +375,8 @@ func deleteImported(r *gate.Request, q *kms.DeleteImportedKeyMaterialRequest) (*
 	if id == "" {
 		id = k.Current().ID
 	}
-	// One missing version makes the whole key unusable, and after a wrapped export from Vault nobody has a copy to
-	// import again.
+	// Refuse for a key that was migrated from Vault. One missing version makes the whole key unusable. Vault may have
+	// exported the material only in encrypted form, in which case nobody has a copy to import again.
 	if k.Moved() {
 		return nil, kms.Errorf(kms.CodeUnsupported, "%s was moved from Vault, and this may be the last copy of its material. Disable the key, or retire old versions with min_decryption_version.", k.ARN)
 	}
@@ -388,9 +391,9 @@ func deleteImported(r *gate.Request, q *kms.DeleteImportedKeyMaterialRequest) (*
 	return c, nil
 }
 
-// dropMaterial removes imported material from changed, a copy of k. It writes the key first and then deletes the
-// material's record, unless a related key still uses it. If announced material is dropped from a primary key, all
-// related keys drop it too.
+// dropMaterial removes imported material from changed, a copy of k, and adds the writes to c. It deletes the material's
+// record, unless the same multi-Region key still uses the material in another region. Material that is waiting for the
+// next rotation (k.Announced) is removed in all regions if k is the primary key.
 func dropMaterial(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, id string) error {
 	at := slices.IndexFunc(k.Materials, func(m kms.Material) bool { return m.ID == id })
 	announced := k.Announced != nil && k.Announced.ID == id
@@ -451,9 +454,9 @@ func deleteMaterial(r *gate.Request, c *gate.Change, raw [16]byte, version uint3
 	return c.Delete(r, ref, &catalog.Material{Schema: 1, KeyID: raw, Version: version})
 }
 
-// replayDeleteImported responds to a retried DeleteImportedKeyMaterial. It reports the material ID from the request or,
-// failing that, the ID of the deleted record. If there is neither, the material was already missing, and the original
-// request meant the current material.
+// replayDeleteImported responds to a retried DeleteImportedKeyMaterial. The response holds the material ID from the
+// request. If the request has none, it holds the ID of the material record that the first request deleted. If no record
+// was deleted, it holds the ID of the key's current material, which is the request's default.
 func replayDeleteImported(r *gate.Request, rs *gate.Records) (any, error) {
 	k, err := replayedKey(r, rs)
 	if err != nil {

@@ -99,8 +99,8 @@ func deletionConditions(f *gate.Facts, name string) (policy.Values, bool) {
 
 // trailingDays supplies the condition key kms:TrailingDaysWithoutKeyUsage, the number of whole days since the key was
 // last used on any member. If a member does not respond, the value is 0, so a policy that requires a minimum number of
-// days denies the request. Computing the value waits for all members, so only the operations that take a key out of use
-// offer it.
+// days denies the request. Asking all members is slow, so the condition key is available only for operations such as
+// DisableKey and ScheduleKeyDeletion.
 func trailingDays(f *gate.Facts, name string) (policy.Values, bool) {
 	if name != "kms:trailingdayswithoutkeyusage" || f.Key == nil {
 		return policy.Values{}, false
@@ -335,9 +335,9 @@ func writeNewKey(r *gate.Request, c *gate.Change, k *kms.Key) error {
 	return writeMaterial(r, c, k, k.Current(), kms.Sensitive(plain))
 }
 
-// writeKey writes the record of a key. It limits the size of the description and tags in bytes, so that the key's
-// records in all regions fit into one transaction. ASCII text cannot reach this limit if the key has at most four
-// regions.
+// writeKey adds the write of a key's record to c. It limits the size of the description and tags in bytes, so that the
+// key's records in all regions fit into one transaction. Only non-ASCII text, or a key in more than four regions, can
+// reach this limit.
 func writeKey(r *gate.Request, c *gate.Change, k *kms.Key) error {
 	text, highest := len(k.Description), maxKeyText
 	for key, value := range k.Tags {
@@ -408,9 +408,9 @@ func DescribeKey(r *gate.Request, _ *kms.DescribeKeyRequest) (any, error) {
 	return answer, nil
 }
 
-// beginKeyChange resolves and authorizes the request's key and checks that its state allows the operation. It returns
-// the key and a change that guards the records it read. Managed keys are rejected, because only the scheduler may
-// change them.
+// beginKeyChange finds the request's key, authorizes the operation, and checks that the key's state allows it. It
+// returns the key and an empty change that fails if the key, or the alias that named it, is modified concurrently. It
+// rejects managed keys (alias/aws/NAME), which no caller may change.
 func beginKeyChange(r *gate.Request, event string) (*catalog.Key, *gate.Change, error) {
 	k, err := r.UseKey(r.Key, r.Op.Action, nil)
 	if err != nil {
@@ -434,8 +434,8 @@ func finishKeyChange(r *gate.Request, c *gate.Change, k *kms.Key) (*gate.Change,
 	return c, writeKey(r, c, k)
 }
 
-// setState returns a handler that moves a key between Enabled and Disabled. The key is written even if it is already in
-// that state, so that the response reports a state that the Raft log has confirmed.
+// setState returns a handler that moves a key between Enabled and Disabled. The key is written even if it seems to be
+// in that state already, because this node's copy of the key may be outdated.
 func setState(to kms.KeyState, event string) func(*gate.Request, *kms.KeyRequest) (*gate.Change, error) {
 	return func(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
 		k, c, err := beginKeyChange(r, event)
@@ -448,7 +448,8 @@ func setState(to kms.KeyState, event string) func(*gate.Request, *kms.KeyRequest
 	}
 }
 
-// guardKey returns guards for a resolved key and, if ref is an alias, for that alias.
+// guardKey returns the preconditions that make a transaction fail if key k is modified concurrently. If ref names the
+// key by an alias, they cover that alias too.
 func guardKey(r *gate.Request, k *catalog.Key, ref kms.KeyRef) []fsm.Guard {
 	guards := []fsm.Guard{k.Guard()}
 	if ref.Alias != "" {
@@ -471,7 +472,7 @@ func updateDescription(r *gate.Request, q *kms.UpdateKeyDescriptionRequest) (*ga
 
 const (
 	day               = 24 * 60 * 60 * 1000 // ms
-	defaultWindowDays = 30                  // days
+	defaultWindowDays = 30                  // default waiting period of a key deletion
 )
 
 // scheduleDeletion makes a key unusable now and lets the scheduler destroy it after the waiting period. For a primary
@@ -503,8 +504,9 @@ func scheduleDeletion(r *gate.Request, q *kms.ScheduleKeyDeletionRequest) (*gate
 	return finishKeyChange(r, c, &changed)
 }
 
-// checkNoSecrets rejects the deletion of a key under which secrets are encrypted. The waiting period would give no
-// warning here, because a database reads its key only at startup, which may be months later.
+// checkNoSecrets rejects the deletion of a key under which secrets are encrypted. Normally, failing requests during the
+// waiting period reveal that a key is still needed. A secret may not be read in that period at all: a database, for
+// example, reads its secret only at startup.
 func checkNoSecrets(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	values := r.View.IDs().SecretValuesUnder(k.Scope, k.ID)
 	if r.View.Members(values) > 0 {
@@ -532,7 +534,8 @@ func replayDeletion(r *gate.Request, rs *gate.Records) (any, error) {
 	if written, err := gate.Record[kms.Usage](rs, fsm.KindUsage); err == nil {
 		u = *written
 	} else if kms.CodeOf(err) == kms.CodeSealed {
-		// Other errors mean that the key was never used or that its usage record is unreadable.
+		// Only a sealed node fails the request. Any other error means that the key was never used or that its usage
+		// record is unreadable, and the response then shows no usage.
 		return nil, err
 	}
 	return deletionAnswer(r, k, u), nil

@@ -14,30 +14,30 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// These constants limit the work for one page of ListLockedKeys. Effort is measured in units of one key with the
-// default policy. A page ends with the key that reaches maxLockedEffort.
+// These constants limit the work for one page of ListLockedKeys. One unit of effort is the cost of examining a key that
+// has the default policy. A page ends when its total effort reaches maxLockedEffort.
 const (
 	maxLockedEffort = 200_000
-	decisionEffort  = 4   // cost of one policy decision
-	bytesPerEffort  = 16  // bytes of compiled policy text per unit of effort
-	workPerEffort   = 100 // policy.Work per unit of effort
-	lockedPage      = 1000
+	decisionEffort  = 4    // cost of one policy decision
+	bytesPerEffort  = 16   // bytes of compiled policy text per unit of effort
+	workPerEffort   = 100  // policy.Work per unit of effort
+	lockedPage      = 1000 // most keys in one page; also the batch size for reading accounts and keys
 	maxManagers     = 1000 // maximum number of an account's identities to try
 )
 
-// controllableConditions lists the condition keys whose values depend on the caller and its location, or that the
-// account's root can control.
+// controllableConditions lists the condition keys whose values a caller or the account's root can influence, for
+// example by calling from another address. A policy that depends on them does not lock a key for good.
 var controllableConditions = []string{"aws:sourceip", "aws:securetransport", "aws:useragent", "aws:principaltag",
 	"aws:userid",
 	"aws:tokenissuetime", "aws:federatedprovider", "kms:bypasspolicylockoutsafetycheck"}
 
-// endOfTime sets the time condition keys to a date later than any real date in a policy. Only dates that stand for
-// "never" are later.
+// endOfTime holds values for the time condition keys that lie far in the future. Evaluating a policy with them shows
+// whether its permissions expire. A policy that names an even later date is taken to mean "never".
 var endOfTime = auth.FoldKeys(map[string][]string{
 	"aws:CurrentTime": {"2999-01-01T00:00:00Z"}, "aws:EpochTime": {"32472144000"}})
 
-// allowAll replaces the identity policies of every identity in the search, because an account's root can always change
-// those policies.
+// allowAll returns an identity policy that allows everything. The search for locked keys uses it in place of each
+// identity's real policies, because the account's root can always change those.
 var allowAll = sync.OnceValue(func() *policy.Document {
 	d, _ := policy.Parse(policy.IdentityPolicy,
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"}]}`)
@@ -48,8 +48,8 @@ var allowAll = sync.OnceValue(func() *policy.Document {
 type lockSearch struct {
 	r      *gate.Request
 	effort int
-	// compiled caches policies by their text. Compiling them through the catalog would keep them in memory, even for
-	// idle keys.
+	// compiled caches parsed policies by their text. The search does not use the catalog's cache, which would keep the
+	// policies in memory afterwards, even for keys that nobody uses.
 	compiled map[string]*policy.Document
 	managers []*auth.Principal // identities of the account being searched, root first
 	found    []kms.LockedKey
@@ -99,8 +99,8 @@ func parseLockedMarker(marker string) (s kms.Scope, after [16]byte, err error) {
 	return s, after, kms.Errorf(kms.CodeInvalidMarker, "The marker is not one of this listing.")
 }
 
-// search examines the keys of a scope whose ids are greater than after. If the page fills up, it returns the last key
-// examined, and otherwise nil.
+// search examines the keys of one account and region, starting after the key id after. If the page fills up, it returns
+// the last key examined, and otherwise nil.
 func (s *lockSearch) search(at kms.Scope, after [16]byte) *catalog.Key {
 	v := s.r.View
 	for page := v.Keys(at, after, lockedPage); len(page) > 0; page = v.Keys(at, page[len(page)-1].Raw, lockedPage) {
@@ -215,7 +215,8 @@ func (s *lockSearch) namedPrincipals(account string, d *policy.Document) (all []
 	return all
 }
 
-// manager returns a principal for the identity that is limited only by the key policy.
+// manager returns a principal for the identity who, with identity policies that allow everything. Only the key policy
+// then limits what it may do. manager returns nil for an identity that cannot make requests.
 func (s *lockSearch) manager(who *catalog.Identity) *auth.Principal {
 	p := s.r.View.PrincipalOf(who)
 	if p == nil {

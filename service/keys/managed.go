@@ -13,13 +13,13 @@ import (
 )
 
 // A managed key is created when an alias of the form alias/aws/NAME is first used in an account and region. Managed
-// keys rotate yearly. They cannot be disabled or deleted and their description cannot be changed, which begin enforces.
+// keys rotate yearly. Callers cannot disable, delete or otherwise change them; beginKeyChange enforces this.
 
 // managedName matches the NAME part of a managed alias, which has the form of a service name.
 var managedName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
 
-// CreatesManagedKey returns an option that makes the operation create a managed alias's key on first use, if the caller
-// may perform action on that key.
+// CreatesManagedKey returns an option for an operation that may name an alias of the form alias/aws/NAME. If that alias
+// does not exist yet, the operation creates it and its key, provided that the caller may perform action on the key.
 func CreatesManagedKey(action string) gate.Option {
 	return func(u *gate.Handler) {
 		u.OnMissingAlias = func(r *gate.Request, alias string, refusal error) error {
@@ -34,8 +34,8 @@ func CreatesManagedKey(action string) gate.Option {
 	}
 }
 
-// Managed returns the key of a managed alias. It is for operations that have already authorized the caller themselves.
-// If the key does not exist yet, the error is a *gate.NeedsCreate.
+// Managed returns the key of a managed alias (alias/aws/NAME). It checks no permissions, so the request must already be
+// authorized. If the key does not exist yet, the error is a *gate.NeedsCreate.
 func Managed(r *gate.Request, alias string) (*catalog.Key, error) {
 	k, _, err := r.LookUp(r.Scope, kms.KeyRef{Alias: alias})
 	if errors.Is(err, catalog.ErrNotFound) {
@@ -46,8 +46,8 @@ func Managed(r *gate.Request, alias string) (*catalog.Key, error) {
 	return k, err
 }
 
-// planManagedKey returns the change that creates the key of a managed alias. Unless action is empty, the new key's
-// policy must allow the caller that action.
+// planManagedKey returns the change that creates a managed alias (alias/aws/NAME) and its key. If action is not empty,
+// it checks that the caller may perform that action on the new key.
 func planManagedKey(r *gate.Request, action, alias string) (*gate.Change, error) {
 	k, err := newKey(r, &kms.CreateKeyRequest{Description: "Default key of " + alias + "."})
 	if err != nil {

@@ -65,9 +65,10 @@ func parseKeyPolicyName(r *gate.Request, member, name string) error {
 	return nil
 }
 
-// newPolicy validates a new policy for a key. The principals that it names in the caller's account must exist and,
-// unless bypass is set, the policy must remain changeable. newPolicy returns the document, or "" for the account's
-// default policy. See https://docs.aws.amazon.com/kms/latest/APIReference/API_PutKeyPolicy.html
+// newPolicy validates a new policy for a key. Every principal of the caller's account that the policy names must exist.
+// Unless bypass is set, the policy must also let the caller or the account's root change it again. newPolicy returns
+// the document, or "" for the account's default policy. See
+// https://docs.aws.amazon.com/kms/latest/APIReference/API_PutKeyPolicy.html
 func newPolicy(r *gate.Request, k *kms.Key, document kms.PolicyDocument, bypass bool) (string, error) {
 	if document == "" {
 		return "", nil
@@ -134,8 +135,8 @@ func checkPrincipals(r *gate.Request, d *policy.Document) error {
 	return nil
 }
 
-// writePolicy replaces a key's policy old with document. In both, "" means the default policy, which is the only policy
-// that has no record.
+// writePolicy adds to c the write that changes a key's policy from old to document. For both arguments, "" means the
+// default policy. A key with the default policy has no policy record.
 func writePolicy(r *gate.Request, c *gate.Change, k *kms.Key, old, document string) error {
 	k.DefaultPolicy = document == ""
 	ref := r.View.IDs().Policy(k.Scope, k.ID)

@@ -13,8 +13,8 @@ import (
 )
 
 // A multi-Region key consists of one key in each of several served regions, all with the same id and the same material
-// records. Each regional key has its own state, policy, aliases, grants, tags and description. Shared properties are
-// written to all regional keys in one transaction that guards them all.
+// records. Each regional key has its own state, policy, aliases, grants, tags and description. A change to a shared
+// property writes all regional keys in one transaction.
 
 func regionHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpReplicateKey] = gate.Write(nil, replicateKey, replayReplicate,
@@ -54,8 +54,8 @@ func multiRegion(r *gate.Request, k *kms.Key) *kms.MultiRegionConfiguration {
 	return m
 }
 
-// related returns a multi-Region key's counterparts in the other regions. If c is not nil, it also adds guards for them
-// to c.
+// related returns a multi-Region key's counterparts in the other regions. If c is not nil, it also makes c fail if one
+// of them is modified concurrently.
 func related(r *gate.Request, k *catalog.Key, c *gate.Change) ([]*catalog.Key, error) {
 	if k.MultiRegion == nil {
 		return nil, nil
@@ -86,7 +86,7 @@ func primaryOf(r *gate.Request, k *catalog.Key) (*catalog.Key, error) {
 	return primary, gate.NotFound(err, "The primary key is not there.")
 }
 
-// beginPrimary is like begin, but refuses any key that is not a multi-Region primary key.
+// beginPrimary is like beginKeyChange, but the key must be the primary key of a multi-Region key.
 func beginPrimary(r *gate.Request, event string) (*catalog.Key, *gate.Change, error) {
 	k, c, err := beginKeyChange(r, event)
 	if err == nil && !k.Primary() {
@@ -166,7 +166,8 @@ func replicateKey(r *gate.Request, q *kms.ReplicateKeyRequest) (*gate.Change, er
 	return c, nil
 }
 
-// markNotImported marks material as not imported.
+// markNotImported marks m as missing, so that it must be imported before it can be used. Missing material has no
+// expiry.
 func markNotImported(m *kms.Material) { m.Missing, m.Expires = true, 0 }
 
 // writeMultiRegion stores a new multi-Region configuration in k and in all of k's existing counterparts.

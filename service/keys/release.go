@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// maxHeld is the maximum number of held keys that a response lists.
+// maxHeld is the maximum number of held deletions that the response to a release lists.
 const maxHeld = 1000
 
 func releaseHandlers(all map[*kms.Operation]*gate.Handler) {
@@ -28,7 +28,9 @@ func releaseAudit(_ *gate.Request, a *ceremony.ReleaseAnswer) []audit.Pair {
 		audit.Int("passed", int64(a.Passed)), audit.Int("aheadSeconds", a.AheadSeconds)}
 }
 
-// release ends every hold and resets log time to the voters' clocks, in a single transaction.
+// release lets all held deletions proceed, on an operator's request. If wrong clocks have put the cluster's timestamps
+// far in the future, the same transaction sets the cluster's time back to the voters' clocks. A release that would
+// destroy keys whose date has passed happens only if the request confirms that.
 func release(ctx context.Context, caller *gate.Request, q *ceremony.ReleaseRequest) (any, uint64, error) {
 	r, err := caller.Background(ctx)
 	if err != nil {
@@ -50,8 +52,8 @@ func release(ctx context.Context, caller *gate.Request, q *ceremony.ReleaseReque
 	return a, r.View.Index(), nil
 }
 
-// releaseRestored is like release, but for callers that cannot be asked to confirm. It fails if the release would
-// destroy keys.
+// releaseRestored is like release, but its request has no way to confirm the destruction of keys. It therefore fails if
+// the release would destroy any.
 func releaseRestored(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64, error) {
 	answer, index, err := release(ctx, r, &ceremony.ReleaseRequest{})
 	if err != nil {
@@ -64,7 +66,7 @@ func releaseRestored(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, u
 	return &kms.Empty{}, index, nil
 }
 
-// heldNow describes the held work that a release at time now would allow to proceed.
+// heldNow returns the response that lists the deletions and expiries that are waiting for an operator at time now.
 func heldNow(r *gate.Request, now int64) *ceremony.ReleaseAnswer {
 	held := Held(r.View, r.Node.Seen(r.View.State()), now, math.MaxInt)
 	a := &ceremony.ReleaseAnswer{Held: len(held), Now: kms.Time(now)}
@@ -85,7 +87,7 @@ func heldNow(r *gate.Request, now int64) *ceremony.ReleaseAnswer {
 	return a
 }
 
-// planRelease returns the change that performs a release, or nil if there is nothing to release.
+// planRelease returns the change that lets the held deletions in a proceed, or nil if there is nothing to write.
 func planRelease(v *fsm.View, now int64, a *ceremony.ReleaseAnswer) *gate.Change {
 	restored, _ := v.Revision(fsm.KindRestore, fsm.SwitchID)
 	c := &gate.Change{Event: "hold.released"}
@@ -98,7 +100,8 @@ func planRelease(v *fsm.View, now int64, a *ceremony.ReleaseAnswer) *gate.Change
 		mark(fsm.ReleasedID)
 		c.Guard(fsm.Guard{Kind: fsm.KindRestore, ID: fsm.SwitchID, Revision: restored})
 	} else if a.Held > 0 && v.Clock().Seen == 0 {
-		// If the state has no Clock, this record's timestamp marks the time up to which an operator has agreed.
+		// The cluster stores no fsm.Clock yet. The timestamp of the ReleasedID record then stands in for Clock.Agreed:
+		// the operator has approved everything that was due up to that time.
 		mark(fsm.ReleasedID)
 	}
 	if a.SetBack {

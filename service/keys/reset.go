@@ -10,9 +10,9 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// resetKeyPolicy gives a key the default policy, regardless of what its current policy allows. A threshold of key
-// shares authorizes the reset instead, since their holders could read the key from a backup anyway. The reset writes
-// the same records as PutKeyPolicy, so it needs no new format level.
+// resetKeyPolicy gives a key the default policy, regardless of what its current policy allows. The request must instead
+// carry a threshold of key shares. This gives the share holders no new power, because they could read the key from a
+// backup anyway. The reset writes the same records as PutKeyPolicy, so it works at every format level.
 func resetKeyPolicy(r *gate.Request, q *kms.ResetKeyPolicyRequest) (*gate.Change, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
@@ -42,8 +42,8 @@ func resetKeyPolicy(r *gate.Request, q *kms.ResetKeyPolicyRequest) (*gate.Change
 	return finishKeyChange(r, c, &changed)
 }
 
-// ResetTerms returns the terms that share holders agree to when a key's policy is reset. The scope of r is the operator
-// account.
+// ResetTerms returns the description of a reset of a key's policy, which the holders of key shares agree to when they
+// submit their shares. r must be a request in the operator account.
 func ResetTerms(r *gate.Request, key string) (ceremony.Terms, error) {
 	ref, err := r.ParseKey(key)
 	if err != nil {

@@ -17,15 +17,14 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// Limits on the work for one page of getResources, however few keys match: the number of keys scanned, and the number
-// of decisions on whether the caller may list a key's tags, which can be expensive.
+// Limits on the work for one page of getResources. They apply even if few keys match.
 const (
-	maxResourcesScanned  = 1000
-	maxResourceDecisions = 100
+	maxResourcesScanned  = 1000 // keys examined
+	maxResourceDecisions = 100  // checks of whether the caller may list a key's tags, which can be slow
 )
 
-// resourcesPurpose is the token purpose for the page tokens of getResources. The tokens are encrypted because a page
-// may end at a key that the caller must not learn about.
+// resourcesPurpose labels the encrypted page tokens of getResources and searchKeys, so that a token of another kind is
+// not accepted as one. The tokens are encrypted because a page may end at a key that the caller must not learn about.
 const resourcesPurpose = "resources"
 
 func checkGetResources(r *gate.Request, q *kms.GetResourcesRequest) error {
@@ -63,8 +62,8 @@ func parseTagFilters(r *gate.Request, filters []kms.TagFilter) error {
 	return nil
 }
 
-// getResources lists the tagged keys in the caller's account and the call's region whose tags the caller may list.
-// Permission to call it therefore reveals nothing that ListResourceTags would not.
+// getResources lists the tagged keys in the caller's account and the call's region. It leaves out keys whose tags the
+// caller may not list, so it reveals nothing that ListResourceTags would not.
 func getResources(r *gate.Request, q *kms.GetResourcesRequest) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
@@ -125,7 +124,7 @@ func getResources(r *gate.Request, q *kms.GetResourcesRequest) (any, error) {
 	return answer, nil
 }
 
-// sealResources returns an encrypted page token with which getResources continues after the key last.
+// sealResources returns an encrypted page token. The next page starts after the key whose id is last.
 func sealResources(r *gate.Request, last [16]byte) (string, error) {
 	token, err := r.View.SealToken(resourcesPurpose, []byte(r.Scope.Account+r.Scope.Region), last[:])
 	return base64.RawURLEncoding.EncodeToString(token), err

@@ -34,8 +34,8 @@ func nextRotation(from int64, period int32) int64 {
 	return from + int64(period)*day + rand.Int64N(day)
 }
 
-// checkRotatable returns an error if the key cannot be rotated directly, either automatically or on demand as onDemand
-// says.
+// checkRotatable returns an error if the key does not support rotation. onDemand selects which kind is checked:
+// on-demand rotation if true, and automatic rotation if false.
 func checkRotatable(k *catalog.Key, onDemand bool) error {
 	switch {
 	case k.Spec != kms.SymmetricDefault:
@@ -104,8 +104,9 @@ func rotationStatus(r *gate.Request, _ *kms.KeyRequest) (any, error) {
 	return rotationAnswer(r, &shown), nil
 }
 
-// rotateOnDemand makes new material current: the announced material for an imported key, and otherwise random material.
-// The date of the next automatic rotation does not change.
+// rotateOnDemand gives the key a new current version. A key with imported material uses the material that was imported
+// for this purpose (Key.Announced). Any other key gets random material. The date of the next automatic rotation does
+// not change.
 func rotateOnDemand(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
 	k, c, err := beginKeyChange(r, "key.rotated")
 	if err == nil {
@@ -178,7 +179,8 @@ func rotate(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, r
 	return writeMaterial(r, c, changed, m, kms.Sensitive(plain))
 }
 
-// allMaterial is the IncludeKeyMaterial value that makes a listing include material that no rotation created.
+// allMaterial is the value of IncludeKeyMaterial that lists all of a key's material. By default, ListKeyRotations lists
+// only the material that came from a rotation.
 const allMaterial = "ALL_KEY_MATERIAL"
 
 func listRotations(r *gate.Request, q *kms.ListKeyRotationsRequest) (any, error) {
@@ -193,7 +195,9 @@ func listRotations(r *gate.Request, q *kms.ListKeyRotationsRequest) (any, error)
 	if err != nil {
 		return nil, err
 	}
-	position := func(m kms.Material) string { // Merged material sorts after the key's own material of the same version.
+	// position returns the sort key of a material. Material that was merged in from a diverged copy of the cluster
+	// sorts after the key's own material of the same version.
+	position := func(m kms.Material) string {
 		at := string(binary.BigEndian.AppendUint32(nil, m.Version))
 		if slices.Contains(k.Merged, m) {
 			at += m.ID
@@ -243,8 +247,8 @@ func rotationEntry(r *gate.Request, k *catalog.Key, m *kms.Material) (kms.Rotati
 	return e, nil
 }
 
-// announcedState returns the state of a key's announced material, which tells whether it still has to be imported in
-// another region before it can become current.
+// announcedState returns the KeyMaterialState of the imported material that is waiting for the key's next rotation. The
+// state tells whether the material still has to be imported in some region.
 func announcedState(r *gate.Request, k *catalog.Key) (string, error) {
 	related, err := related(r, k, nil)
 	if err != nil {

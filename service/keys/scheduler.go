@@ -13,16 +13,16 @@ import (
 )
 
 // The scheduler rotates keys, expires material and destroys keys when they are due. It runs on the leader. The due time
-// is stored in the key's record, and every step guards that record, so no step is done twice even if there are two
-// leaders or a response is lost. Nothing is done until a majority of the voters agree that its time has come, and
-// nothing is destroyed before its waiting period is over; see held.go.
+// is stored in the key's record, and a step commits only if that record is unchanged. So no step is done twice, even if
+// there are two leaders or a response is lost. A step waits until a majority of the voters agree that its time has
+// come. A destruction also waits until the cluster has observed its whole waiting period; see held.go.
 
 const (
-	// dueBatch is the number of keys that one run examines. It is large because keys that keep failing sort before the
-	// others.
+	// dueBatch is the number of keys that one call of RunDue examines, earliest due time first. Keys whose work keeps
+	// failing stay at the front of that order. The number is large so that they cannot crowd out the other keys.
 	dueBatch      = 1 << 17
 	destroyBatch  = 200 // grants or materials that one transaction deletes
-	manyMaterials = 100
+	manyMaterials = 100 // a key with more materials than this is destroyed in several transactions
 )
 
 // RunDue performs all scheduled work that is due. The leader calls it periodically, and on other nodes it does nothing.
@@ -56,7 +56,7 @@ func RunDue(ctx context.Context, s *gate.Gate) error {
 // affectsAllKeys reports whether the work on every other key would fail with the same error.
 func affectsAllKeys(err error) bool {
 	switch kms.CodeOf(err) {
-	case kms.CodeSealed, kms.CodeAuditBlocked: // CodeUnavailable is left out because it refers to a record of this key.
+	case kms.CodeSealed, kms.CodeAuditBlocked: // CodeUnavailable may concern only one key's record.
 		return true
 	}
 	_, all := errors.AsType[*gate.NodeWideError](err)
@@ -108,7 +108,8 @@ func runStep(r *gate.Request, ctx context.Context, raw [16]byte) (done bool, err
 	// A step with an unknown outcome is audited too. If it was applied, it will not come due again, so there is no
 	// later chance to audit it.
 	var details []audit.Pair
-	// The term lets an operator look up what remains of the key after its tombstone is gone.
+	// Record the keyring term (the number of the current keyring key). With it, an operator can later find out whether
+	// encrypted copies of the deleted key may remain, even after the key's tombstone is gone.
 	if next.event == kms.EventDeleteKey {
 		details = append(details, audit.Int(kms.DetailKeyringTerm, int64(r.View.Term())))
 	}
@@ -151,7 +152,8 @@ func nextStep(r *gate.Request, raw [16]byte) (step, error) {
 	return step{}, nil
 }
 
-// expired returns an imported material of k whose expiry wait is over, or nil if there is none.
+// expired returns an imported material of k that has expired, or nil if there is none. The function over decides
+// whether a material's lifetime has ended.
 func expired(k *catalog.Key, over func(waitPeriod) bool) *kms.Material {
 	all := k.AllMaterials()
 	for i := range all {
@@ -180,8 +182,9 @@ func rotateDue(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 }
 
 // destroyStep returns the next step in destroying a key. The key's grants, and most of its materials if it has many,
-// are deleted first in separate transactions. The last step deletes the key and everything that remains. Each step
-// guards the key, so a cancellation stops the remaining steps and a new leader can resume at any point.
+// are deleted first in separate transactions. The last step deletes the key and everything that remains. A step commits
+// only if the key's record is unchanged, so canceling the deletion stops the remaining steps. A new leader can resume
+// at any point.
 func destroyStep(r *gate.Request, k *catalog.Key) step {
 	grants := len(r.View.Grants(k.Scope, k.Raw, "", 1)) > 0
 	materials := !sharesMaterial(r, k) && len(liveMaterials(r, k)) > manyMaterials
@@ -203,12 +206,12 @@ func beginDestruction(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	return writeKey(r, c, &changed)
 }
 
-// sharesMaterial reports whether keys of other regions need the material.
+// sharesMaterial reports whether k is a multi-Region key whose counterparts in other regions use the same material.
 func sharesMaterial(r *gate.Request, k *catalog.Key) bool {
 	return k.MultiRegion != nil && len(k.MultiRegion.Regions) > 1
 }
 
-// liveMaterials returns the materials of a key that have a record.
+// liveMaterials returns the materials of k whose secret bytes are currently stored.
 func liveMaterials(r *gate.Request, k *catalog.Key) []kms.Material {
 	all := k.AllMaterials()
 	return slices.DeleteFunc(all, func(m kms.Material) bool { return !r.View.Has(r.View.IDs().Material(m.ID)) })
@@ -250,7 +253,7 @@ func destroyKey(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 			return err
 		}
 	}
-	// These guards keep a concurrently created alias or usage record from outliving the key.
+	// Fail the transaction if an alias or a usage record is created concurrently, because it would outlive the key.
 	c.Below = append(c.Below, r.View.Unchanged(ids.AliasesOf(k.Scope, k.ID)))
 	c.Guard(r.View.Guard(ids.Usage(k.Scope, k.ID)))
 	for _, a := range r.View.AliasesOf(k.Scope, k.Raw, "", gate.MaxAliasesOfKey) {
@@ -266,8 +269,9 @@ func destroyKey(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	return leaveRelated(r, c, k)
 }
 
-// leaveRelated removes a destroyed key from its multi-Region key, and deletes the material that no remaining key uses.
-// If the primary key was waiting for this last replica key to go, its deletion window starts now.
+// leaveRelated removes the region of the destroyed key k from its counterparts in other regions, if it has any. It
+// deletes the material of k that no counterpart uses. A primary key that is scheduled for deletion waits for its
+// replica keys. If k was the last of them, the primary key's waiting period starts now.
 func leaveRelated(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 	related, err := related(r, k, c)
 	if err != nil {

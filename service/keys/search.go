@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// Limits on the work for one page of a search, however few keys match.
+// Limits on the work for one page of a search. They apply even if few keys match.
 const (
 	maxSearchWords     = 8
 	maxSearchDecisions = 5000     // matching keys whose policies are evaluated
@@ -31,9 +31,9 @@ func checkSearchKeys(_ *gate.Request, q *kms.SearchKeysRequest) error {
 	return nil
 }
 
-// searchKeys only returns, and only matches on, data that DescribeKey, ListAliases and ListResourceTags would show the
-// caller. However, words are matched before policies are evaluated, so the response time or a page that ends early can
-// hint at hidden keys that match.
+// searchKeys finds keys by the words of a query. It returns and matches only data that DescribeKey, ListAliases and
+// ListResourceTags would show the caller. There is one side channel: words are matched before policies are evaluated. A
+// slow response or a short page can therefore hint that keys hidden from the caller match.
 func searchKeys(r *gate.Request, q *kms.SearchKeysRequest) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
@@ -149,7 +149,8 @@ func (s *search) show(r *gate.Request, g *catalog.KeySummary) (*kms.FoundKey, er
 	if tagged {
 		found.Tags = sortedTags(k)
 	}
-	// DescribeKey reveals the other dates, but the rotation date needs its own permission.
+	// Show the date of the key's next scheduled event. Permission for DescribeKey covers the dates of a deletion or an
+	// expiry, but the date of a rotation needs permission for GetKeyRotationStatus.
 	if due, event := k.DueEvent(); due != 0 && (k.Deletion != 0 || k.Rotation == nil || r.AllowKey(k, kms.OpGetKeyRotationStatus.Action, "", nil) == nil) {
 		found.Due, found.DueEvent = kms.When(due), event
 	}

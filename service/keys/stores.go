@@ -6,9 +6,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
-// Custom key stores are an AWS KMS feature that this cluster does not support. Authorized callers are told so,
-// whichever store the request names, because there is no list of stores to check the name against. These operations
-// propose no change.
+// Custom key stores are an AWS KMS feature that Lockstep does not support. The operations that would change a store
+// authorize the caller and then return CodeUnsupported, whichever store the request names.
 
 func storeHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpCreateCustomKeyStore] = gate.Read(nil, refuseStore[kms.CreateCustomKeyStoreRequest])

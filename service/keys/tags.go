@@ -18,8 +18,8 @@ func tagHandlers(all map[*kms.Operation]*gate.Handler) {
 	all[kms.OpGetResources] = gate.Read(checkGetResources, getResources)
 }
 
-// checkKeyList returns the validator for a listing that uses the shared KeyListRequest message. shape gives that
-// listing's maximum page size.
+// checkKeyList returns the validator for a listing that uses the shared KeyListRequest message. shape names the
+// validate.Shape that holds the listing's maximum page size.
 func checkKeyList(shape string) func(*gate.Request, *kms.KeyListRequest) error {
 	return func(r *gate.Request, q *kms.KeyListRequest) error {
 		if q.Limit != 0 {

@@ -108,8 +108,9 @@ func setMinVersions(r *gate.Request, q *MinVersionsRequest) (*gate.Change, error
 	case changed.MinEncryption != 0 && changed.MinEncryption < changed.MinDecryption:
 		return nil, kms.Errorf(kms.CodeValidation, "min_encryption_version must be 0, or at least min_decryption_version.")
 	}
-	// Check the permissions again here: one request can both raise and lower a minimum, and the key may have changed
-	// since the door chose the operation.
+	// Raising a minimum needs the permission to disable the key, and lowering it needs the permission to enable the
+	// key. The door chose one of these two operations, but that is not enough: one request can do both, and the key may
+	// have changed since the door looked at it.
 	if changed.MinDecryption > k.MinDecryption || changed.MinEncryption > k.MinEncryption {
 		err = r.AllowKey(k, kms.OpDisableKey.Action, r.Key.Alias, nil)
 	}
@@ -152,7 +153,7 @@ func transitDeletionConditions(f *gate.Facts, name string) (policy.Values, bool)
 }
 
 func deleteTransit(r *gate.Request, _ *TransitDeleteRequest) (*gate.Change, error) {
-	c, err := scheduleDeletion(r, &kms.ScheduleKeyDeletionRequest{}) // scheduleDeletion guards the key and its alias.
+	c, err := scheduleDeletion(r, &kms.ScheduleKeyDeletionRequest{}) // The change fails if the key or alias changes.
 	if err != nil {
 		return nil, err
 	}

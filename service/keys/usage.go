@@ -16,8 +16,8 @@ import (
 // hour. A request that needs current usage also asks the other members.
 
 // knownUsage merges a key's stored usage record with the uses in this node's memory. A record that cannot be decrypted
-// is ignored, and the next write repairs it. Uses are timed by this node's clock, so they are capped at log time.
-// Otherwise a use timed by a fast clock would hide all later uses.
+// is ignored, and the next write repairs it. The times of this node's uses are capped at the cluster's current time.
+// Otherwise a use timed by a fast clock would remain the "latest" use and hide the ones that follow.
 func knownUsage(r *gate.Request, k *catalog.Key) (kms.Usage, error) {
 	u := localUsage(k)
 	capUseTimes(&u, r.LogNow())
@@ -59,7 +59,7 @@ func usesByDay(counts []kms.UseCount) (days []kms.DayUses) {
 	return days
 }
 
-// capUseTimes lowers the time of every use in u to at most at.
+// capUseTimes replaces every time in u that is later than the limit at, in Unix ms, with that limit.
 func capUseTimes(u *kms.Usage, at int64) {
 	for _, uses := range [][]kms.KeyUse{u.Operations, u.Callers} {
 		for i := range uses {
@@ -91,7 +91,7 @@ func writeUsage(r *gate.Request, c *gate.Change, k *catalog.Key, u kms.Usage) er
 		return nil
 	}
 	if u.Days = recentCounts(r, u.Days); r.View.Allow(level.UseCounts) != nil {
-		u.Days = nil // The counts stay in the nodes' memory.
+		u.Days = nil // The cluster's level cannot store daily counts yet, so they stay in the nodes' memory.
 	}
 	ref := r.View.IDs().Usage(k.Scope, k.ID)
 	c.Guard(r.View.Guard(ref))
@@ -136,6 +136,7 @@ func lastUsage(r *gate.Request, _ *kms.KeyRequest) (any, error) {
 		UsesByDay: usesByDay(recentCounts(r, u.Days))}, nil
 }
 
+// questionUsage identifies the query that asks another member for its recent uses of a key.
 const questionUsage = 1
 
 // usageQuestion asks a member for the uses of a key that it holds in memory.
@@ -223,7 +224,7 @@ func planUsage(r *gate.Request, keys []*catalog.Key) (*gate.Change, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.Guard(k.Guard()) // The guard ensures that a key destroyed concurrently leaves no usage record behind.
+		c.Guard(k.Guard()) // Fail if the key is destroyed concurrently, so that no usage record outlives it.
 		if err := writeUsage(r, c, k, u); err != nil {
 			return nil, err
 		}

@@ -25,6 +25,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
+// version is the first byte of a record in the compact form.
 const version = 2
 
 // Byte offsets of the fields.
@@ -37,8 +38,9 @@ const (
 
 var errMalformed = errors.New("the short form of a key is malformed")
 
-// Ordinary reports whether k uses only the fields that the compact form holds, and possibly Rotation. It requires all
-// other fields to be zero, so a field that is later added to kms.Key is never silently lost.
+// Ordinary reports whether k is a simple key: it has one version of material and sets only Rotation and the fields of
+// the compact form. All other fields must be zero, so that the compact form never silently drops a field that is later
+// added to kms.Key.
 func Ordinary(k *kms.Key) bool {
 	if k.Schema != 1 || len(k.Materials) != 1 || kms.IsMultiRegionID(k.ID) {
 		return false
@@ -59,6 +61,7 @@ func textFields(k *kms.Key) [len(textDefaults)]*string {
 	return [...]*string{&k.Scope.Account, &k.Scope.Region, (*string)(&k.State), (*string)(&k.Spec), (*string)(&k.Usage), (*string)(&k.Origin), &k.Description}
 }
 
+// textDefaults holds the default value of each field that textFields returns, in the same order.
 var textDefaults = [...]string{"", "", string(kms.StateEnabled), string(kms.SymmetricDefault),
 	string(kms.EncryptDecrypt), string(kms.OriginAWSKMS), ""}
 
@@ -125,6 +128,7 @@ func Decode(b []byte) (*kms.Key, error) {
 	return k, nil
 }
 
+// reader reads the length-prefixed texts of a record. Malformed input sets failed.
 type reader struct {
 	rest   []byte
 	failed bool

@@ -1,5 +1,6 @@
-// Package recordid derives the IDs of records and scopes from the names of objects. The IDs are stored, so the labels
-// used to derive them must never change.
+// Package recordid derives the IDs of records and scopes from the names of objects. A scope is a set of records that a
+// transaction can count or check for changes, such as the aliases of one key. The IDs are stored, so the labels used to
+// derive them must never change.
 package recordid
 
 import (
@@ -12,12 +13,14 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
-// IDs computes the IDs of records and scopes. An ID is an HMAC of the object's names. Two objects with the same name
-// would therefore share a record, which keeps names unique, and an ID reveals nothing to anyone who lacks the index
-// key. After the barrier is wiped, all IDs are the same and no record can be encrypted.
+// IDs computes the IDs of records and of scopes (sets of records). An ID is an HMAC of the object's names under the
+// barrier's index key, so it reveals nothing to anyone who lacks that key. Equal names give equal IDs, which keeps
+// names unique.
+//
+// Once the node is sealed and the barrier's keys are wiped, all IDs are the same. No record can be encrypted then.
 type IDs struct{ barrier *seal.Barrier }
 
-// New returns an IDs that uses the barrier's index key.
+// New returns an IDs that computes its HMACs with the index key of b.
 func New(b *seal.Barrier) IDs { return IDs{b} }
 
 func (i IDs) ref(kind fsm.Kind, label string, parts ...string) fsm.Ref {
@@ -28,7 +31,8 @@ func (i IDs) ref(kind fsm.Kind, label string, parts ...string) fsm.Ref {
 // Account returns the reference to an account's record.
 func (i IDs) Account(account string) fsm.Ref { return i.ref(fsm.KindAccount, "account", account) }
 
-// Identity returns the reference to an identity's record. The key comes from kms.IdentityKey.
+// Identity returns the reference to an identity's record. The argument key is the identity's lookup name, as returned
+// by kms.IdentityKey.
 func (i IDs) Identity(account, key string) fsm.Ref {
 	if key == "" { // the account's root user
 		key = account
@@ -77,7 +81,7 @@ func (i IDs) AuditAnchor(node string) fsm.Ref {
 	return i.ref(fsm.KindAuditAnchor, "audit anchor", node)
 }
 
-// Rekey returns the reference to the record of the pending set of key shares.
+// Rekey returns the reference to the record that describes the new key shares of an unfinished rekey.
 func (i IDs) Rekey() fsm.Ref { return i.ref(fsm.KindRekey, "rekey") }
 
 // Usage returns the reference to a key's usage record.
@@ -108,36 +112,36 @@ func (i IDs) scope(parts ...string) fsm.ScopeID {
 	return fsm.ScopeID(id[:16])
 }
 
-// KeysOf returns the scope of an account's keys in all regions.
+// KeysOf returns the ID of the set of records that holds an account's keys in all regions.
 func (i IDs) KeysOf(account string) fsm.ScopeID { return i.scope("keys", account) }
 
-// IdentitiesOf is the scope of an account's identities of one type.
+// IdentitiesOf returns the ID of the set of an account's identities of one type.
 func (i IDs) IdentitiesOf(account, kind string) fsm.ScopeID {
 	return i.scope("identities", account, kind)
 }
 
-// CredentialsOf is the scope of an identity's access keys.
+// CredentialsOf returns the ID of the set of an identity's access keys.
 func (i IDs) CredentialsOf(account, identityID string) fsm.ScopeID {
 	return i.scope("credentials", account, identityID)
 }
 
-// PoliciesOf is the scope of an account's managed policies.
+// PoliciesOf returns the ID of the set of an account's managed policies.
 func (i IDs) PoliciesOf(account string) fsm.ScopeID { return i.scope("policies", account) }
 
-// ProvidersOf is the scope of an account's identity providers.
+// ProvidersOf returns the ID of the set of an account's identity providers.
 func (i IDs) ProvidersOf(account string) fsm.ScopeID { return i.scope("providers", account) }
 
-// AliasesOf is the scope of a key's aliases.
+// AliasesOf returns the ID of the set of a key's aliases.
 func (i IDs) AliasesOf(s kms.Scope, keyID string) fsm.ScopeID {
 	return i.scope("aliases", s.Account, s.Region, keyID)
 }
 
-// GrantsOf is the scope of a key's grants.
+// GrantsOf returns the ID of the set of a key's grants.
 func (i IDs) GrantsOf(s kms.Scope, keyID string) fsm.ScopeID {
 	return i.scope("grants", s.Account, s.Region, keyID)
 }
 
-// ManagedOf is the scope of the managed aliases of an account in a region.
+// ManagedOf returns the ID of the set of managed aliases (alias/aws/NAME) of an account in a region.
 func (i IDs) ManagedOf(s kms.Scope) fsm.ScopeID { return i.scope("managed", s.Account, s.Region) }
 
 // Secret returns the reference to a secret's record.
@@ -150,19 +154,20 @@ func (i IDs) SecretValue(s kms.Scope, name string, version int) fsm.Ref {
 	return i.ref(fsm.KindSecretValue, "secret value", s.Account, s.Region, name, strconv.Itoa(version))
 }
 
-// SecretsOf returns the scope of an account's secrets in all regions.
+// SecretsOf returns the ID of the set of an account's secrets in all regions.
 func (i IDs) SecretsOf(account string) fsm.ScopeID { return i.scope("secrets", account) }
 
-// SecretValuesOf returns the scope of the values of all secrets of an account.
+// SecretValuesOf returns the ID of the set of the values of all secrets of an account.
 func (i IDs) SecretValuesOf(account string) fsm.ScopeID { return i.scope("secret values", account) }
 
-// SecretValuesUnder returns the scope of the secret values that are encrypted under a key.
+// SecretValuesUnder returns the ID of the set of secret values that are encrypted under a key.
 func (i IDs) SecretValuesUnder(s kms.Scope, keyID string) fsm.ScopeID {
 	return i.scope("secret values under", s.Account, s.Region, keyID)
 }
 
 // Hash returns a keyed hash of label and parts. It is used for values that must be reproducible but not guessable, such
-// as transaction IDs, request hashes and markers. Its labels are separate from those of record and scope IDs.
+// as transaction IDs, request hashes and pagination markers. Hash adds a prefix to the label, so a result never equals
+// the ID of a record or a scope.
 func (i IDs) Hash(label string, parts ...string) [32]byte {
 	return i.barrier.NameID("hash/"+label, parts...)
 }
