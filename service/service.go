@@ -67,12 +67,12 @@ func (s *Service) NewRootAccessKey(ctx context.Context, account string, shares [
 }
 
 // AuditAnchor returns the cluster's record of this node's audit trail. The first call creates the node's audit key. The
-// caller must wipe the seed.
+// caller must wipe the result's Seed, from which that key is derived.
 func (s *Service) AuditAnchor(ctx context.Context) (*kms.AuditAnchor, error) {
 	return operator.AuditAnchor(ctx, s.Gate)
 }
 
-// AnchorAudit advances this node's audit anchor to a later head of its trail.
+// AnchorAudit stores head, the signed position of a later record in this node's audit trail, in the replicated state.
 func (s *Service) AnchorAudit(ctx context.Context, head chain.Head) error {
 	return operator.AnchorAudit(ctx, s.Gate, head)
 }

@@ -1,5 +1,6 @@
-// Package anchor signs the head of a node's audit trail and stores it in the replicated state. Somebody who rewrites
-// the audit files cannot change the stored head, called the anchor.
+// Package anchor signs the head of a node's audit trail and stores it in the replicated state. The head is the sequence
+// number and hash of the latest audit record, and the stored head is called the anchor. Somebody who rewrites the audit
+// files cannot change the anchor.
 package anchor
 
 import (
@@ -24,8 +25,9 @@ const (
 	anchorGrace = time.Second     // timeout for the last anchor before the node stops
 	probeEvery  = time.Second     // interval between checks of the audit log
 
-	// eventAnchor is written once per start and records which head of this node's trail the cluster had stored. The
-	// next signed head covers the event, so it exposes a trail that was rewritten while the node was down.
+	// eventAnchor names the audit record that a node writes once per start. The record says which head of the node's
+	// trail the cluster had stored. It is signed along with the rest of the trail, so it is lasting evidence if the
+	// trail was rewritten while the node was down.
 	eventAnchor = "AuditAnchorFound"
 )
 
@@ -44,14 +46,14 @@ type Node struct {
 type Keeper struct {
 	node   Node          // set by Start
 	wakeUp chan struct{} // capacity 1
-	// start is the head that the replicated state had at the first unseal, or nil before that. It is owned by the
-	// goroutine that runs anchor.
+	// start is the head of this node's trail that the replicated state held when the node was first unsealed. It is nil
+	// until then. Only the anchor method uses it.
 	start *chain.Head
-	// compared is set once the trail found at startup has been compared with start. It is owned by the goroutine that
-	// runs anchor.
+	// compared is set once the audit files found at startup have been checked against start. Only the anchor method
+	// uses it.
 	compared bool
-	// signed is the latest signed head that is on disk but not anchored yet. Its Seq is 0 if there is none. It is owned
-	// by the goroutine that runs anchor.
+	// signed is the latest head that was signed and written to disk, but is not in the replicated state yet. Its Seq is
+	// 0 if there is no such head. Only the anchor method uses it.
 	signed        chain.Head
 	lastSignedSeq atomic.Uint64 // sequence number of the signed head when anchor last ran
 
@@ -85,8 +87,9 @@ func (a *Keeper) Start(n Node) (stop func() error) {
 	}
 }
 
-// probe checks whether a blocked audit log has recovered, because no request may come along to trigger that check. It
-// also wakes the Keeper when a head was signed for another reason, such as file rotation or retention.
+// probe checks the audit log every probeEvery until ctx ends. If the log is blocked, probe tests whether it works
+// again, so that recovery does not depend on a request arriving. If the log has signed a new head on its own, for
+// example when it rotated a file, probe wakes the Keeper to store that head.
 func (a *Keeper) probe(ctx context.Context) {
 	for {
 		select {
@@ -205,7 +208,8 @@ func (a *Keeper) loadSigner(ctx context.Context) error {
 	signer := &headSigner{cluster: view.ClusterID(), node: a.node.Name, key: anchor.Key()}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	// Forget may already have run and would then miss this signer. If the node is sealed later, Forget sees the signer.
+	// If the node has just been sealed, Forget may have run already, so the key must be wiped here. If the node is
+	// sealed after this check, Forget finds a.signer and wipes it.
 	if a.node.Catalog.Sealed() {
 		signer.wipe()
 		return nil
@@ -221,10 +225,12 @@ func hashOf(a *kms.AuditAnchor) (h chain.Hash) {
 	return h
 }
 
-// compare records in the trail which head the cluster had stored when the node started. The trail must contain that
-// record, because it was on disk before it was anchored. The offline check verifies this fully; a mismatch that is
-// visible without reading the files is logged as an error immediately. The comparison is postponed while a file that
-// may contain the record is still being opened.
+// compare checks the audit files found at startup against a.start, the head that the cluster had stored, and writes the
+// result to the trail. A head is on disk before the cluster stores it, so the files must contain the head's record.
+//
+// compare looks only at the last record of the files, and logs an error if that shows a mismatch. The full verification
+// is left to the offline check. If a file that may contain the record is still being opened, compare leaves the
+// comparison to a later call.
 func (a *Keeper) compare() error {
 	if a.compared || a.start.Seq == 0 {
 		return nil

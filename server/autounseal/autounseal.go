@@ -33,15 +33,16 @@ const (
 
 // Node is the node to unseal.
 type Node interface {
-	// SealConfig returns the cluster's seal configuration and the epoch of its state. known is false until the node has
-	// learned both from a leader.
+	// SealConfig returns the cluster's seal configuration and the epoch of its state, a number that increases with each
+	// restore or recovery. known is false until the node has learned both from a leader.
 	SealConfig() (c seal.Config, epoch uint64, known bool)
 	Sealed() bool
 	// SharesOnly reports whether an operator has sealed the node or the cluster, in which case only key shares may
 	// unseal it. known is false until a majority has responded.
 	SharesOnly(ctx context.Context) (only, known bool)
-	// Open unseals the node with barrier b, which the key called name produced for configuration c and the given epoch.
-	// It fails if the configuration or epoch has changed since, or if only key shares may unseal the node now.
+	// Open unseals the node with the keyring in b. name identifies the provider's key that decrypted the keyring, and c
+	// and epoch are the values that SealConfig returned for this attempt. Open fails if either value has changed since,
+	// or if only key shares may unseal the node now.
 	Open(ctx context.Context, c seal.Config, epoch uint64, b *seal.Barrier, name string) error
 }
 
@@ -161,8 +162,8 @@ var errNoWrapper = errors.New("the cluster has no key of this provider: none was
 
 var errCycle = errors.New("the cluster that has its key is itself unsealed by this one: when both are down, only key shares unseal them")
 
-// attempt obtains a barrier for the configuration through the provider. A sealed node is unsealed with it. For an
-// unsealed node the attempt is only a test.
+// attempt uses the provider to decrypt the keyring of configuration c. If the node is sealed, attempt unseals it.
+// Otherwise the attempt is only a test, and the keyring is wiped again.
 func (u *Unsealer) attempt(ctx context.Context, c seal.Config, epoch uint64) error {
 	failed := errNoWrapper
 	for _, w := range c.Wrappers {

@@ -6,8 +6,8 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// EncodeHeld encodes for other members whether the cluster is sealed on purpose: one flag byte, followed by the time of
-// the last change.
+// EncodeHeld encodes the report that tells other members whether an operator has sealed the whole cluster. The report
+// is one flag byte, followed by the time at which the flag last changed.
 func EncodeHeld(h storage.Held) []byte {
 	sealed := byte(0)
 	if h.Cluster {
@@ -29,7 +29,8 @@ func MergeHeld(h storage.Held, told [][]byte) storage.Held {
 	return h
 }
 
-// Seal returns the update to apply when an operator seals the node, or the whole cluster if cluster is true.
+// Seal returns a function that records in a storage.Held that an operator has sealed the node. If cluster is true, it
+// also records that the whole cluster was sealed at time now.
 func Seal(cluster bool, now int64) func(storage.Held) storage.Held {
 	return func(h storage.Held) storage.Held {
 		h.Node = true
@@ -40,7 +41,7 @@ func Seal(cluster bool, now int64) func(storage.Held) storage.Held {
 	}
 }
 
-// Unseal returns the update to apply when key shares have unsealed the node.
+// Unseal returns a function that records in a storage.Held that key shares have unsealed the node at time now.
 func Unseal(now int64) func(storage.Held) storage.Held {
 	return func(h storage.Held) storage.Held {
 		if h.Cluster {

@@ -7,8 +7,9 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// aliasNote returns the aliases by which people know the key that a record is about, as " (alias/a, alias/b)". They
-// are the present aliases, or else those of the backup. It returns "" for other records and for keys without an alias.
+// aliasNote formats the aliases of a key as " (alias/a, alias/b)". record is the key or its policy. The aliases come
+// from the current state (now) or, if the key has none there, from the backup (then). aliasNote returns "" for any
+// other kind of record, and for a key without an alias.
 func aliasNote(record any, then, now *catalog.View) string {
 	const shown = 3
 	var scope kms.Scope

@@ -28,8 +28,8 @@ import (
 )
 
 const (
-	stagedPartSize = 128_000 // size in bytes of one record of a staged state
-	maxStaged      = 1 << 20 // limit on staged parts, more than a node's memory can hold
+	stagedPartSize = 128_000 // bytes in each record of a staged backup (one uploaded for a restore)
+	maxStaged      = 1 << 20 // limit on the parts of an uploaded backup; more than fit in a node's memory
 	maxListed      = 1000    // limit on the differences in each list of a response
 
 	abandonedAfter = 24 * time.Hour
@@ -42,12 +42,13 @@ type Keeper struct {
 	Catalog *catalog.Catalog
 	Propose func(context.Context, *fsm.Txn) (fsm.Outcome, error) // errors are *kms.Error
 	LogNow  func() int64
-	// Clock returns the voters' time, in ms. Unlike log time, it goes back when a clock jump is corrected.
+	// Clock returns the median of the voters' clocks, in Unix ms. Unlike the time that LogNow returns, it goes back
+	// when clocks that had jumped ahead are corrected.
 	Clock func() int64
 	// ClusterID returns the id of the cluster that the node's data directory belongs to, or "" if it has none yet.
 	ClusterID func() string
-	// Reach returns the log times back to which this node's Raft log and snapshots go. A value is 0 if there is no such
-	// data.
+	// Reach returns the timestamps, in Unix ms, of the oldest command in this node's Raft log and of its oldest
+	// snapshot. A value is 0 if there is no such data.
 	Reach   func() (log, snapshots int64, err error)
 	Backups *Schedule // nil if this node makes no scheduled backups
 
@@ -125,7 +126,7 @@ func (k *Keeper) StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotReq
 	return index, nil
 }
 
-// parseStage parses the name of a stage and checks that the number of parts is in range.
+// parseStage parses name, the hexadecimal id of an uploaded backup. It also checks that parts is in range.
 func parseStage(name string, parts int) (id fsm.StageID, err error) {
 	if raw, err := hex.DecodeString(name); err != nil || copy(id[:], raw) != len(id) || len(raw) != len(id) || parts < 0 || parts > maxStaged {
 		return id, kms.Errorf(kms.CodeValidation, "There is no such part of a staged state.")
@@ -176,7 +177,8 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 			}
 		}()
 		if err == nil {
-			// Compare again, because records may have been created or deleted before the fence was set.
+			// Compare the backup with the current state again, because records may have been created or deleted before
+			// k.fence blocked new keys and secrets.
 			answer, err = k.previewRestore(from)
 		}
 		if err != nil || !agrees(q, answer) {
@@ -199,13 +201,14 @@ func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapsho
 	return answer, index, nil
 }
 
-// agrees reports whether the request has confirmed all the differences that the response lists.
+// agrees reports whether the restore may go ahead: either answer lists no differences between the backup and the
+// current state, or the caller has accepted them in q.
 func agrees(q *ceremony.RestoreSnapshotRequest, answer *ceremony.RestoreSnapshotAnswer) bool {
 	return answer.List == "" || q.Revive || q.Agreed == answer.List
 }
 
-// checkRestoreAllowed refuses a restore if the cluster's format level does not allow it, or if a rekey is pending.
-// During a rekey, the previous state and the restored state would each know a different half of the change.
+// checkRestoreAllowed refuses a restore if the cluster's format level does not allow it, or if a rekey is pending. A
+// restore in the middle of a rekey would leave the rekey's beginning and its end in different states.
 func checkRestoreAllowed(v *fsm.View) error {
 	if err := level.Allow(v, level.Restores); err != nil {
 		return err
@@ -239,7 +242,7 @@ func (k *Keeper) previewRestore(from *staged) (*ceremony.RestoreSnapshotAnswer, 
 		return answer, nil
 	}
 	hold, err := k.Catalog.Hold()
-	if err != nil { // A node that has been sealed in the meantime cannot compute the differences.
+	if err != nil { // The node was sealed in the meantime, and cannot compute the differences.
 		return nil, err
 	}
 	defer hold.Release()
@@ -276,8 +279,8 @@ func (k *Keeper) previewRestore(from *staged) (*ceremony.RestoreSnapshotAnswer, 
 
 func (k *Keeper) hasKeys() bool { return k.FSM.View().Count(fsm.KindSealConfig) > 0 }
 
-// switchTo replaces the state with the staged state. It fails if, in the meantime, the cluster was initialized or
-// restored, or a rekey was begun or finished.
+// switchTo replaces the cluster's state with the uploaded backup that s names. It fails if the cluster was initialized
+// or restored after the view now was taken, or if a rekey was begun or finished since then.
 func (k *Keeper) switchTo(ctx context.Context, now *fsm.View, s fsm.Switch, epoch uint64, guards []fsm.Guard) (
 	uint64, error) {
 	var random [4]byte
@@ -305,8 +308,8 @@ func (k *Keeper) switchTo(ctx context.Context, now *fsm.View, s fsm.Switch, epoc
 	if kms.CodeOf(err) != kms.CodeOutcomeUnknown {
 		return out.Index, err
 	}
-	// Applying the switch to a large state can take longer than the proposal's timeout, so wait for the new epoch to
-	// appear.
+	// Replacing a large state can take longer than the proposal's timeout. Wait until the state has the epoch number
+	// s.Epoch, which shows that the restore was applied.
 	feed := k.FSM.Subscribe(1)
 	defer feed.Close()
 	for {
@@ -320,8 +323,8 @@ func (k *Keeper) switchTo(ctx context.Context, now *fsm.View, s fsm.Switch, epoc
 	}
 }
 
-// DropAbandoned deletes the staged parts of a restore that has been abandoned for a day. The leader calls it
-// periodically.
+// DropAbandoned cleans up after restores that were never finished. It unblocks the writes that such a restore had
+// blocked, and deletes an uploaded backup that is more than a day old. The leader calls it periodically.
 func (k *Keeper) DropAbandoned(ctx context.Context) error {
 	k.liftAbandonedFence(ctx)
 	abandoned := false
@@ -335,14 +338,15 @@ func (k *Keeper) DropAbandoned(ctx context.Context) error {
 	return nil
 }
 
-// dropStage deletes the parts of one stage.
+// dropStage deletes all parts of the uploaded backup with the given name.
 func (k *Keeper) dropStage(ctx context.Context, name string) {
 	if stage, err := parseStage(name, 0); err == nil {
 		k.drop(ctx, func(id fsm.ID) bool { return strings.HasPrefix(string(id), string(stage[:])) })
 	}
 }
 
-// drop deletes staged parts, and returns the index of the last deletion.
+// drop deletes the parts of uploaded backups for which the function which returns true. It returns the log index of the
+// last deletion.
 func (k *Keeper) drop(ctx context.Context, which func(fsm.ID) bool) (index uint64) {
 	v := k.FSM.View()
 	if v.Count(fsm.KindStaged) == 0 {

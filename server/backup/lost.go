@@ -30,7 +30,8 @@ func findLost(then, now *catalog.View, found func(ceremony.Difference)) {
 	}
 }
 
-// describeLoss describes the data lost by reverting a record from is to was. A missing record is nil.
+// describeLoss describes the data that is lost when a restore reverts a record. is holds the current record, and was
+// holds the backup's record, or nil if the backup has none.
 func describeLoss(is, was any) ceremony.Difference {
 	var d ceremony.Difference
 	switch is := is.(type) {

@@ -29,13 +29,14 @@ const (
 	// previousSpare is the disk space that must remain free for the log after a previous state is saved.
 	previousSpare = 32 << 20
 
-	// A fence counts as abandoned after fenceTime, plus fenceTimePerRecord for each record that must be saved.
+	// A restore blocks new keys and secrets while it saves the current state (see Keeper.fence). The leader ends the
+	// block after fenceTime, plus fenceTimePerRecord for each record that must be saved.
 	fenceTime, fenceTimePerRecord = time.Minute, 100 * time.Microsecond
 )
 
 // fence blocks writes of new key material and secret values until the state is replaced or liftFence is called. It
-// returns a guard that holds while the fence is in place. Below level 3 there is no fence, so data written while the
-// state is being saved ends up in no backup.
+// returns a transaction guard that fails once the block has ended. Before the cluster has taken level 3, fence does
+// nothing, and data that is written while the state is being saved ends up in no backup.
 func (k *Keeper) fence(ctx context.Context) ([]fsm.Guard, error) {
 	v := k.FSM.View()
 	if !level.Taken(v, level.RestoreFence) {
@@ -51,8 +52,8 @@ func (k *Keeper) fence(ctx context.Context) ([]fsm.Guard, error) {
 	return guards, err
 }
 
-// liftFence removes the fence that the guards name, even if ctx has been canceled. If that fails, the leader removes
-// the fence later.
+// liftFence ends the block on writes that Keeper.fence set, even if ctx has been canceled. guards is the result of that
+// call. If liftFence fails, the leader ends the block later.
 func (k *Keeper) liftFence(ctx context.Context, guards []fsm.Guard) {
 	if len(guards) == 0 {
 		return
@@ -66,8 +67,8 @@ func (k *Keeper) liftFence(ctx context.Context, guards []fsm.Guard) {
 	}
 }
 
-// liftAbandonedFence removes the fence of a node that died during a restore. That node's restore can then no longer be
-// applied.
+// liftAbandonedFence ends the block on writes (see Keeper.fence) that a node left behind when it died during a restore.
+// Should the node still be alive, its restore then fails.
 func (k *Keeper) liftAbandonedFence(ctx context.Context) {
 	v := k.FSM.View()
 	fence, stands := v.Get(fsm.KindRestore, fsm.FenceID)
@@ -113,7 +114,7 @@ func (k *Keeper) previousState(name archive.PreviousName) ceremony.PreviousState
 	}
 }
 
-// previousStates lists the previous states on this node, oldest first.
+// previousStates lists the backups that this node saved before restores, oldest first.
 func (k *Keeper) previousStates() (all []ceremony.PreviousState, err error) {
 	files, err := store.Directory{Path: k.PreviousDir}.List(context.Background())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -153,9 +154,10 @@ func (k *Keeper) OpenPrevious(file string) (*ceremony.SnapshotAnswer, error) {
 	}}, nil
 }
 
-// RemovePrevious removes the expired previous states and returns their paths. A previous state may hold the last copy
-// of a key. It is therefore kept until the restore is released, and only time that the cluster has observed counts
-// toward its age.
+// RemovePrevious removes the expired backups that this node saved before restores, and returns their paths. Such a
+// backup may hold the last copy of a key. It is therefore kept until an operator has accepted the restored state with
+// 'lockstep operator snapshot release'. Clock jumps and time during which the cluster was down do not count toward its
+// age.
 func (k *Keeper) RemovePrevious() (removed []string, err error) {
 	all, err := k.previousStates()
 	v := k.FSM.View()

@@ -11,14 +11,15 @@ import (
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
-// gapGracePeriod is how long backups must have run again after a gap before old backups are removed.
+// gapGracePeriod is how long old backups are kept after an interruption of the scheduled backups has ended.
 const gapGracePeriod = 24 * time.Hour
 
-// inventory lists this cluster's scheduled backups in a store.
+// inventory lists this cluster's scheduled backups in a store. An epoch is the time from one restore or recovery of the
+// cluster to the next.
 type inventory struct {
 	dated       []archive.Name // from this epoch, oldest first
 	future      []archive.Name // from this epoch, but dated in the future
-	hidden      []archive.Name // from this epoch, and behind a delete marker
+	hidden      []archive.Name // from this epoch; deleted, but the bucket still has a version
 	otherEpochs []archive.Name // from other epochs, hidden or not
 	hiddenErr   error          // error that prevented listing the hidden backups
 }
@@ -61,7 +62,8 @@ func (s *Schedule) recordOldest(own archive.Name, st *inventory) {
 		oldest = earlier(oldest, n.Made)
 	}
 	for _, n := range st.hidden {
-		if s.expired(own, n) { // This version should already be gone, so no removal date can be promised.
+		if s.expired(own, n) {
+			// The bucket has kept this backup past its expiry, so nobody can say when it will be removed.
 			kept = earlier(kept, n.Made)
 		} else {
 			oldest = earlier(oldest, n.Made)
@@ -70,8 +72,8 @@ func (s *Schedule) recordOldest(own archive.Name, st *inventory) {
 	for _, n := range st.otherEpochs {
 		kept = earlier(kept, earlier(n.Made, own.Made))
 	}
-	// The true date of a future-dated backup is unknown. It is bounded, because removeExpired leaves no such backup
-	// that is older than the last expired backup.
+	// A backup that is dated in the future was made at an unknown time. Assume that it was made one period before the
+	// oldest backup. It cannot be older, because removeExpired removes it together with the backups of its time.
 	if s.misdated == nil {
 		s.misdated = map[archive.Name]time.Time{}
 	}
@@ -93,15 +95,16 @@ func (s *Schedule) recordOldest(own archive.Name, st *inventory) {
 	s.versionsUnseen = errors.Is(st.hiddenErr, store.ErrVersionsUnseen)
 }
 
-// expired reports whether n is older than Retain, both by its date and by the time that the cluster has observed.
+// expired reports whether backup n is older than Retain. own.Made is the current time. Clock jumps and time during
+// which the cluster was down do not count toward the age.
 func (s *Schedule) expired(own, n archive.Name) bool {
 	return s.Retain > 0 && own.Made.Sub(n.Made) > s.Retain &&
 		s.Keeper.FSM.View().Clock().Elapsed(n.Made.UnixMilli(), n.Made.Add(s.Retain).UnixMilli())
 }
 
-// afterGap reports whether there was a gap in the backups within the last day. The cluster may have been down, but its
-// clocks may also have jumped, which makes every good backup look expired. The check uses only the store, so it also
-// works at levels at which the cluster keeps no record of its time.
+// afterGap reports whether scheduled backups resumed less than a day ago, after a gap in their dates. Such a gap may
+// mean that the clocks have jumped ahead, which makes every good backup look expired. afterGap looks only at the store,
+// because at early levels the cluster does not record clock jumps itself.
 func (s *Schedule) afterGap(ctx context.Context, own archive.Name, dated []archive.Name) bool {
 	within := func(made time.Time) bool { return own.Made.Sub(made) <= gapGracePeriod+2*s.Every }
 	for _, n := range slices.Backward(dated) {

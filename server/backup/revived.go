@@ -66,8 +66,8 @@ func eachChanged(a, b *catalog.View, kind fsm.Kind, visit func(inA, inB any)) {
 	})
 }
 
-// describeRevival describes the access regained by reverting a record from is to was, or returns "" if there is none. A
-// missing record is nil.
+// describeRevival describes the access that comes back when a restore reverts a record. was holds the backup's record,
+// and is holds the current record, or nil if there is none. how is "" if no access comes back.
 func describeRevival(was, is any) (what, name, how string) {
 	back := func(enabled string) string {
 		if is == nil {
@@ -122,7 +122,8 @@ func describeRevival(was, is any) (what, name, how string) {
 	return "", "", ""
 }
 
-// describeKeyRevival describes the access regained by reverting a key from now to was.
+// describeKeyRevival describes the access that comes back when a restore replaces the current key (now) with the
+// backup's key (was).
 func describeKeyRevival(was, now *kms.Key) string {
 	var all []string
 	note := func(when bool, how string) {
@@ -145,8 +146,8 @@ func describeKeyRevival(was, now *kms.Key) string {
 	return strings.Join(all, " and ")
 }
 
-// secretRevives describes what comes back by reverting a secret from now to was. Its later versions are in the list of
-// what is lost, and the value that they replaced is in this one.
+// secretRevives describes what comes back when a restore replaces the current secret (now) with the backup's secret
+// (was). Versions that the backup lacks are reported by describeSecretLoss instead.
 func secretRevives(was, now *kms.Secret) string {
 	var all []string
 	if slices.ContainsFunc(was.Versions, func(v kms.SecretVersion) bool {

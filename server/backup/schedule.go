@@ -25,7 +25,7 @@ import (
 const (
 	checkInterval  = 5 * time.Second  // interval between in-memory checks of whether a backup is due
 	relistInterval = 10 * time.Minute // interval between store listings while this node may not make backups
-	maxLeaderWait  = 10 * time.Minute // cap on the base delay for which other nodes wait for the leader
+	maxLeaderWait  = 10 * time.Minute // a follower gives the leader up to twice this long to make a backup
 	minRetryDelay  = time.Minute
 	maxRetryDelay  = time.Hour
 )
@@ -36,15 +36,16 @@ const (
 // own makes every backup itself.
 //
 // Schedule never removes the newest verified backup. It only removes scheduled backups that this cluster's nodes made
-// since the last restore. A restored cluster makes no backups until it is released, because the restore may be a
-// rehearsal.
+// since the last restore. A restore may be only a rehearsal, so a restored cluster makes no backups until an operator
+// runs 'lockstep operator snapshot release'.
 type Schedule struct {
 	Keeper *Keeper
 	Place  store.Store
 	Every  time.Duration
 	Retain time.Duration // how long backups are kept; 0 means forever
 	// Turn reports whether this node may make a backup now, and whether it is the leader.
-	Turn   func() (may, leads bool)
+	Turn func() (may, leads bool)
+	// Tell is called with EventSaved or EventRemoved and the name of the backup.
 	Tell   func(event, file string)
 	Logger *slog.Logger
 
@@ -54,7 +55,8 @@ type Schedule struct {
 	waitingSince time.Time    // when this node started waiting for the leader's backup
 	failed       int          // failures since the last success
 	lastVerified archive.Name // the last backup that was read back and verified
-	// listedFor holds the cluster and epoch for which the store was last listed.
+	// listedFor is the name that a new backup would have had when the store was last listed. It shows whether the
+	// cluster was restored since.
 	listedFor archive.Name
 	// misdated holds the backups that were found with a date in the future. Each maps to a lower bound on its real
 	// creation time.
@@ -102,8 +104,9 @@ func (s *Schedule) State() *ceremony.BackupAnswer {
 	return a
 }
 
-// awaitsRelease reports whether the state comes from a restore that has not been released. Other holds do not stop
-// backups. In particular, a recovery begins a new epoch without a staged snapshot, so it does not count.
+// awaitsRelease reports whether the state was restored from a backup and no operator has run 'lockstep operator
+// snapshot release' since. A recovery from a single node also waits for that command, but does not count here, because
+// it must not stop backups. A recovery is recognized by having no uploaded backup.
 func (s *Schedule) awaitsRelease() bool {
 	v := s.Keeper.FSM.View()
 	restore, _ := v.Restored()
@@ -196,7 +199,8 @@ func (s *Schedule) backUpIfDue(ctx context.Context, now time.Time) {
 	s.removeExpired(ctx, own, files)
 }
 
-// hasCurrent reports whether a backup already exists for the period in which own would be made.
+// hasCurrent reports whether a backup already exists for the current period. own is the name that a backup made now
+// would get.
 func (s *Schedule) hasCurrent(own archive.Name) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -204,8 +208,8 @@ func (s *Schedule) hasCurrent(own archive.Name) bool {
 		!s.newest.Made.Before(own.Made.Truncate(s.Every))
 }
 
-// countOthers counts the backups in the store. It is for a node that has no cluster yet, where existing backups suggest
-// that a restore may be intended.
+// countOthers counts the backups in the store. It is called on a node that belongs to no cluster yet. If backups exist,
+// the operator may want to restore one instead of creating a new cluster.
 func (s *Schedule) countOthers(ctx context.Context) {
 	files, err := s.Place.List(ctx)
 	if err != nil && ctx.Err() == nil {
@@ -243,7 +247,8 @@ func (s *Schedule) list(ctx context.Context, own archive.Name) (*inventory, erro
 }
 
 // reread verifies the newest backup if this node made it before its last restart, because the node may have been killed
-// before verifying it. An unreadable backup does not count, and a damaged backup is also removed.
+// before verifying it. If the backup cannot be read, reread forgets it, so that a new backup is made. If it is damaged,
+// reread also removes it.
 func (s *Schedule) reread(ctx context.Context, own archive.Name) {
 	s.mu.Lock()
 	newest := s.newest

@@ -21,8 +21,8 @@ type staged struct {
 	parts            uint32
 }
 
-// openStaged loads and decrypts the backup that is staged under the name q.Stage. If unsigned is true, the backup's MAC
-// is not checked.
+// openStaged loads and decrypts the backup that was uploaded under the name q.Stage. If unsigned is true, the backup's
+// MAC is not checked.
 func (k *Keeper) openStaged(ctx context.Context, now *fsm.View, q *ceremony.RestoreSnapshotRequest, unsigned bool) (
 	*staged, error) {
 	id, err := parseStage(q.Stage, q.Parts)

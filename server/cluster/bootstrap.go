@@ -67,9 +67,9 @@ func (n *Node) joinStep() error {
 	return n.joinAnywhere(ctx, peers)
 }
 
-// explainAwaitedVoters describes which nodes an election is waiting for, when some voters have restarted without the
-// data they had acknowledged. Otherwise it returns "". self is this node's id, own is its status, and peers holds the
-// statuses of the other nodes from askStatus.
+// explainAwaitedVoters tells the operator which nodes must return before a leader can be elected. It returns "" unless
+// the election is blocked by voters whose data directories were emptied, moved or copied. self is this node's id, own
+// is its status, and peers holds the statuses of the other nodes from askStatus.
 func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, peers map[string]statusAnswer) string {
 	var lost, moved, away []string
 	voters := 0
@@ -94,7 +94,9 @@ func explainAwaitedVoters(servers []raft.Server, self string, own statusAnswer, 
 	slices.Sort(moved)
 	slices.Sort(away)
 	whole, need := voters-len(lost)-len(moved)-len(away), voters/2+1
-	if len(lost) > 0 { // Once a voter has lost its data, the moved directories can no longer be verified as up to date.
+	if len(lost) > 0 {
+		// Verifying a moved directory takes the data of every other voter. If one voter has lost its data, the moved
+		// directories must therefore count as lost too.
 		lost, moved = append(lost, moved...), nil
 	}
 	slices.Sort(lost)
@@ -134,10 +136,11 @@ func (n *Node) formOrJoin(ctx context.Context) error {
 	return nil
 }
 
-// initialServers returns the servers with which this node should form the cluster. The node is called name, has no
-// state, and has the status own. Only the first voter in the list forms the cluster, and only when every listed node is
-// up, has the same list and has no state. A nil result with no error means that a peer has state, so the cluster was
-// already formed.
+// initialServers returns the servers with which this node, which has no state, should form the cluster. list holds the
+// expected peers, name and own are this node's name and status, and peers holds the other nodes' statuses.
+//
+// Only the voter whose name sorts first forms the cluster. It does so once every listed node is up and has the same
+// list. If a peer has state, the cluster exists already, and initialServers returns nil and no error.
 func initialServers(list []Peer, name string, own statusAnswer, peers map[string]statusAnswer) ([]raft.Server, error) {
 	// Check for state before comparing the lists. The lists differ while members are being replaced, and only forming a
 	// cluster needs them to be equal.
@@ -220,7 +223,8 @@ func (n *Node) askStatus(ctx context.Context) map[string]statusAnswer {
 	for name := range names {
 		wg.Go(func() {
 			answer, err := rpc.Call[statusAnswer](ctx, n.transport, name, methodStatus, empty{})
-			// The peer's data directory is from an earlier epoch, so the peer is up but does not count as a voter.
+			// The peer's data directory predates a restore or recovery of the cluster. The peer is up, but it does not
+			// count as a voter.
 			if rpc.KindOf(err) == rpc.KindQuarantined {
 				answer, err = statusAnswer{HasState: true}, nil
 			}

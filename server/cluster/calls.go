@@ -13,9 +13,10 @@ import (
 const (
 	methodStatus = "replica.status" // any node to any node: report whether it has state, and the leader's name
 	methodJoin   = "replica.join"   // any node to leader: admit the caller or update its record
-	// methodFollow is methodJoin for a replica. It is a separate method so that a release 1 leader rejects it.
+	// methodFollow is methodJoin for a replica. It is a separate method so that a leader on release 1, which would give
+	// the replica a vote, rejects the call.
 	methodFollow        = "replica.follow"
-	methodPoll          = "replica.poll"     // member to leader: send a report and get a read index
+	methodPoll          = "replica.poll"     // member to leader: report its status and renew its lease
 	methodTerm          = "replica.term"     // leader to voter: report the latest term seen
 	methodPropose       = "replica.propose"  // member to leader: propose transactions
 	methodOpened        = "replica.opened"   // leader to member: respond once the catalog has reached an index
@@ -34,20 +35,21 @@ type statusAnswer struct {
 	Replica  bool            `cbor:"6,keyasint,omitempty"` // whether the node is a replica, and so not an initial voter
 }
 
-// pollRequest is the status report that a member sends with every poll.
+// pollRequest is the status report that a member sends to the leader in a poll, the periodic call that renews the
+// member's lease.
 type pollRequest struct {
 	Bound       int64  `cbor:"1,keyasint"` // duration in ms of the lease that this poll may grant
 	Sealed      bool   `cbor:"2,keyasint"`
 	Applied     uint64 `cbor:"3,keyasint"`
 	Trouble     string `cbor:"4,keyasint"` // why the member should not lead; "" if it is healthy
-	CheckIndex  uint64 `cbor:"5,keyasint"` // index of the member's last checkpoint
+	CheckIndex  uint64 `cbor:"5,keyasint"` // log index at which the member computed CheckDigest
 	CheckDigest []byte `cbor:"6,keyasint"`
 	Quarantined bool   `cbor:"7,keyasint"`
-	Sent        int64  `cbor:"8,keyasint"` // the member's boot time in ns, which orders its reports
+	Sent        int64  `cbor:"8,keyasint"` // the member's Clock.Boot in ns, which orders its reports
 }
 
 type pollAnswer struct {
-	Index   uint64  `cbor:"1,keyasint"` // read index: covers everything acknowledged before the poll was received
+	Index   uint64  `cbor:"1,keyasint"` // log index that covers every change acknowledged before the poll arrived
 	Median  int64   `cbor:"2,keyasint"` // the voters' median clock, in ms
 	Verdict verdict `cbor:"3,keyasint"`
 	// Last is the leader's last log index when it received the poll. It is 0 if the leader runs an earlier release.
@@ -72,8 +74,8 @@ type adminRequest struct {
 
 type empty struct{}
 
-// callLeader calls method on the leader, and gives up once another node is known to lead. A hung leader keeps its
-// connections open but never responds.
+// callLeader calls method on the leader, and gives up once another node is known to lead. Otherwise the call could wait
+// forever for a hung leader, which keeps its connections open but never responds.
 func callLeader[T any](ctx context.Context, n *Node, leader, method string, request any) (T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -144,7 +146,8 @@ func (n *Node) errNotMember(p transport.Peer) error {
 }
 
 // IsMember reports whether the peer is a member of the cluster, as far as this node knows. The peer's certificate
-// proves its name, but membership belongs to one incarnation of that name, so the node id must match too.
+// proves only its name. A node that starts again with an empty data directory has the same name but a new node id, so
+// the id must match too.
 func (n *Node) IsMember(p transport.Peer) bool {
 	for _, s := range n.raft.Servers() {
 		if string(s.ID) == p.NodeID && string(s.Address) == p.Name {
@@ -173,7 +176,7 @@ func atLeader[Q, A any](ctx context.Context, n *Node, method string, q Q, local 
 }
 
 // changeAtLeader is like atLeader, but for a change requested by an operator. If the leader is lost or does not
-// respond, it may already have begun the change, and the next leader then completes it.
+// respond, the error is KindOutcomeUnknown: the leader may have begun the change, which the next leader then completes.
 func changeAtLeader[Q, A any](ctx context.Context, n *Node, method string, q Q,
 	local func(context.Context, Q) (A, error)) (A, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*n.timing.Propose)

@@ -26,8 +26,8 @@ func (n *Node) voterIDs() (ids []string) {
 	return ids
 }
 
-// noteClock records the wall clock that a voter reported. boot is the local boot time halfway between request and
-// response.
+// noteClock records the wall clock that a voter reported. boot is this node's Clock.Boot halfway between the request
+// and the response.
 func (n *Node) noteClock(g *leadership, id string, wall int64, boot time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -38,7 +38,7 @@ func (n *Node) noteOwnClock(g *leadership) {
 	n.noteClock(g, n.nodeID, n.clock.Wall().UnixMilli(), n.clock.Boot())
 }
 
-// stamp returns the log time, in ms, for an entry that the leader appends now.
+// stamp returns the timestamp, in Unix ms, for a log entry that the leader appends now.
 func (n *Node) stamp(g *leadership) int64 {
 	voters := n.voterIDs()
 	g.mu.Lock()
@@ -56,12 +56,12 @@ func (n *Node) medianAt(g *leadership, boot time.Duration) int64 {
 	return g.clocks.Median(voters, boot)
 }
 
-// LogNow estimates the log time, in Unix milliseconds, that a proposal made now would get. Log time stays ahead after
-// wrong clocks have been corrected, so use Clock for dates.
+// LogNow estimates the log time, in Unix milliseconds, that a proposal made now would get. Log time is the time of the
+// log's entries. If the clocks were ahead and have been corrected, log time stays ahead, so use Clock for dates.
 func (n *Node) LogNow() int64 { return max(n.fsm.View().LogTime(), n.Clock()) }
 
 // Clock returns this node's estimate of the voters' median clock in Unix milliseconds. Until there is an estimate, it
-// returns log time.
+// returns the time of the last applied log entry.
 func (n *Node) Clock() int64 {
 	if g := n.leadership.Load(); g != nil {
 		return n.median(g)
@@ -72,7 +72,8 @@ func (n *Node) Clock() int64 {
 	return n.fsm.View().LogTime()
 }
 
-// Ahead returns how far log time is ahead of the voters' clocks, or 0 if the difference is within fsm.TimeAhead.
+// Ahead returns how far the time of the last applied log entry is ahead of the voters' clocks, or 0 if the difference
+// is within fsm.TimeAhead.
 func (n *Node) Ahead() time.Duration {
 	if ahead := n.fsm.View().LogTime() - n.Clock(); ahead > fsm.TimeAhead {
 		return time.Duration(ahead) * time.Millisecond

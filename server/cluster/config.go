@@ -45,10 +45,11 @@ type Config struct {
 	Identity  *Identity
 	Transport *transport.Transport
 	Opened    Opened
-	// Bound returns the current revocation bound. It is called for every lease check. The default is 60 s.
+	// Bound returns the current value of the setting revocation_bound, which is how long a lease lasts. It is called
+	// for every lease check. The default is 60 s.
 	Bound func() time.Duration
-	// Longest returns the longest revocation bound that a lease may still have on a node that has not learned of the
-	// current bound. The default is Bound.
+	// Longest returns how long a lease may last on any node. That exceeds Bound for a while after revocation_bound was
+	// lowered, because some nodes may not know the new value yet. The default is Bound.
 	Longest func() time.Duration
 	// Unfit returns a reason why this node should not lead even though its log is healthy, or "". The default always
 	// returns "".
@@ -78,7 +79,7 @@ type Timing struct {
 	// failure. The default is 2 s.
 	Propose time.Duration
 	Confirm time.Duration // timeout of Confirm: 1 s
-	PollGap time.Duration // minimum time between polls triggered by Confirm: 5 ms
+	PollGap time.Duration // minimum time between the calls to the leader that Confirm triggers: 5 ms
 
 	Join       time.Duration // interval between attempts to form or join the cluster: 250 ms
 	Contact    time.Duration // a member heard from within this time counts as alive and is not replaced: 5 s
@@ -87,7 +88,9 @@ type Timing struct {
 	Schedule   time.Duration // interval between checks for scheduled work: 1 min
 	Calm       time.Duration // pause in scheduled work after an election or a clock jump: 5 min
 	Duty       time.Duration // interval between the leader's checks of membership and its own health: 200 ms
-	Stall      time.Duration // a longer pause between the leader's ticks counts for no waiting period: 15 min
+	// Stall is the longest pause of the leader, such as a suspend, that still counts toward the waiting period of a
+	// deletion. The default is 15 min.
+	Stall time.Duration
 	// Soak is how long every member must have run a release before the cluster moves to that release's format level
 	// automatically. The default is 24 h.
 	Soak time.Duration

@@ -14,7 +14,8 @@ const (
 	keptCheckpoints = 4
 )
 
-// verdict is the leader's conclusion from the state digests reported for one checkpoint.
+// verdict is the result of comparing the voters' state digests at one checkpoint. A checkpoint is a log entry at which
+// every node computes a digest of its state.
 type verdict struct {
 	Index    uint64 `cbor:"1,keyasint"` // index of the checkpoint; 0 if there is no verdict
 	Majority []byte `cbor:"2,keyasint"` // the digest of a majority of the voters; nil if there is none yet
@@ -45,9 +46,9 @@ func (d digests) note(id string, index uint64, digest []byte) {
 	d[index][id] = [32]byte(digest)
 }
 
-// judge returns the verdict for one checkpoint. A majority is counted over all voters, including those that have not
-// reported, because agreement within a minority proves nothing. A split is declared only when no more reports are
-// expected.
+// judge compares the digests that the voters reported for the checkpoint at index. A digest needs a majority of all
+// voters, including those that have not reported, because agreement within a minority proves nothing. If the digests
+// differ and none has a majority, judge sets Split, but only once awaited is false for every silent voter.
 func (d digests) judge(index uint64, voters []string, awaited func(id string) bool) verdict {
 	count, open := map[[32]byte]int{}, false
 	for _, id := range voters {
@@ -107,7 +108,8 @@ func (n *Node) unhealthyReason() string {
 	return n.cfg.Unfit()
 }
 
-// verdict records a member's digest and returns the current verdict for that checkpoint.
+// verdict records the state digest that a member reported in q, and returns the result of comparing all digests for the
+// same log index.
 func (n *Node) verdict(g *leadership, id string, q pollRequest) verdict {
 	if q.CheckIndex == 0 {
 		return verdict{}
@@ -115,7 +117,7 @@ func (n *Node) verdict(g *leadership, id string, q pollRequest) verdict {
 	voters := n.voterIDs()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	// A quarantined node is already known to differ, so its digest neither counts nor causes a split.
+	// A quarantined node is already known to differ from the others, so its digest is left out of the comparison.
 	if q.Quarantined {
 		delete(g.digests[q.CheckIndex], id)
 	} else {
@@ -137,7 +139,8 @@ func (n *Node) awaited(g *leadership) func(id string) bool {
 	}
 }
 
-// judge evaluates the newest checkpoint on the leader. A split blocks writes until a majority agrees again.
+// judge compares the newest state digests that the leader has received. If they differ and none has a majority, writes
+// are blocked until a majority agrees again.
 func (n *Node) judge(g *leadership) {
 	voters := n.voterIDs()
 	g.mu.Lock()

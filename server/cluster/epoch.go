@@ -12,22 +12,24 @@ import (
 )
 
 // A cluster keeps its id when it is restored into empty nodes or recovered from a single node. It then continues in a
-// new log, but the old data directories still look like its own. To tell them apart, each new log begins an epoch.
-// Nodes tell each other the latest epoch that they know of, and persist it. A node that learns of an epoch later than
-// that of its own log has been left behind, and stops taking part in the cluster.
+// new Raft log, while the old data directories still carry the same cluster id. To tell old and new directories apart,
+// each new log gets a higher number, its epoch. Nodes tell each other the latest epoch that they know of, and persist
+// it. A node that learns of an epoch later than that of its own log has been left behind, and stops taking part in the
+// cluster.
 
-// leftBehind returns an error if the peer's epoch shows that this node was left behind. The outdated node refuses the
-// connection itself, because it needs to learn that it is outdated.
+// leftBehind returns an error if the peer has a later epoch, which means that the cluster was restored or recovered
+// without this node. The check runs on the outdated node and not on the peer, so that the outdated node finds out.
 func (i *Identity) leftBehind(p transport.Peer) error {
 	began, _ := i.cfg.Dir.Epochs()
 	if began == 0 || i.cfg.Dir.ClusterID() == "" || p.ClusterID == "" || p.Epoch <= began {
 		return nil
 	}
-	// takeOver first queries the peers regardless of their epoch, and then has them checked again.
+	// A freshly recovered node accepts peers of any epoch, because takeOver must ask them whether they have a leader.
+	// The peers are checked again afterwards.
 	if i.cfg.Dir.Recovered() {
 		return nil
 	}
-	// Otherwise a removed machine could shut down the remaining nodes.
+	// Ignore the epoch of a removed node. Otherwise that node could shut down the remaining nodes.
 	if rpc.WasRemoved(membership.CheckPeer(i.cfg.FSM.View(), p)) {
 		return nil
 	}
@@ -43,9 +45,9 @@ func describeEpochStart(epoch uint64) string {
 	return fmt.Sprintf("the cluster was restored into empty nodes, or recovered from a single one, on %s", time.Unix(fsm.EpochTime(epoch), 0).UTC().Format("2006-01-02 at 15:04:05 UTC"))
 }
 
-// takeOver lets a data directory that an operator has recovered become the cluster on its first start. It refuses if
-// the other nodes still have a leader. In that case no majority was lost, and this node's new epoch would shut the
-// others down.
+// takeOver runs at the first start after 'lockstep operator recover', and makes this node's data directory the cluster
+// from now on. It refuses if the other nodes still have a leader. In that case the recovery was unnecessary, and the
+// other nodes would quarantine themselves on hearing of it.
 func (n *Node) takeOver() error {
 	own := n.id.cfg
 	if !own.Dir.Recovered() {
@@ -72,7 +74,7 @@ func (n *Node) takeOver() error {
 	if err := own.Dir.SetRecovered(false); err != nil {
 		return err
 	}
-	// Reconnect, because peers that were admitted in the meantime have not learned of the new epoch.
+	// Close the Raft connections, so that peers that connected in the meantime reconnect and learn of the recovery.
 	n.transport.CutRaft(true)
 	n.transport.CutRaft(false)
 	return nil
@@ -82,8 +84,8 @@ func (n *Node) takeOver() error {
 // directory already knows of a later epoch, initEpoch takes the node out of the cluster.
 func (n *Node) initEpoch() error {
 	dir := n.id.cfg.Dir
-	// A directory gets its epoch before its cluster id. If it has an id but no epoch, the epoch is the first epoch or
-	// comes from a snapshot.
+	// A directory normally gets its epoch before its cluster id. If it has an id but no epoch, take the epoch from the
+	// state, which has either the first epoch or the epoch of a snapshot.
 	if dir.ClusterID() != "" {
 		if err := dir.SetEpochs(n.fsm.View().Began(), 0); err != nil {
 			return err
@@ -98,8 +100,8 @@ func (n *Node) initEpoch() error {
 	return nil
 }
 
-// leaveBehind permanently takes this node out of the cluster. Only an operator can decide that its state should
-// continue after all (see consensus.Recover).
+// leaveBehind permanently takes this node out of the cluster. It is called when the node learns that the cluster was
+// restored or recovered without it. Only an operator can bring the node's state back into use (see consensus.Recover).
 func (n *Node) leaveBehind(latest uint64, from string) {
 	if err := n.id.cfg.Dir.SetEpochs(0, latest); err != nil {
 		n.log.Error("could not save that the cluster continued without this node; peers will report it again after a "+

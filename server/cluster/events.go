@@ -19,7 +19,7 @@ const (
 	EventElected     = "LeadershipGained"
 	EventDeposed     = "LeadershipLost"
 	EventJoined      = "MemberJoined"   // the member is known by name but is not a voter yet
-	EventReplaced    = "MemberReplaced" // a new incarnation has joined under a known name
+	EventReplaced    = "MemberReplaced" // a node with a new node id has joined under a known name
 	EventAllowed     = "MemberAllowed"  // the name may join, even if it is not an expected peer
 	EventPromoted    = "MemberPromoted"
 	EventDemoted     = "MemberDemoted"
@@ -46,7 +46,8 @@ func (n *Node) emit(e Event) {
 	}
 }
 
-// condition tracks the conditions that can only be detected by polling. It is owned by the polling goroutine.
+// condition holds what emitConditionChanges last reported about the lease and the clock. Only the keepLease goroutine
+// uses it.
 type condition struct {
 	leaseLost bool // EventLeaseLost was reported, and the lease has not been regained
 	hadLease  bool // the node has had a lease since it was unsealed

@@ -10,20 +10,23 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/logtime"
 )
 
-// measurement is a stretch of time that one unsealed leader has watched on its boot clock.
+// measurement is a period during which this node was the leader and unsealed without interruption. Its length is
+// measured with Clock.Boot, so that jumps of the wall clocks can be detected.
 type measurement struct {
 	start logtime.Sample
-	last  time.Duration // the boot clock at the latest tick
+	last  time.Duration // Clock.Boot when watchTime last ran
 }
 
-// watchTime keeps the replicated fsm.Clock up to date. The leader calls it at every tick. Every waiting period is
-// checked against that record, so nothing is destroyed because of a clock jump that a leader has not yet recorded.
+// watchTime updates fsm.Clock, the replicated record of clock jumps and of periods during which the cluster was down or
+// sealed. The leader calls it every Timing.Duty. A waiting period ends only when that record says so. A clock jump
+// therefore cannot cause a deletion before a leader has noticed the jump.
 func (n *Node) watchTime(g *leadership) {
 	v := n.fsm.View()
 	if !g.notingTime.CompareAndSwap(false, true) {
 		return
 	}
-	// No deletion can be canceled now, so this time does not count as observed.
+	// While writes are blocked, nobody can cancel a deletion. This time must therefore not count toward waiting
+	// periods.
 	if n.checkCanPropose() != nil || n.split.Load() {
 		g.measured = nil
 		g.notingTime.Store(false)
@@ -35,7 +38,7 @@ func (n *Node) watchTime(g *leadership) {
 		return
 	}
 	clock := v.ClockAt(g.clockStart)
-	// The first Clock record must preserve a release that happened after g.clockStart.
+	// If there is no Clock record yet, keep any approval of overdue work that an operator gave after g.clockStart.
 	clock.Agreed = v.ClockAt(n.median(g)).Agreed
 	next, line, write := n.readTime(g, clock)
 	if !write {
@@ -59,8 +62,8 @@ func (n *Node) watchTime(g *leadership) {
 	})
 }
 
-// readTime compares the voters' clocks with the time that this leader has measured on its boot clock or, if it has no
-// measurement, with the last recorded time. It returns the next Clock, the sample to measure from, and whether the
+// readTime detects jumps of the voters' clocks. It compares their median with the expected time, which comes from
+// g.measured or, if that is nil, from c. It returns the updated Clock, the next value for g.measured, and whether the
 // Clock needs to be written.
 func (n *Node) readTime(g *leadership, c fsm.Clock) (next fsm.Clock, line *measurement, write bool) {
 	boot := n.clock.Boot()
@@ -69,13 +72,15 @@ func (n *Node) readTime(g *leadership, c fsm.Clock) (next fsm.Clock, line *measu
 	if first {
 		c.Seen = g.clockStart
 	}
-	if n.cfg.Opened.Sealed() { // No deletion can be canceled now, so this time is not recorded as observed.
+	if n.cfg.Opened.Sealed() {
+		// A sealed node cannot cancel deletions, so this time must not count toward waiting periods.
 		return c, nil, first && now-c.Seen >= fsm.ClockStep
 	}
 	expected, before := c.Seen, g.measured
 	if before != nil {
 		expected = before.start.At(boot)
-		// The boot clock runs on while the machine is suspended, and nobody can cancel a deletion then.
+		// A long pause means that the machine was suspended. Nobody could cancel a deletion then, so leave the pause
+		// out.
 		if boot-before.last > n.timing.Stall {
 			expected = before.start.At(before.last)
 		}
@@ -109,11 +114,12 @@ func (n *Node) putClock(g *leadership, v *fsm.View, c fsm.Clock) error {
 	return nil
 }
 
-// Seen returns the state's record of how much time the cluster has observed.
+// Seen returns the record in v of the periods that do not count toward waiting periods: clock jumps, and times when the
+// cluster was down or sealed.
 func (n *Node) Seen(v *fsm.View) fsm.Clock { return v.ClockAt(n.Clock()) }
 
-// Elapsed is like Due for the end of the wait between from and until, but time that the cluster did not observe does
-// not count toward the wait.
+// Elapsed reports whether the waiting period between from and until (Unix milliseconds) is over. The period is extended
+// by clock jumps and by times when the cluster was down or sealed. As with Due, a majority of the voters must agree.
 func (n *Node) Elapsed(from, until int64) bool {
 	c := n.fsm.View().Clock()
 	return c.Elapsed(from, until) && n.Due(c.End(from, until))

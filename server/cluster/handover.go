@@ -12,8 +12,9 @@ import (
 
 const stoppingReason = "this node is stopping"
 
-// Resign permanently gives up leadership before this node stops. A healthy voter takes over, and this node is no longer
-// chosen as a successor. Resign returns when another node leads, when no other node could lead, or when ctx ends.
+// Resign is called before this node stops. If the node leads, it hands leadership to a healthy voter. From then on, no
+// other leader hands leadership to this node. Resign returns when another node leads, when no other node could lead, or
+// when ctx ends.
 func (n *Node) Resign(ctx context.Context) {
 	n.resigned.Store(true)
 	ctx, cancel := context.WithTimeout(ctx, 4*n.timing.ElectionTimeout)

@@ -34,14 +34,14 @@ type IdentityConfig struct {
 // methods serve as the transport's Local, Check and Resolve hooks. It is safe for concurrent use.
 type Identity struct {
 	cfg   IdentityConfig
-	fresh atomic.Pointer[func() bool] // reports whether this node's view is recent; nil before Open
+	fresh atomic.Pointer[func() bool] // reports whether this node's state is recent; nil before Open
 	hint  atomic.Pointer[func(name string) (addr string, ok bool)]
 
 	key          atomic.Pointer[[32]byte] // key hash of the certificate that this node presents
-	needsRecheck atomic.Bool              // set when Check admitted a peer only because the view was not fresh
+	needsRecheck atomic.Bool              // set when Check admitted a peer because this node's state was stale
 	pendingLevel atomic.Uint32            // the format level that this leader is moving to; 0 if none
 	departing    removalState
-	// called when this node's state was left behind; nil before Open
+	// called when a peer shows that the cluster was restored or recovered without this node; nil before Open
 	onLeftBehind atomic.Pointer[func(latest uint64, from string)]
 
 	mu    sync.Mutex
@@ -65,7 +65,7 @@ func (i *Identity) Renewed(key [32]byte) { i.key.Store(&key) }
 // Hello returns the information that this node sends to its peers when connecting.
 func (i *Identity) Hello() transport.Hello {
 	_, latest := i.cfg.Dir.Epochs()
-	if i.cfg.Dir.Recovered() { // The new epoch is not announced yet, because takeOver may still refuse it.
+	if i.cfg.Dir.Recovered() { // Do not tell peers of the recovery yet, because takeOver may still reject it.
 		latest = 0
 	}
 	return transport.Hello{
@@ -74,16 +74,16 @@ func (i *Identity) Hello() transport.Hello {
 	}
 }
 
-// Ready reports whether the node is ready to handle calls from its peers. Until then, peers would mistake it for a node
-// of an earlier release.
+// Ready reports whether the node is ready to handle calls from its peers. Before that, it would answer that their
+// methods are unknown, and they would mistake it for a node of an earlier release.
 func (i *Identity) Ready() bool { return i.fresh.Load() != nil }
 
-// Check decides whether to accept a peer. It always refuses a peer from another cluster, from a later epoch, or with a
-// release that is too old for the cluster's format level.
+// Check decides whether to accept a peer. It always refuses a peer that belongs to another cluster, or whose release is
+// too old for the cluster's format level. It also refuses a peer if the cluster was restored or recovered without this
+// node.
 //
-// While this node's view is fresh, Check also refuses a removed name, a removed node's key, a replaced incarnation, and
-// a certificate key that is not the member's. It must not do so with a stale view: the peer may have been replaced or
-// allowed since, and may be the only node that can deliver that update.
+// If this node's state is recent, Check also applies the membership records (see membership.CheckPeer). It skips them
+// if the state is stale: the peer may have been allowed since, and may be the only node that can deliver that update.
 func (i *Identity) Check(p transport.Peer) error {
 	if own := i.cfg.Dir.ClusterID(); own != "" && p.ClusterID != "" && own != p.ClusterID {
 		return rpc.Errorf(rpc.KindRefused, "node %s belongs to another cluster", p.Name)
@@ -107,8 +107,9 @@ func (i *Identity) Check(p transport.Peer) error {
 	return membership.CheckPeer(i.cfg.FSM.View(), p)
 }
 
-// Resolve returns host:port of the node called name. The node's record, the configuration and the hint may disagree,
-// for example after the node has moved. In that case successive calls cycle through the addresses.
+// Resolve returns host:port of the node called name. The address can come from the node's record, the configuration, or
+// the function set by Hint. These may disagree, for example after the node has moved. In that case successive calls
+// cycle through the addresses.
 func (i *Identity) Resolve(name string) (string, error) {
 	var known []string
 	add := func(addr string) {

@@ -25,7 +25,7 @@ type leadership struct {
 	ctx    context.Context // canceled when the leadership ends
 	cancel context.CancelFunc
 	term   uint64
-	since  time.Duration // boot time at which this node noticed its election
+	since  time.Duration // Clock.Boot when this node noticed its election
 
 	roster membership.Cache // membership cache for the leader's duties, which run several times a second
 
@@ -34,10 +34,10 @@ type leadership struct {
 	raisingLevel atomic.Bool // a move to the next format level is in progress
 	notingTime   atomic.Bool // watchTime is checking or recording the time
 
-	// clockStart is the time, in ms, at which the first Clock record begins. It is guarded by notingTime once the
-	// leadership is published.
+	// clockStart is the time, in Unix ms, from which the cluster counts waiting periods if it has no fsm.Clock record
+	// yet. It is guarded by notingTime once Node.leadership points to this struct.
 	clockStart int64
-	measured   *measurement // guarded by noting; nil while the leader is sealed
+	measured   *measurement // guarded by notingTime; nil while the leader is sealed
 
 	// joinSem admits up to maxConcurrentJoins joins at a time, or a single change of format level. This keeps a node
 	// that does not support the new level from joining during the change.
@@ -56,16 +56,17 @@ type leadership struct {
 	lastScheduledRun time.Duration       // boot time of the last check for scheduled work; guarded by mu
 }
 
-// contact holds the leader's information about one member, taken from the member's polls.
+// contact holds the leader's information about one member, taken from the member's periodic status reports (polls). Its
+// times are readings of Clock.Boot.
 type contact struct {
-	since  time.Duration // boot time of the first poll in the current unbroken series
-	last   time.Duration // boot time of the last poll
-	until  time.Duration // boot time by which every lease granted to the member has expired
+	since  time.Duration // time of the first poll since the member was last out of contact
+	last   time.Duration // time of the last poll
+	until  time.Duration // time by which every lease granted to the member has expired
 	report pollRequest
 }
 
-// leaderLoop tracks Raft's leadership. When this node is elected, it creates a leadership, publishes it once it is
-// ready, and runs the leader's duties.
+// leaderLoop tracks Raft's leadership. When this node is elected, it creates the leader's state with newLeadership, and
+// calls duties every Timing.Duty.
 func (n *Node) leaderLoop() {
 	n.registerLevels()
 	changes := n.raft.LeaderCh()
@@ -78,7 +79,7 @@ func (n *Node) leaderLoop() {
 	}
 	defer end()
 	for {
-		var duty <-chan time.Time // tick stays nil on a follower, which has no duties.
+		var duty <-chan time.Time // The channel stays nil on a follower, which has no periodic work.
 		if g != nil {
 			duty = tick.Next(n.timing.Duty)
 		}
@@ -102,8 +103,9 @@ func (n *Node) leaderLoop() {
 	}
 }
 
-// endLeadership ends g, whether or not it became ready. It cancels g before unpublishing it, while becomeReady
-// publishes g before checking for cancellation. If the two race, at least one of them unpublishes g.
+// endLeadership cancels g and clears n.leadership. It may race with becomeReady, which sets n.leadership. The order of
+// the steps makes that safe: endLeadership cancels first and clears second, while becomeReady sets first and checks for
+// cancellation second. At least one of the two therefore clears n.leadership.
 func (n *Node) endLeadership(g *leadership) {
 	g.cancel()
 	n.leadership.Store(nil)
@@ -137,8 +139,8 @@ func (n *Node) newLeadership() *leadership {
 	return g
 }
 
-// becomeReady publishes g once an entry of its term has been committed and applied, and a majority of the voters have
-// reported their clocks.
+// becomeReady stores g in n.leadership once an entry of its term has been committed and applied, and a majority of the
+// voters have reported their clocks.
 func (n *Node) becomeReady(g *leadership) {
 	for g.ctx.Err() == nil {
 		if err := await(g.ctx, n.raft.Barrier(n.timing.Propose)); err == nil {
@@ -186,7 +188,8 @@ func (n *Node) duties(g *leadership) {
 // it shuts down, and completes none while its goroutine is stuck in a write.
 func await(ctx context.Context, f raft.Future) error { return rpc.Within(ctx, f.Error) }
 
-// note records a member's poll. It must be called before the response is sent.
+// note records the status report q of a member, and how long the member's lease may last. It must be called before the
+// leader sends the response that grants the lease.
 func (g *leadership) note(id string, q pollRequest, now, contactTime time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

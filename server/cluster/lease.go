@@ -14,22 +14,23 @@ import (
 // rare.
 type leaseKeeper struct {
 	current atomic.Pointer[lease] // the current lease; nil if there is none
-	// fresh is the boot time at which this node sent the newest poll whose read index the state machine has applied, or
-	// 0 if there is none.
+	// fresh is the latest time (by Clock.Boot) as of which the leader has confirmed that this node's state machine is
+	// up to date. It is 0 before the first confirmation.
 	fresh atomic.Int64
 	seals atomic.Uint64 // number of times this node reported itself sealed or was quarantined
 
 	wanted chan struct{} // requests an immediate poll; capacity 1
 
 	mu       sync.Mutex    // held to change current and seals together
-	reported time.Duration // bound in the newest report, which caps every lease; guarded by mu
-	lowered  uint64        // number of reports with a shorter bound than their predecessor; guarded by mu
+	reported time.Duration // lease duration last reported to the leader; caps every lease; guarded by mu
+	lowered  uint64        // number of times that the reported duration has decreased; guarded by mu
 }
 
-// lease certifies that this node's catalog contains every change acknowledged before the time sent.
+// lease certifies that this node's catalog contains every change that was acknowledged before the node asked the leader
+// for the lease.
 type lease struct {
-	sent  time.Duration // boot time at which the poll was sent
-	bound time.Duration // bound reported with the poll; the leader waits this long for this node
+	sent  time.Duration // Clock.Boot when the node asked for the lease
+	bound time.Duration // duration of the lease; a revocation waits at most this long for this node
 }
 
 // minPoll and maxPoll limit the interval at which a node renews its lease.
@@ -72,9 +73,10 @@ func (n *Node) noLease() error {
 	return rpc.Errorf(rpc.KindNoLease, "the leader has not confirmed for longer than the revocation bound that this node is up to date")
 }
 
-// renew takes a lease from a poll whose read index the catalog has reached. It does nothing if, since the poll was
-// sent, the node has reported that it is sealed or has reported a shorter bound. A leader that got such a report may
-// not wait out the lease, whatever the node reported afterwards.
+// renew takes a lease from p, the leader's response to a poll. The catalog must already have reached p.Index.
+//
+// renew does nothing if the node has reported, since it sent the poll, that it is sealed or that its leases are
+// shorter. A leader that got such a report may complete a revocation without waiting for this lease to expire.
 func (n *Node) renew(p pollResult) {
 	k := &n.lease
 	k.mu.Lock()
@@ -101,8 +103,9 @@ func (n *Node) ownBound() time.Duration {
 	return bound
 }
 
-// report records the bound that is about to be reported, and shortens the lease to it, because from now on the leader
-// waits only that long for this node. It returns the counter that renew later checks.
+// report records the lease duration that this node is about to report to the leader. It shortens the current lease to
+// that duration, because from now on a revocation waits only that long for this node. It returns k.lowered, with which
+// renew detects a later decrease.
 func (k *leaseKeeper) report(bound time.Duration) (lowered uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -156,7 +159,8 @@ func (n *Node) Unsealed() {
 	}
 }
 
-// settlePoll waits until this node has caught up with a poll's read index, and then renews the lease.
+// settlePoll waits until this node has applied the log up to the index in the leader's response p, and then renews the
+// lease.
 func (n *Node) settlePoll(p pollResult) error {
 	ctx, cancel := context.WithTimeout(n.ctx, n.timing.Confirm)
 	defer cancel()

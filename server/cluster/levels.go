@@ -43,9 +43,9 @@ type Levels struct {
 	Index  uint64 `cbor:"7,keyasint"` // log index of the state that these fields describe
 }
 
-// levelHold is the record that says whether the next format level is on hold. It has kind KindNode, because a hold must
-// be possible while the cluster is still at the first level. The first release ignores a node record that has an
-// unknown schema and an id that no node has.
+// levelHold is the record that says whether an operator has stopped the cluster from moving to the next format level.
+// That must be possible at the first level, so the record reuses KindNode, which the first release knows. The first
+// release ignores the record, because its schema is unknown and its id is not a node name.
 type levelHold struct {
 	Schema uint8 `cbor:"0,keyasint"` // always levelHoldSchema
 	Held   bool  `cbor:"20,keyasint"`
@@ -109,8 +109,8 @@ func (n *Node) levelsSeen(g *leadership) Levels {
 	return s
 }
 
-// knownSince returns the log time, in ms, since which a node has supported its current format level. This is the stamp
-// of the node's record, which is rewritten when that level changes.
+// knownSince returns the time, in Unix ms, since which a node has supported its current format level. It uses the
+// timestamp of the node's record, which is rewritten when that level changes.
 func (n *Node) knownSince(v *fsm.View, record membership.Node) int64 {
 	rec, _ := v.Get(fsm.KindNode, fsm.ID(record.Name))
 	return rec.Stamp
@@ -123,7 +123,8 @@ func (n *Node) Levels(ctx context.Context) Levels {
 	defer cancel()
 	if leader := n.raft.LeaderName(); n.leadership.Load() == nil && leader != "" && leader != n.name {
 		s, err := callLeader[Levels](ctx, n, leader, methodLevels, levelsRequest{})
-		if err == nil && (s.Next != 0 || s.Level >= n.id.cfg.Level) { // An earlier release knows no next level.
+		if err == nil && (s.Next != 0 || s.Level >= n.id.cfg.Level) {
+			// Ignore a leader whose release is too old to know the next level.
 			return s
 		}
 	}
@@ -173,7 +174,8 @@ func (n *Node) HoldLevel(ctx context.Context, hold bool) (uint64, error) {
 func (n *Node) TakeLevel(ctx context.Context) (index uint64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*n.timing.Propose)
 	defer cancel()
-	// The leader itself may be one of these members, and would not understand the request.
+	// Check locally for members on an earlier release first. The leader may be such a member, and would not understand
+	// the request.
 	if s := n.levelsSeen(nil); len(s.Waiting) > 0 {
 		return 0, errLevelBlocked(s.Next, s.Reason)
 	}
@@ -192,9 +194,10 @@ func errLevelBlocked(next uint32, why string) *rpc.Error {
 }
 
 // SettleLevel waits until a new cluster has reached the newest format level that all its members support. It is called
-// before the cluster gets its keys. Once there is a leader, the members have Timing.Contact to report their levels.
-// SettleLevel fails if there is no leader, because a cluster that formed a moment later would get its keys at the first
-// level.
+// before the cluster is initialized. Once there is a leader, the members have Timing.Contact to report their levels.
+//
+// SettleLevel fails if there is no leader. Otherwise a leader might be elected a moment later, and the cluster would be
+// initialized at the first level.
 func (n *Node) SettleLevel(ctx context.Context) error {
 	for end, led := n.clock.Boot()+n.timing.Propose, false; ; {
 		if v := n.fsm.View(); v.Level() >= n.id.cfg.Level || len(level.Behind(v, v.Level()+1)) > 0 {
@@ -233,8 +236,8 @@ func (n *Node) serveLevels(ctx context.Context, q levelsRequest) (Levels, error)
 }
 
 // maybeRaiseLevel moves the cluster to the next format level if no member blocks it, there is no hold, and all members
-// have run their release for Timing.Soak. A cluster that has no keys yet skips the soak time, because it has nothing to
-// downgrade to.
+// have run their release for Timing.Soak. That delay leaves time for a downgrade. A cluster that is not initialized yet
+// has no data to keep, and does not wait.
 func (n *Node) maybeRaiseLevel(g *leadership) {
 	v := n.fsm.View()
 	if v.Level() >= n.id.cfg.Level || n.checkCanPropose() != nil {

@@ -11,9 +11,11 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// beginShrink serializes removals and demotions, because two changes that are each safe may together leave no majority.
-// It also waits until the log is applied, so that an earlier attempt whose response was lost cannot take effect after
-// this attempt is refused.
+// beginShrink takes the lock that allows one removal or demotion at a time, because two changes that are each safe may
+// together leave no majority. The function end releases the lock.
+//
+// beginShrink also waits until the whole log is applied. Otherwise an earlier attempt, whose response was lost, could
+// take effect after this attempt has been refused.
 func (n *Node) beginShrink(ctx context.Context, g *leadership) (end func(), err error) {
 	if err := g.shrinkLock.Acquire(ctx, 1); err != nil {
 		return nil, n.contextError(rpc.KindNoQuorum, "another node is being removed or demoted; try again")
@@ -44,8 +46,8 @@ func (n *Node) mayLoseVote(ctx context.Context, g *leadership, name, why string)
 	return nil
 }
 
-// finishShrink updates Raft's configuration to match a committed node record. The record itself is the change, so a
-// failure here is not reported to the caller. This leader or the next one retries the update.
+// finishShrink removes or demotes the named node in Raft's configuration, as its committed record requires. A failure
+// is only logged, because the record already makes the change final. This leader or the next one retries the update.
 func (n *Node) finishShrink(ctx context.Context, g *leadership, name string) {
 	record, _, _ := n.memberRecord(n.fsm.View(), name)
 	if _, err := n.pruneRaftConfig(ctx, g, record); err != nil {
@@ -53,9 +55,9 @@ func (n *Node) finishShrink(ctx context.Context, g *leadership, name string) {
 	}
 }
 
-// remainingVoters returns the voters other than s, and the subset that counts towards a majority without s. If s is in
-// contact, only voters that last reported good health count. Otherwise all voters count, because s contributes to no
-// majority anyway, and removing it must stay possible while other voters are unhealthy.
+// remainingVoters returns the voters other than s, and those among them that count toward a majority once s is gone. If
+// s is in contact, only voters that last reported good health count. If s is out of contact, all of them count:
+// removing s then costs the cluster nothing, and must stay possible while other voters are unhealthy.
 func (n *Node) remainingVoters(g *leadership, s raft.Server) (all, counted []raft.Server) {
 	needed, now := n.inContact(g, string(s.ID)), n.clock.Boot()
 	g.mu.Lock()
@@ -77,14 +79,15 @@ func (n *Node) remainingVoters(g *leadership, s raft.Server) (all, counted []raf
 	return all, counted
 }
 
-// looksRemovable reports whether the members' last reports indicate a majority without s. It makes no network calls.
+// looksRemovable reports whether a majority of the voters would be healthy without s, judging by their last status
+// reports. It makes no network calls.
 func (n *Node) looksRemovable(g *leadership, s raft.Server) bool {
 	all, counted := n.remainingVoters(g, s)
 	return s.Suffrage != raft.Voter || len(counted) > len(all)/2
 }
 
-// checkMajority returns an error unless a majority of the voters after the change c responds right now. Reports are not
-// enough, because the last report of a dead node stays valid for Timing.Contact.
+// checkMajority calls the nodes that will be voters after the change c, and returns an error unless a majority of them
+// responds. Their status reports are not enough, because a dead node's last report stays valid for Timing.Contact.
 func (n *Node) checkMajority(ctx context.Context, g *leadership, c configChange) error {
 	if c.deed == promote {
 		voters := append(slices.Clone(n.raft.Voters()), c.server)

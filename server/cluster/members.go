@@ -141,9 +141,11 @@ func (n *Node) join(ctx context.Context, applicant membership.Node) error {
 	return n.addToRaft(ctx, g, next)
 }
 
-// admit returns the record for an applicant, or the reason for refusing it. now is stored as the time at which a
-// replaced incarnation (an earlier node id with the same name) was retired. The log's last timestamp is unsuitable: it
-// stands still while nothing is written, so the replaced node's lease would seem to have expired long ago.
+// admit returns the record to store for a node that asks to join, or the reason for refusing the node.
+//
+// If the node replaces an earlier node with the same name, now is stored as the time of the replacement. The timestamp
+// of the last log entry would not do. It can be arbitrarily old, which would make the replaced node's lease seem long
+// expired.
 func (n *Node) admit(g *leadership, old membership.Node, known bool, next membership.Node, now int64) (
 	membership.Node, error) {
 	v := n.fsm.View()
@@ -165,8 +167,8 @@ func (n *Node) admit(g *leadership, old membership.Node, known bool, next member
 			return membership.Node{}, rpc.Errorf(rpc.KindRefused,
 				"replicas need level %d; 'lockstep operator level' says what holds it back", level.Replicas.Level)
 		}
-		// An existing member keeps its role until the level is taken. It is not refused, because the level waits for
-		// the rest of its record.
+		// Let an existing member keep its role until the cluster takes the level. Refusing it would block the level,
+		// which the cluster takes only after the member has recorded its new release.
 		next.Replica = false
 	}
 	if old.NodeID != "" && old.NodeID != next.NodeID {
@@ -184,8 +186,8 @@ const (
 	// MaxMembers limits the size of a cluster. A join whose record is delayed for a long time can exceed the limit by
 	// one.
 	MaxMembers = 250
-	// maxServers is the hard limit on Raft servers. The transaction that takes a level cannot guard more node records,
-	// and gossip supports 256 nodes.
+	// maxServers is the hard limit on Raft servers. The transaction that moves the cluster to a new level has one guard
+	// for each member and two more, and may have at most fsm.MaxGuards. Gossip supports 256 nodes.
 	maxServers = fsm.MaxGuards - 2
 )
 
@@ -261,8 +263,8 @@ func (n *Node) writeNodeRecord(ctx context.Context, v *fsm.View, record membersh
 	return outcome.Index, nil
 }
 
-// addToRaft makes Raft's configuration match the record n. It removes any other server with the same name, and adds n's
-// node id as a non-voter.
+// addToRaft makes Raft's configuration match a node's record. It removes any other server with the same name, and adds
+// the record's node id as a non-voter.
 func (n *Node) addToRaft(ctx context.Context, g *leadership, record membership.Node) error {
 	base, err := n.pruneRaftConfig(ctx, g, record)
 	if err != nil {
@@ -282,8 +284,8 @@ func (n *Node) addToRaft(ctx context.Context, g *leadership, record membership.N
 	return raftError(err)
 }
 
-// pruneRaftConfig makes the removals and demotions in Raft's configuration that the record n requires. On return, the
-// configuration is the one at index base or a later one.
+// pruneRaftConfig makes the removals and demotions in Raft's configuration that a node's record requires. On return,
+// the configuration is the one at index base or a later one.
 func (n *Node) pruneRaftConfig(ctx context.Context, g *leadership, record membership.Node) (base uint64, err error) {
 	for {
 		base = n.raft.Configured()
@@ -312,8 +314,9 @@ type configChange struct {
 	deed   action
 }
 
-// planChanges compares Raft's configuration with the node records. It removes servers whose record is marked removed or
-// has another node id, and demotes voters that are replicas or marked demoted.
+// planChanges returns the changes that make Raft's configuration match the node records. A server is to be removed if
+// its record is marked removed or has another node id. A voter is to be demoted if its record is marked as a replica or
+// as demoted.
 func planChanges(servers []raft.Server, records map[string]membership.Node) (changes []configChange) {
 	for _, s := range servers {
 		n, known := records[string(s.Address)]
@@ -516,9 +519,9 @@ func (n *Node) removeMember(ctx context.Context, g *leadership, name string) (ui
 	return index, nil
 }
 
-// watchMembers makes the transport run Check on its open streams again whenever a node record changes. Streams that
-// Check cannot judge, because the view is not fresh, are left for the next poll. watchMembers also detects that this
-// node was removed.
+// watchMembers has the transport call Identity.Check again for all connected peers whenever a node record changes. If
+// this node's state is stale at that moment, the peers are checked once it is up to date again. watchMembers also
+// detects that this node was removed.
 func (n *Node) watchMembers() {
 	var seen uint64
 	for tick.Wait(n.ctx, n.timing.Join) {
@@ -526,7 +529,8 @@ func (n *Node) watchMembers() {
 		if removed != nil {
 			n.stopServing(removed.Error())
 		}
-		// The revisions are summed, because a later change does not necessarily have the highest revision.
+		// Detect changes by the sum of the revisions. The maximum would not do, because a changed record does not
+		// necessarily get the highest revision.
 		var revisions uint64
 		v.Ascend(fsm.KindNode, "", func(_ fsm.ID, rec fsm.Record) bool {
 			revisions += rec.Revision
@@ -536,7 +540,9 @@ func (n *Node) watchMembers() {
 			seen = revisions
 			n.transport.Recheck()
 		}
-		if removed == nil { // A removed node keeps looping instead, so that it is sealed again whenever it is unsealed.
+		if removed == nil {
+			// A removed node does not wait for a change. It keeps checking, so that it is sealed again whenever
+			// somebody unseals it.
 			_ = n.fsm.Wait(n.ctx, v.Index()+1)
 		}
 	}

@@ -40,7 +40,7 @@ type Node struct {
 
 	// set while this node is the leader and has applied all previously acknowledged entries
 	leadership      atomic.Pointer[leadership]
-	rounds          *rpc.Shared[uint64]     // the leader's read-index rounds
+	rounds          *rpc.Shared[uint64]     // runs readIndexRound for concurrent callers
 	polls           *rpc.Shared[pollResult] // this node's polls of the leader
 	waiters         atomic.Int64            // number of Confirm calls in progress
 	refusedConfirms atomic.Uint64           // number of Confirm calls refused because of maxWaiters
@@ -57,7 +57,7 @@ type Node struct {
 	longBound     longestBound                   // longest revocation bound that a lease may still have
 	lastHandover  atomic.Int64                   // boot time of the last attempt to transfer leadership
 	resigned      atomic.Bool                    // this node is stopping and will not lead again
-	// the last key that OfferKey got accepted; nil if none since the start
+	// the last certificate key that OfferKey has recorded in the cluster; nil if there was none since startup
 	offered atomic.Pointer[keyOffer]
 
 	mu   sync.Mutex
@@ -119,7 +119,7 @@ func Open(cfg Config) (*Node, error) {
 	n.tasks.Go(n.keepLease)
 	n.tasks.Go(n.joinLoop)
 	n.tasks.Go(n.watchMembers)
-	go n.raft.Introduce() // This is not one of r.tasks, because it writes to a disk that may hang.
+	go n.raft.Introduce() // Close must not wait for this goroutine, because it writes to a disk that may hang.
 	return n, nil
 }
 
@@ -195,8 +195,8 @@ func (n *Node) noLeader() *rpc.Error {
 	}
 }
 
-// contextError returns the error for a context that has ended: KindClosed if the node is closing, and otherwise the
-// given error, because the caller's time is up.
+// contextError returns the error to report after a context has ended. If the node is closing, that is KindClosed.
+// Otherwise the caller's time is up, and the error is built from the arguments.
 func (n *Node) contextError(kind rpc.Kind, format string, args ...any) *rpc.Error {
 	if n.ctx.Err() != nil {
 		return rpc.Errorf(rpc.KindClosed, "the node is stopping")

@@ -26,14 +26,16 @@ func (n *Node) propose(ctx context.Context, t *fsm.Txn, inner bool) (fsm.Outcome
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.timing.Propose)
 	defer cancel()
-	// Callers retry at once, so give a freshly started node a moment to learn the log time.
+	// The transaction's timestamp was too old, which happens when a freshly started node does not know the cluster's
+	// time yet. Callers retry at once, so give the node a moment to learn it.
 	if outcome.Status == fsm.Stale {
 		transport.Pause(ctx, rpc.RetryGap)
 	}
 	if err := n.waitView(ctx, outcome.Index); err != nil {
 		return outcome, rpc.Errorf(rpc.KindOutcomeUnknown, "the change was decided at index %d, which this node has not reached", outcome.Index)
 	}
-	// The leader does not send the refs, because this node has them by now.
+	// The leader's response omits Refs, the records that the first attempt wrote. This node has applied that attempt by
+	// now, so look them up locally.
 	if outcome.Status == fsm.Repeated && outcome.Refs == nil {
 		first, _ := n.fsm.View().Txn(t.ID, t.Request)
 		outcome.Refs = first.Refs
@@ -77,7 +79,7 @@ func (n *Node) proposerConfig() propose.Config {
 	}
 }
 
-// limits the wait for Raft to accept an entry, which it does not do while it writes
+// enqueueTimeout limits the wait for Raft to accept an entry. Raft accepts none while it is writing to disk.
 const enqueueTimeout = 500 * time.Millisecond
 
 // enqueue submits an entry to Raft.

@@ -11,8 +11,9 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// readIndexRound runs one read-index round on the leader. It notes the committed index, and then has a majority confirm
-// that they have seen no later term.
+// readIndexRound returns a read index: a log index that covers every change acknowledged before the call. It runs on
+// the leader. It notes the committed index, and then has a majority of the voters confirm that they have seen no later
+// term.
 //
 // It does not use raft.VerifyLeader, which counts responses to heartbeats that were sent before the call, and responses
 // from non-voters.
@@ -29,7 +30,7 @@ func (n *Node) readIndexRound(ctx context.Context) (uint64, error) {
 }
 
 // verifyLeadership returns nil if a majority of the voters confirm, after the call began, that they have seen no term
-// later than g's. Any later leader was therefore elected after the call began, and commits its entries after that too.
+// later than g's. This proves that no later leader had been elected, or had committed anything, when the call began.
 func (n *Node) verifyLeadership(g *leadership) error {
 	n.noteOwnClock(g)
 	voters := n.raft.Voters()
@@ -82,14 +83,14 @@ func (n *Node) confirmTerm(g *leadership, s raft.Server) bool {
 // pollResult is the result of one poll of the leader.
 type pollResult struct {
 	pollAnswer
-	sent  time.Duration // boot time at which the poll was sent
+	sent  time.Duration // Clock.Boot when the poll was sent
 	bound time.Duration // revocation bound reported in the poll
 	seals uint64        // leaseKeeper.seals when the poll was sent
 
 	lowered uint64 // leaseKeeper.lowered when the poll was sent
 }
 
-// poll asks the leader for a read index and reports this node's health.
+// poll reports this node's status to the leader, and learns up to which index it must apply the log to renew its lease.
 func (n *Node) poll(ctx context.Context) (pollResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 	defer cancel()
@@ -115,8 +116,8 @@ func (n *Node) poll(ctx context.Context) (pollResult, error) {
 	return p, nil
 }
 
-// servePoll handles a member's poll on the leader. It records the member's report before responding, so that the lease
-// from the response never lasts longer than the leader waits for it.
+// servePoll handles a member's poll on the leader. The response lets the member renew its lease. servePoll records the
+// lease before it responds, so that AwaitAll knows of every lease that a member may hold.
 func (n *Node) servePoll(ctx context.Context, p transport.Peer, q pollRequest) (pollAnswer, error) {
 	g, err := n.currentLeadership()
 	if err != nil {
@@ -126,8 +127,8 @@ func (n *Node) servePoll(ctx context.Context, p transport.Peer, q pollRequest) (
 		return pollAnswer{}, n.errNotMember(p)
 	}
 	now := n.clock.Boot()
-	// A sealed node knows only the default bound. Once unsealed, it takes no lease longer than the bound that it then
-	// reads.
+	// Ignore the lease duration that a sealed node reports, because it cannot read the setting. It takes no lease until
+	// it is unsealed and has read the setting.
 	if !q.Sealed {
 		n.longBound.note(leaseOf(q), now)
 	}

@@ -65,8 +65,8 @@ func (n *Node) stopServing(why string) {
 	}
 }
 
-// handleRemovalError stops serving if err says that a member refuses this node as removed. Only a current member is
-// believed. Otherwise a removed machine could get the remaining nodes sealed.
+// handleRemovalError stops serving if err says that a member refuses this node as removed. It ignores a refusal from
+// any node that is not a current member. Otherwise a removed machine could make the remaining nodes seal themselves.
 func (n *Node) handleRemovalError(err error) {
 	var refused *transport.RefusedError
 	if !rpc.WasRemoved(err) || !errors.As(err, &refused) {
@@ -113,8 +113,8 @@ func (n *Node) serveRemovalNotice(_ context.Context, p transport.Peer, q removal
 }
 
 // sendRemovalNotice tells a former member that it was removed, and retries until the node confirms that it has stopped
-// serving. It returns false if ctx ends first, if another incarnation has the name, or if the node's release does not
-// support the call.
+// serving. It returns false if ctx ends first, if a node with another id answers under that name, or if the node's
+// release does not support the call.
 func (n *Node) sendRemovalNotice(ctx context.Context, h leaseHolder) bool {
 	if !transport.ValidName(h.name) || h.id == n.nodeID {
 		return false

@@ -16,15 +16,15 @@ import (
 // keyOffer is a certificate key that the members have recorded as this node's next key.
 type keyOffer struct {
 	key   [32]byte
-	since time.Duration // boot time by which the offer was committed
+	since time.Duration // Clock.Boot just after the key was recorded
 }
 
 // OfferKey makes the members accept the key of a new certificate for this node, in addition to the current key. It
 // returns how much longer a member might still refuse the new key. If wait is 0, the node may present the new
 // certificate, and must then call Renewed.
 //
-// A node refuses keys only if it has polled the leader within Timing.Contact. Once that time has passed, every node
-// that could refuse the new key has the record.
+// The wait is Timing.Contact, because a node refuses unknown keys only if its state was up to date within that time.
+// After the wait, every node either knows the new key or is too far behind to refuse it.
 func (n *Node) OfferKey(ctx context.Context, key [32]byte) (wait time.Duration, err error) {
 	o := n.offered.Load()
 	if o == nil || o.key != key || !bytes.Equal(membership.Offered(n.fsm.View(), n.name), key[:]) {

@@ -59,8 +59,8 @@ func (n *Node) mayRunJobs() bool {
 	return true
 }
 
-// dropTombstones drops the tombstones that are older than seven days of log time. It does nothing while log time is
-// ahead of the clocks.
+// dropTombstones drops the tombstones of records that were deleted more than seven days ago. It does nothing while the
+// log's timestamps are ahead of the voters' clocks.
 func (n *Node) dropTombstones(ctx context.Context, g *leadership) error {
 	for {
 		count, oldest := n.fsm.View().Tombstones()

@@ -56,7 +56,7 @@ func (n *Node) Stats() Stats {
 	return s
 }
 
-// OldestTimes returns how far back this node's log and snapshots go, in log time.
+// OldestTimes returns the timestamps, in Unix ms, of the oldest command in this node's log and of its oldest snapshot.
 func (n *Node) OldestTimes() (log, snapshots int64, err error) { return n.raft.Reach() }
 
 func (n *Node) countMembers(s *Stats) {

@@ -15,7 +15,7 @@ type Status struct {
 	Applied    uint64        // index of the last command applied
 	Opened     uint64        // index of the last command that the catalog has loaded
 	Lease      time.Duration // time left on the freshness lease unless it is renewed; 0 if there is no lease
-	Lag        time.Duration // time since this node's view was last confirmed; -1 s before the first confirmation
+	Lag        time.Duration // time since the leader last confirmed that this node is current; -1 s if never
 	CanWrite   bool          // the node can send a proposal to a leader now
 	Reason     string        // why this node cannot write or is unhealthy, for operators; "" if all is well
 	Advice     string        // advice for the operator; "" if the problem will resolve itself
@@ -47,7 +47,8 @@ func (n *Node) Status() Status {
 	if sent := n.lease.fresh.Load(); sent != 0 {
 		s.Lag = n.clock.Boot() - time.Duration(sent)
 	}
-	// The node cannot reach anybody, even if Raft's blocked goroutine still considers it the leader.
+	// A node that cannot write its log does not act as the leader, even if Raft, which may be stuck in a write, still
+	// says that it leads.
 	if s.DiskTrouble != "" {
 		s.Leader = false
 	}
@@ -70,7 +71,8 @@ func (n *Node) advice(s Status) string {
 	case s.Split:
 		return splitReason
 	case outcast != nil && n.raft.Doubt() != consensus.Sure:
-		// The nodes that refuse this node are up, and its list of voters may be outdated.
+		// Prefer the refusal to the list of awaited voters. This node's data may be an old copy, so that list may be
+		// wrong.
 		return *outcast
 	case s.LeaderName == "" && lacking != nil && *lacking != "":
 		return *lacking

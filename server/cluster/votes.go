@@ -136,8 +136,8 @@ func (n *Node) cannotLeadReason(g *leadership, s raft.Server) string {
 	return ""
 }
 
-// yieldLeadership transfers leadership and returns KindNotLeader, so that the next leader handles a request that this
-// leader cannot apply to itself.
+// yieldLeadership transfers leadership and returns KindNotLeader, which makes the caller retry at the next leader. It
+// is used when this leader is asked to remove or demote itself.
 func (n *Node) yieldLeadership(ctx context.Context, why string) error {
 	select {
 	case <-n.handOver(why):

@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// AwaitAll blocks until every member has loaded index into its catalog, is sealed, or is past its last possible lease.
+// AwaitAll blocks until every member has loaded index into its catalog, is sealed, or can no longer hold a valid lease.
 // If ctx ends first, it returns the names of the members still awaited, and no error.
 func (n *Node) AwaitAll(ctx context.Context, index uint64) (awaiting []string, err error) {
 	awaiting, err = atLeader(ctx, n, methodAwait, index, n.awaitAll)
@@ -43,7 +43,8 @@ func sortedUnique(names []string) []string {
 	return slices.Compact(names)
 }
 
-// serveAwait responds to a follower shortly before the follower's deadline, so that the names arrive in time.
+// serveAwait carries out AwaitAll for a follower. It stops waiting shortly before the follower's deadline, so that the
+// names of the members still awaited reach the follower in time.
 func (n *Node) serveAwait(ctx context.Context, index uint64) ([]string, error) {
 	if deadline, ok := ctx.Deadline(); ok {
 		left := time.Until(deadline)
@@ -57,19 +58,19 @@ func (n *Node) serveAwait(ctx context.Context, index uint64) ([]string, error) {
 // leaseHolder is a current or former member that may still hold a lease and serve from an old view.
 type leaseHolder struct {
 	id, name string
-	until    time.Duration // boot time at which its last possible lease is over
+	until    time.Duration // Clock.Boot by which any lease that the node holds has expired
 	// The node was removed or replaced. It gets a removal notice, and will load no further changes.
 	gone bool
 }
 
-// awaitAll carries out AwaitAll on the leader. Only leases granted before this call matter. Any poll received after the
-// call began gets a read index of at least index, whichever node is the leader by then.
+// awaitAll carries out AwaitAll on the leader. It waits only for leases that were granted before the call. To get a
+// later lease, from any leader, a node must first load index into its catalog.
 func (n *Node) awaitAll(ctx context.Context, index uint64) ([]string, error) {
 	g, err := n.currentLeadership()
 	if err != nil {
 		return nil, err
 	}
-	// The lease bounds also come from this node's catalog, so it must be current.
+	// Bring this node's catalog up to date first, because leaseHolders reads the setting revocation_bound from it.
 	if err := n.waitView(ctx, index); err != nil {
 		return n.allAwaited(index), nil
 	}
@@ -111,7 +112,8 @@ func (n *Node) leaseHolders(g *leadership) (all []leaseHolder) {
 		}
 		seen[id] = true
 		h := leaseHolder{id: id, name: name, until: g.since + full, gone: gone}
-		// By sending its report, the member gave up any longer lease from an earlier leader.
+		// If the member has polled this leader, use the lease recorded then. Polling also cuts any lease from an
+		// earlier leader to the same duration.
 		if c := g.members[id]; c != nil {
 			h.until = c.until
 		}

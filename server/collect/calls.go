@@ -20,10 +20,11 @@ const callTimeout = 2 * time.Second
 
 // request is a CBOR-encoded call to the node that holds a collection. It asks for exactly one action.
 type request struct {
-	List   bool            `cbor:"1,keyasint,omitempty"`
-	Submit *Submission     `cbor:"2,keyasint,omitempty"`
-	Cancel string          `cbor:"3,keyasint,omitempty"` // id of the collection to cancel
-	Ticket string          `cbor:"4,keyasint,omitempty"` // The ticket is redeemed if Terms is set, and spent otherwise.
+	List   bool        `cbor:"1,keyasint,omitempty"`
+	Submit *Submission `cbor:"2,keyasint,omitempty"`
+	Cancel string      `cbor:"3,keyasint,omitempty"` // id of the collection to cancel
+	// Ticket asks for the collection's shares if Terms is set. Otherwise it asks to wipe them.
+	Ticket string          `cbor:"4,keyasint,omitempty"`
 	Terms  *ceremony.Terms `cbor:"5,keyasint,omitempty"`
 }
 
@@ -41,7 +42,7 @@ type listedCollection struct {
 	Subject    string              `cbor:"2,keyasint"`
 }
 
-// Submit adds shares to the collection for their terms, on whichever node holds it.
+// Submit adds shares to the collection for their ceremony, on whichever node holds that collection.
 func (c *Collector) Submit(ctx context.Context, s *Submission) (*ceremony.CollectAnswer, error) {
 	all, open := c.listAll(ctx)
 	node := c.cfg.Node
@@ -81,8 +82,9 @@ func (c *Collector) Cancel(ctx context.Context, id string) (*ceremony.Collection
 	return &r.Answer.Collection, nil
 }
 
-// Redeem returns the shares of a ticket and the label of their collection. The shares must have been submitted for the
-// terms t. The ticket stays valid until it is spent.
+// Redeem returns the shares and the label of a complete collection. ticket is the secret that Submit returned when the
+// collection became complete. The shares must have been submitted for the ceremony and parameters in t. The ticket
+// stays valid until Spend is called.
 func (c *Collector) Redeem(ctx context.Context, ticket string, t ceremony.Terms) (
 	[]kms.SensitiveString, string, error) {
 	r, err := c.askOwner(ctx, ticket, &request{Ticket: ticket, Terms: &t}, errNoTicket())
@@ -98,8 +100,9 @@ func (c *Collector) Spend(ctx context.Context, ticket string) {
 	_, _ = c.askOwner(context.WithoutCancel(ctx), ticket, &request{Ticket: ticket}, errNoTicket())
 }
 
-// listAll returns the collections of all nodes, ordered by descending number of shares, and the nodes that may hold
-// shares. A subject has two collections only if the node holding the first was unreachable for a while.
+// listAll returns the collections of all nodes, ordered by descending number of shares, and the names of the nodes that
+// responded and may hold shares. A ceremony can have two collections, but only if the node holding the first was
+// unreachable for a while.
 func (c *Collector) listAll(ctx context.Context) (all []listedCollection, open []string) {
 	var mu sync.Mutex
 	var asking sync.WaitGroup

@@ -2,8 +2,9 @@
 //
 // A collection lives in the locked memory of the node that was the leader when the first share arrived. Other nodes
 // find it by asking all members, so it survives an election. The node that a holder contacts validates the share and
-// determines the terms, and this package trusts that node for both. A collection releases its shares only in exchange
-// for its ticket and its exact terms. The shares are wiped when the ceremony succeeds, is cancelled or expires, and
+// determines the terms, which are the ceremony's kind and parameters. This package trusts that node for both. Once a
+// collection is complete, its holders get a secret called the ticket. The shares are handed out only to a caller that
+// presents the ticket and the same terms. The shares are wiped when the ceremony succeeds, is cancelled or expires, and
 // when their node is sealed or stops.
 package collect
 
@@ -23,7 +24,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
-// Expiry is how long a collection waits for its last share, and then how long its ticket is valid.
+// Expiry is how long a collection waits for its last share, and then how long the complete collection is kept.
 const Expiry = time.Hour
 
 const (
@@ -38,7 +39,7 @@ const (
 	labelLength   = 6
 )
 
-// Submission holds validated shares and the terms that they are submitted for.
+// Submission holds validated shares and describes the ceremony that they are submitted for.
 type Submission struct {
 	Terms ceremony.Terms
 	// Subject identifies the share set and the target of the ceremony. Only one collection per kind and subject exists
@@ -47,7 +48,7 @@ type Submission struct {
 	Threshold int
 	Shares    map[int]kms.SensitiveString // by share number
 	Preview   bool                        // only describe the collection; do not count the shares
-	Source    string                      // the caller's address for a foreign share set, otherwise ""
+	Source    string                      // the caller's address if the shares are not the cluster's own, else ""
 }
 
 // Config configures a Collector.

@@ -114,7 +114,7 @@ func (d *Disks) Run(ctx context.Context) {
 	}
 }
 
-// sample is the usage of a file system at one moment, in bytes.
+// sample is the usage of a file system at one moment, in bytes. The trails are the node's audit files.
 type sample struct {
 	at     time.Time
 	free   float64 // free space, including the space that compression will free

@@ -53,8 +53,7 @@ func concat(parts ...[]metricDef) (all []metricDef) {
 	return all
 }
 
-// gauge defines a metric that can rise and fall, and counter a metric that only rises. The helpers after them build the
-// read function.
+// gauge defines a metric that can rise and fall. Helpers such as number, seconds and boolean build the read function.
 func gauge(name, help string, read func(*State, time.Time, emit), labels ...string) metricDef {
 	return metricDef{prometheus.NewDesc("lockstep_"+name, help, labels, nil), prometheus.GaugeValue, read}
 }

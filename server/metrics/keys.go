@@ -18,9 +18,9 @@ import (
 // one series.
 //
 // A counter must never decrease, so counts never move between series. Each use is counted in the series that its key
-// has at that moment. A newly shown key starts at 0, and the series of a key that is no longer shown ends. Increases
-// are therefore correct, including their sum over all series, except for the uses of a replaced key since the last
-// scrape. Absolute values mean little, as with any counter that a restart resets.
+// has at that moment. When a key gets its own series, the series starts at 0. When the key loses it, the series ends,
+// and the uses since the last scrape are lost. Apart from that, increases are correct, and so is their sum over all
+// series. Absolute values mean little, as with any counter that a restart resets.
 //
 // The set of shown keys changes rarely, because every change starts a new series in Prometheus. While there is room, a
 // key is shown at its first use. After that, one in sampleRate uses is recorded in a space-saving sketch (Metwally et
@@ -30,7 +30,7 @@ import (
 // Counting a use takes one lookup in an immutable map and one atomic addition. Samples take the sketch's lock only if
 // it is free, because a lost sample changes no count.
 type keyUses struct {
-	limit int // maximum number of shown keys; immutable
+	limit int // maximum number of keys that get their own series; immutable
 	now   func() time.Time
 
 	shown  atomic.Pointer[map[string]*atomic.Uint64] // counters by key id; the map is replaced as a whole, under mu
@@ -38,14 +38,14 @@ type keyUses struct {
 
 	mu     sync.Mutex
 	sketch sketch    // guarded by mu
-	since  time.Time // when the shown keys were last chosen; guarded by mu
+	since  time.Time // when rebalance last chose the keys that get their own series; guarded by mu
 }
 
 const (
 	sampleRate        = 16 // one in this many uses is recorded in the sketch
 	rebalanceInterval = 10 * time.Minute
-	// A key needs at least minSamples samples to replace a shown key, so nothing is replaced when all keys are used
-	// equally.
+	// minSamples is how many sampled uses a key needs before it can take over another key's series. It keeps chance
+	// from causing replacements when all keys are used equally.
 	minSamples = 8
 )
 
@@ -97,8 +97,8 @@ func (u *keyUses) show(key string) *atomic.Uint64 {
 	return shown[key]
 }
 
-// rebalance replaces shown keys with keys that are used much more. It does nothing until rebalanceInterval has passed
-// since the last time.
+// rebalance takes the series away from rarely used keys and gives them to keys that are used much more. It does nothing
+// until rebalanceInterval has passed since the last time.
 func (u *keyUses) rebalance() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -223,7 +223,8 @@ func (s *sketch) top(n int, except map[string]*atomic.Uint64) []string {
 	return keys[:min(n, len(keys))]
 }
 
-// age halves all counts, so that old uses weigh less. This preserves the order, with counts that reached zero first.
+// age halves all counts, so that old uses weigh less. It then drops the keys whose count has reached zero. Halving
+// keeps the heap's order, so those keys are at its top.
 func (s *sketch) age() {
 	for _, e := range s.order {
 		e.count, e.excess = e.count/2, e.excess/2

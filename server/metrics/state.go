@@ -21,7 +21,7 @@ type State struct {
 
 	LeaseLeft       time.Duration // 0 if there is no valid lease
 	RevocationBound time.Duration
-	Lag             time.Duration // age of the node's view
+	Lag             time.Duration // time since the leader last confirmed that this node is up to date
 
 	Applied, Opened uint64 // last index applied by the state machine, and by the catalog (0 while sealed)
 
@@ -32,8 +32,8 @@ type State struct {
 	Queues    []Queue
 	Scheduler []Due
 	Keys      []KeyCount
-	Held      int           // number of deletions that are waiting for a release
-	TimeAhead time.Duration // how far log time is ahead of the voters' clocks; 0 if at most a minute
+	Held      int           // number of held deletions, which wait for an operator
+	TimeAhead time.Duration // lead of the log's timestamps over the voters' clocks; 0 if at most a minute
 
 	Unreadable int // live records that cannot be decrypted; -1 while sealed
 	OldKeys    int // live records encrypted under keys that a rekey has replaced; -1 while sealed
@@ -116,7 +116,7 @@ type KeyCount struct {
 type Audit struct {
 	Sinks    []Sink
 	Sequence uint64    // sequence number of the last record
-	Folded   uint64    // refusals folded into summary records since the node started
+	Folded   uint64    // refused requests that were audited only as a count, since the node started
 	Head     time.Time // when the head of the chain was last signed
 	Anchor   time.Time // when the head was last stored in the cluster's state
 }

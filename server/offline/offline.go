@@ -116,7 +116,7 @@ func Compare(a, b State) []Difference {
 // Recovery is the result of Recover.
 type Recovery = consensus.Recovery
 
-// EpochTime returns the time at which a restore or recovery started the epoch.
+// EpochTime returns the time of the restore or recovery that produced the given epoch number.
 func EpochTime(epoch uint64) time.Time { return time.Unix(fsm.EpochTime(epoch), 0).UTC() }
 
 // Recover turns a stopped node's data directory into a single-node cluster. If do is false, it is a dry run.

@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// applyTimeout limits one application to a sponsor, including the time spent in this node's TPM.
+// applyTimeout limits one request to a peer to unseal this node, including the time spent in this node's TPM.
 const applyTimeout = 10 * time.Second
 
 // Applicant is the auto-unseal provider of a node that is unsealed by its peers.
@@ -28,11 +28,12 @@ type Applicant struct {
 	boot id
 
 	mu sync.Mutex
-	// pending holds the applications in progress, by ticket. The map and its values are guarded by mu.
+	// pending holds the requests to sponsors that are in progress, by the random id (ticket) sent with each. The map
+	// and its values are guarded by mu.
 	pending map[id]*application
 }
 
-// application is a call to a sponsor that has not returned yet.
+// application is a request in progress that asks a sponsor, an unsealed peer, to unseal this node.
 type application struct {
 	challenge secret.Bytes // set once the TPM has decrypted it
 	err       error        // set if the TPM failed to decrypt the challenge
@@ -49,7 +50,8 @@ func NewApplicant(node Node, net Network, key tpm.Key) *Applicant {
 // Clusters implements provider.Provider.
 func (*Applicant) Clusters(context.Context) []string { return nil }
 
-// Encrypt implements provider.Provider. The ciphertext is a grant.
+// Encrypt implements provider.Provider. The ciphertext holds key and this node's TPM public key, encrypted so that only
+// an unsealed node can read them (see purposeGrant).
 func (a *Applicant) Encrypt(ctx context.Context, _ string, key []byte) (string, []byte, error) {
 	public, err := a.key.Public(ctx)
 	if err != nil {
@@ -61,7 +63,7 @@ func (a *Applicant) Encrypt(ctx context.Context, _ string, key []byte) (string, 
 	return provider.SchemePeer + name, grant, err
 }
 
-// Decrypt implements provider.Provider. It asks one member after another to decrypt the grant.
+// Decrypt implements provider.Provider. It asks one member after another to decrypt grant, the ciphertext from Encrypt.
 func (a *Applicant) Decrypt(ctx context.Context, _, name string, grant []byte) (secret.Bytes, error) {
 	if name != provider.SchemePeer+a.node.Hello().Name {
 		return nil, provider.ErrOtherKey
@@ -114,7 +116,8 @@ func (a *Applicant) apply(ctx context.Context, sponsor string, grant []byte) (se
 	return aead.Open(nil, app.challenge, labelKey, nil, nil, answer)
 }
 
-// serveProbe returns the boot id of this process. If the node is unsealed, it adds a token that proves so.
+// serveProbe tells a peer the random id of this process, which changes at every restart. If the node is unsealed, it
+// adds a token that proves so.
 func (a *Applicant) serveProbe(_ context.Context, _ transport.Peer, message []byte) ([]byte, error) {
 	nonce, _, err := cutID(message)
 	if err != nil {

@@ -9,8 +9,9 @@ import (
 	"github.com/lockstep-kms/lockstep/seal/tpm"
 )
 
-// A grant states that a node with a certain TPM may receive a wrapper key. It is stored as the Key of a seal.Wrapper.
-// It is a barrier token, so only an unsealed node can decrypt it.
+// In this package, a grant is a ciphertext that permits a node with a certain TPM to be unsealed by its peers. It is
+// unrelated to grants on keys. It holds the wrapper key, which decrypts the root key, and is stored as the Key of a
+// seal.Wrapper. It is encrypted under the keyring, so only an unsealed node can decrypt it.
 //
 //	+-------------------------+----------------+
 //	| the TPM's public key 65 | wrapper key 32 |   aad = the node's name

@@ -37,8 +37,8 @@ const (
 type Node interface {
 	// Hello returns the identity that this node presents to its peers.
 	Hello() transport.Hello
-	// Keys returns this node's barrier and the currently valid wrappers. The barrier is nil while the node is sealed or
-	// is being sealed.
+	// Keys returns the Barrier that holds this node's keyring, and the currently valid auto-unseal entries (wrappers)
+	// of the seal configuration. The Barrier is nil while the node is sealed or is being sealed.
 	Keys() (*seal.Barrier, []seal.Wrapper)
 	// Others returns the names of the other members.
 	Others(ctx context.Context) []string
@@ -46,7 +46,8 @@ type Node interface {
 	Trusted(transport.Peer) error
 	// Confirm returns nil once this node knows every change that was acknowledged before the call.
 	Confirm(ctx context.Context) error
-	// Record writes the audit record of an application. A nil refusal means that the application was granted.
+	// Record writes the audit record for a peer's request to be unsealed. A nil refusal means that the request was
+	// granted.
 	Record(ctx context.Context, applicant transport.Peer, refusal error) error
 	// Uptime reads a clock that cannot be set and that keeps running while the machine is suspended.
 	Uptime() time.Duration

@@ -24,7 +24,7 @@ import (
 
 const (
 	maxSightingAge = 15 * time.Minute // how recently an applicant must have been seen unsealed
-	maxBoots       = 3                // boots that a sponsor unseals without seeing any of them come up
+	maxBoots       = 3                // restarts of a node that a sponsor unseals without then seeing it unsealed
 	probeEvery     = time.Second
 	probeTimeout   = 2 * time.Second
 	// An applicant keeps asking until it gets key shares, so its refusals are audited at most this often.
@@ -45,8 +45,8 @@ var (
 	errWrongProof     = errors.New("the node did not prove that it has its TPM")
 )
 
-// Sponsor unseals members for which the cluster has a grant. Every node runs a Sponsor, but it makes no calls if there
-// are no grants.
+// Sponsor unseals restarted members that are set up to be unsealed by their peers. Every node runs a Sponsor, but it
+// makes no calls if there are no such members.
 type Sponsor struct {
 	node       Node
 	net        Network
@@ -65,7 +65,7 @@ type sighting struct {
 	boot     id
 	at       time.Duration // uptime at which the probe was sent
 	unsealed bool
-	served   []id // boot ids that this node has unsealed since the sighting
+	served   []id // ids of the member's processes that this node has unsealed since the probe
 }
 
 // NewSponsor returns a Sponsor and registers its handler for applicants. configured maps the members' names to their
@@ -76,7 +76,7 @@ func NewSponsor(node Node, net Network, configured map[string]string) *Sponsor {
 	return s
 }
 
-// Run periodically probes the members that have a grant, until ctx ends.
+// Run periodically calls ProbeAll while this node is unsealed, until ctx ends.
 func (s *Sponsor) Run(ctx context.Context) {
 	for tick.Wait(ctx, probeEvery) {
 		if barrier, wrappers := s.node.Keys(); barrier != nil {
@@ -85,7 +85,7 @@ func (s *Sponsor) Run(ctx context.Context) {
 	}
 }
 
-// ProbeAll records which of the members that have a grant are unsealed now.
+// ProbeAll calls the members that are set up to be unsealed by their peers, and records which of them are unsealed now.
 func (s *Sponsor) ProbeAll(ctx context.Context, barrier *seal.Barrier, wrappers []seal.Wrapper) {
 	var looks sync.WaitGroup
 	for _, w := range wrappers {
@@ -134,7 +134,7 @@ func (s *Sponsor) remember(barrier *seal.Barrier, now sighting) {
 	}
 }
 
-// serveApply handles an application.
+// serveApply handles a member's request to be unsealed.
 func (s *Sponsor) serveApply(ctx context.Context, p transport.Peer, message []byte) ([]byte, error) {
 	if err := s.node.Trusted(p); err != nil {
 		return nil, err
@@ -157,8 +157,9 @@ func (s *Sponsor) refusalDue(name string) bool {
 	return true
 }
 
-// decide returns the wrapper key, encrypted for the applicant. An application from an unsealed node is only a test, and
-// its response contains no key.
+// decide checks a member's request to be unsealed. If the request is granted, it returns the key that unseals the
+// member, encrypted so that only that member can read it. A request from an unsealed node is only a test, and its
+// response contains no key.
 func (s *Sponsor) decide(ctx context.Context, p transport.Peer, message []byte) ([]byte, error) {
 	ticket, grant, err := cutID(message)
 	if err != nil {
@@ -214,7 +215,8 @@ func (s *Sponsor) challenge(ctx context.Context, now sighting, ticket id, public
 	return nil
 }
 
-// checkApplicant checks an applicant's process against the last sighting of its node. The caller must hold mu.
+// checkApplicant returns an error unless the peer p may be unsealed, judging by its last successful probe. boot is the
+// id of the peer's current process. The caller must hold mu.
 func (s *Sponsor) checkApplicant(p transport.Peer, boot id) error {
 	switch last := s.seen[p.Name]; {
 	case last == nil || s.node.Uptime()-last.at > maxSightingAge:
@@ -224,7 +226,8 @@ func (s *Sponsor) checkApplicant(p transport.Peer, boot id) error {
 	case p.NodeID != last.peer.NodeID:
 		return errOtherDisk
 	case p.DialedAt != last.peer.PeerAddr && p.DialedAt != s.configured[p.Name]:
-		// Compare with these addresses because gossip and the membership records follow a node that moves.
+		// Accept only the address at which the node was last seen unsealed, or its configured address. The addresses
+		// from gossip and the membership records prove nothing, because they are updated when a node moves.
 		return errAddressChanged
 	case slices.Contains(last.served, boot):
 		return errSameBoot
@@ -250,7 +253,7 @@ func (s *Sponsor) approveRelease(ctx context.Context, barrier *seal.Barrier, now
 	}
 	s.mu.Lock() // Hold mu while auditing, so that two applications from the same boot cannot both pass.
 	defer s.mu.Unlock()
-	// If the applicant has given up, this boot is not counted as served.
+	// Check ctx too, so that a request that the applicant has given up does not count toward maxBoots.
 	if err := cmp.Or(ctx.Err(), s.checkApplicant(now.peer, now.boot)); err != nil {
 		return err
 	}

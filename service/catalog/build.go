@@ -23,13 +23,14 @@ var indexed = [...]fsm.Kind{
 	fsm.KindKey, fsm.KindAlias, fsm.KindGrant, fsm.KindSetting, fsm.KindSecret, fsm.KindPolicy,
 }
 
-// builder holds the working trees. Only one goroutine may use it.
+// builder holds the working trees: the mutable B-trees of decrypted records, from which publish makes immutable Views.
+// Only one goroutine may use it.
 type builder struct {
 	session     *session
 	partition   string
 	log         *slog.Logger
 	inherit     *View                 // previous view, whose decrypted material is reused; nil on the first load
-	keptHandles map[*handles]struct{} // handles carried over from inherit
+	keptHandles map[*handles]struct{} // the keys' caches of decrypted material that were reused from inherit
 
 	accounts       map[string]*account
 	credentials    *btree.Map[string, *Credential]
@@ -42,18 +43,18 @@ type builder struct {
 	kinds          map[KeyKind]int     // number of keys of each kind
 	publishedKinds map[KeyKind]int     // the copy of kinds shared by views; nil once kinds has changed
 	grants         map[fsm.ID]*Grant   // by record ID
-	dirty          map[string]*account // accounts to publish
+	dirty          map[string]*account // accounts that have changed since the last View
 
 	// policies holds the revisions of the policy records that were read together with their keys in the current batch.
 	// It is nil during a load.
 	policies map[fsm.ID]uint64
 }
 
-// account is the working state of one account.
+// account is the builder's mutable copy of one account's entries.
 type account struct {
 	tenant
 	id              string               // account ID; all entries of the account share this string
-	dirtyRegions    map[*region]struct{} // regions to publish
+	dirtyRegions    map[*region]struct{} // regions that have changed since the last View
 	published       map[*region]*region  // the last published copy of each region
 	peopleDirty     bool                 // the account's identities need to be published
 	publishedPeople *iamEntries          // the last published copy of the identities
@@ -131,7 +132,8 @@ func (b *builder) put(f *loadedRecord) {
 	case f.err != nil:
 		b.logUnreadable(f.ref, f.err)
 		b.dropRecord(f.ref)
-		if f.ref.Kind != fsm.KindPolicy { // An unreadable policy is counted through its key.
+		if f.ref.Kind != fsm.KindPolicy {
+			// For an unreadable policy, setKey marks the policy's key as unreadable instead.
 			b.setReadable(f.ref, false)
 		}
 		return
@@ -163,7 +165,7 @@ func (b *builder) put(f *loadedRecord) {
 	}
 }
 
-// account returns the working state of an account and marks it for publishing.
+// account returns the builder's mutable copy of an account, and marks it as changed for the next View.
 func (b *builder) account(id string) *account {
 	a := b.accounts[id]
 	if a == nil {
@@ -179,7 +181,7 @@ func (b *builder) account(id string) *account {
 	return a
 }
 
-// region returns the working state of an account's region and marks it for publishing.
+// region returns the builder's mutable copy of an account's region, and marks it as changed for the next View.
 func (a *account) region(name string) *region {
 	r := a.tenant.region(name)
 	if r == nil {
@@ -199,7 +201,8 @@ func (b *builder) putAccount(f *loadedRecord, body *kms.Account) {
 	}
 }
 
-// peopleChanged returns the working set of the account's identities and marks it for publishing.
+// peopleChanged returns the builder's mutable copy of the account's IAM entries, and marks it as changed for the next
+// View.
 func (a *account) peopleChanged() *iamEntries {
 	a.peopleDirty = true
 	return a.iam
@@ -267,7 +270,7 @@ func (b *builder) dropKey(r *region, raw [16]byte) {
 	}
 }
 
-// forget removes a key from the schedule and the counts after the key has been removed from its tree.
+// forget removes a key from b.due and b.kinds. It is called after the key has been removed from its region's tree.
 func (b *builder) forget(old keyItem) {
 	if at := old.key().Due(); at > 0 {
 		b.due.Delete(dueItem{at, old})

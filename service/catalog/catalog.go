@@ -50,8 +50,8 @@ func New(f *fsm.FSM, partition string, logger *slog.Logger) *Catalog {
 // Unseal decrypts the existing records and follows the state machine from then on. It fails with ctx's error or with
 // the error that stopped the state machine.
 //
-// The catalog takes ownership of the barrier. It wipes the barrier at Seal, or at once if Unseal fails or the catalog
-// is already unsealed.
+// The catalog takes ownership of b, which holds the keyring. It wipes b at Seal, or at once if Unseal fails or the
+// catalog is already unsealed.
 func (c *Catalog) Unseal(ctx context.Context, b *seal.Barrier) error {
 	c.life <- struct{}{}
 	defer func() { <-c.life }()
@@ -139,8 +139,8 @@ func (c *Catalog) advance(s *session, b *builder, batch fsm.Batch) (*builder, er
 	return b, nil
 }
 
-// Seal refuses new holds on the view, waits up to 5 s for existing holds to be released, and wipes all decrypted data
-// and the barrier. It does nothing if the catalog is already sealed.
+// Seal makes further calls to Hold fail, and waits up to 5 s for existing Holds to be released. It then wipes all
+// decrypted data and the keyring. It does nothing if the catalog is already sealed.
 func (c *Catalog) Seal() { c.sealWithin(drainTime) }
 
 func (c *Catalog) sealWithin(limit time.Duration) {

@@ -9,8 +9,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// maxCounts limits a key's usage record to ten counters per counted day. The oldest counters beyond the limit are
-// dropped.
+// maxCounts limits the number of counters in a key's usage record. Each node starts a new counter for each day and
+// after each unseal, and the limit allows for ten counters a day. The oldest counters beyond the limit are dropped.
 const maxCounts = 10 * kms.CountedDays
 
 // dayCounts counts the uses of one key on this node, without a lock.

@@ -13,13 +13,13 @@ type DeletedKey struct {
 	Scope kms.Scope
 	ID    string
 	At    int64  // log time in ms at which the key's last material was deleted
-	Term  uint32 // the newest keyring term under which the key's records were encrypted
+	Term  uint32 // the newest generation of the keyring that encrypted the key's records
 	InUse bool   // whether a key in another region still uses the material
 }
 
-// DeletedKeys returns up to limit deleted keys that still have a tombstone, latest first, and the number of tombstones
-// that remain. If ref has an id, only keys with that id are returned. If ref also has a scope, the scope must match
-// too.
+// DeletedKeys returns up to limit deleted keys that still have a tombstone, latest first, and the number of older
+// tombstones that it did not examine. If ref has an id, only keys with that id are returned. If ref also has a scope,
+// the scope must match too.
 func (v *View) DeletedKeys(ref kms.KeyRef, limit int) (found []DeletedKey, others int, err error) {
 	all := v.state.Deleted(fsm.KindKey)
 	for i, id := range slices.Backward(all) {
@@ -48,11 +48,12 @@ func (v *View) DeletedKeys(ref kms.KeyRef, limit int) (found []DeletedKey, other
 	return found, 0, nil
 }
 
-// BroughtAt returns the log time at which records from a backup were last written to the log. See fsm.View.
+// BroughtAt returns the time, in Unix ms, at which records from a backup were last written to the log, or 0 if that
+// never happened.
 func (v *View) BroughtAt() int64 { return v.state.BroughtAt() }
 
-// Keyring reports whether this node still has the keys of the given keyring term, and the time at which they can be
-// retired. until is 0 if that time is not known.
+// Keyring reports whether this node still has the given term (generation) of the keyring. If a rekey has replaced the
+// term, until is the time at which its keys can be removed. Otherwise, or if that time is unknown, until is 0.
 func (v *View) Keyring(term uint32) (state ceremony.KeyringState, until int64) {
 	b := v.session.barrier
 	switch {
@@ -65,5 +66,5 @@ func (v *View) Keyring(term uint32) (state ceremony.KeyringState, until int64) {
 	return ceremony.KeyringPresent, 0
 }
 
-// Term returns the keyring term under which new records are encrypted.
+// Term returns the keyring's current term (generation), under which new records are encrypted.
 func (v *View) Term() uint32 { return v.session.barrier.Term() }

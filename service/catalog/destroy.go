@@ -42,7 +42,7 @@ func (s *session) dropRecord(state *fsm.View, record fsm.ID) {
 	s.setOpened(record, left)
 }
 
-// setOpened records which keys' handles hold material decrypted from a record. The caller must hold mu.
+// setOpened records which keys have cached material that was decrypted from the given record. The caller must hold mu.
 func (s *session) setOpened(record fsm.ID, all []*handles) {
 	if len(all) == 0 {
 		delete(s.opened, record)
@@ -61,8 +61,8 @@ func (s *session) dropHandles(h *handles) {
 	h.wipe()
 }
 
-// keepOnly runs after a full reload. It wipes material that no longer belongs to a key, or whose record has changed in
-// state.
+// keepOnly runs after a full reload. It wipes the decrypted material of every key that is not in kept. It also wipes
+// material whose record was changed or deleted in state.
 func (s *session) keepOnly(state *fsm.View, kept map[*handles]struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -15,6 +15,6 @@
 // The catalog does not guarantee freshness: a View reflects only the entries that this node has applied. It also makes
 // no access decisions; those belong to service/gate.
 //
-// The most important invariant is that a single goroutine modifies the working trees, and that data reachable from a
-// published View is never modified again.
+// The most important invariant is that a single goroutine builds the Views, and that data reachable from a published
+// View is never modified again.
 package catalog

@@ -3,8 +3,8 @@ package catalog
 import "github.com/lockstep-kms/lockstep/fsm"
 
 // dropRecord removes the entry of a record that can no longer be read, so that requests do not rely on outdated data.
-// Only the record's body could identify the entry, so all entries are searched. The search is slow, but only damaged
-// records cause it.
+// Entries are indexed by names that are in the record's unreadable body, so dropRecord has to search all entries for
+// the record's id. The search is slow, but only damaged records cause it.
 func (b *builder) dropRecord(ref fsm.Ref) {
 	if ref.Kind == fsm.KindSetting {
 		b.dropSetting(ref)

@@ -42,8 +42,8 @@ type Policy struct {
 	key *Key // the key that the policy belongs to; set only for the default policy
 }
 
-// Ref returns the record that the gate reports as read when it evaluates the policy. For the default policy, which has
-// no record, Ref returns the key's record, because that record selects the default.
+// Ref identifies the record on which an access decision under this policy depends. For the default policy, which has no
+// record, Ref returns the key's record, because that record selects the default.
 func (p *Policy) Ref() auth.Ref {
 	if p.key != nil {
 		return auth.Ref{Kind: uint8(fsm.KindKey), ID: string(p.key.Record), Revision: p.key.Revision}
@@ -121,6 +121,7 @@ func (i keyItem) raw() (raw [16]byte) {
 	return raw
 }
 
+// keyPivot returns the item with which to search a tree for the key id raw.
 func keyPivot(raw [16]byte) keyItem {
 	return keyItem{hi: binary.BigEndian.Uint64(raw[:8]), lo: binary.BigEndian.Uint64(raw[8:])}
 }

@@ -13,8 +13,8 @@ import (
 )
 
 // Grant returns a grant of a key. It returns ErrNotFound if there is no such grant, or CodeUnavailable if the grant's
-// record cannot be decrypted. If the grant was created with a name, its undecryptable record cannot be identified, so
-// the error is ErrNotFound.
+// record cannot be decrypted. The exception is a grant that was created with a name. Its record cannot be found by
+// grant id alone, so the error is ErrNotFound in both cases.
 func (v *View) Grant(s kms.Scope, key [16]byte, grantID string) (*Grant, error) {
 	if r := v.region(s); r != nil && r.grants != nil {
 		if item, ok := r.grants.all.Get(grantPivot("", key, grantID)); ok {
@@ -124,9 +124,9 @@ func (v *View) ClusterID() string {
 	return hex.EncodeToString(id[:])
 }
 
-// AuditAnchor returns the anchor record of a node's audit trail, or nil if there is none. Every call decrypts the
-// record again, and the caller must wipe the anchor's seed. The error is CodeUnavailable if decryption fails, or
-// CodeSealed.
+// AuditAnchor returns the record that holds a node's audit signing key and the last signed position of its trail, or
+// nil if there is none. Every call decrypts the record again, and the caller must wipe the anchor's seed. The error is
+// CodeUnavailable if decryption fails, or CodeSealed.
 func (v *View) AuditAnchor(node string) (*kms.AuditAnchor, error) {
 	ref := v.IDs().AuditAnchor(node)
 	r, ok := v.state.Get(ref.Kind, ref.ID)
@@ -157,15 +157,16 @@ func (v *View) openAnchor(ref fsm.Ref, r fsm.Record) (*kms.AuditAnchor, error) {
 		return nil, unavailable(err)
 	}
 	a := body.(*kms.AuditAnchor)
-	// The node still has this signing key, but the recorded head of the trail predates the restore.
+	// The record comes from a restored backup. Its signing key is still valid, but its position in the trail is
+	// outdated, so clear the position.
 	if r.Stamp <= v.state.RestoredAt() {
 		a.Seq, a.Hash, a.Signed = 0, nil, 0
 	}
 	return a, nil
 }
 
-// SealToken encrypts a token with seal.Barrier.SealToken and binds it to the current epoch. The token becomes invalid
-// when the state is restored from a backup, because the backup knows nothing of it.
+// SealToken encrypts a token with seal.Barrier.SealToken and binds it to v.Epoch. A restore from a backup changes the
+// epoch, and so invalidates all earlier tokens, of which the restored state may know nothing.
 func (v *View) SealToken(purpose string, aad, plaintext []byte) ([]byte, error) {
 	return v.session.barrier.SealToken(purpose, v.appendEpoch(aad), plaintext)
 }

@@ -5,8 +5,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog/recordid"
 )
 
-// IDs derives the ids of records and scopes.
+// IDs derives the ids of records, and of scopes, which are groups of records that a transaction can guard as a whole.
 type IDs = recordid.IDs
 
-// NewIDs returns the IDs of the barrier's cluster. It is for callers that have no View yet.
+// NewIDs returns the IDs that derive from the keys in b. It is for callers that have no View yet.
 func NewIDs(b *seal.Barrier) IDs { return recordid.New(b) }

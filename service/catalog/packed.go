@@ -13,8 +13,8 @@ import (
 
 // packedKey is the compact form in which the trees hold a key. In a large cluster most keys are idle, and most fields
 // of a Key are empty or the same for all keys. A packedKey keeps only the fields that differ, in a fifth of the space,
-// and the Key is built on demand. Building it needs no decryption and cannot fail. Once a packedKey is published, only
-// its whole field changes.
+// and the Key is built on demand. Building it needs no decryption and cannot fail. Once a packedKey is part of a View,
+// it is immutable except for its cached Key.
 type packedKey struct {
 	// whole is the complete Key. It is set at the first lookup, or from the start if the fields below cannot represent
 	// the key.

@@ -257,9 +257,9 @@ func (v *View) SealSession(s *auth.Session) (string, error) {
 // limits tokens forged by someone who has the cluster's keys and so could write any expiry time.
 const longestSession = 37 * 3600 * 1000
 
-// issuedUntil returns the latest log time, in ms, at which a valid session can have been issued under a keyring term.
-// Old key shares can still recover the keys of a term that a rekey replaced, so this limit keeps those keys from being
-// used to issue new sessions.
+// issuedUntil returns the latest issue time, in Unix ms, that a valid session token can have if it is encrypted under
+// the given term (generation) of the keyring. After a rekey, the old key shares can still decrypt the old terms. The
+// limit keeps their holders from forging new sessions.
 func (v *View) issuedUntil(term uint32) int64 {
 	for _, t := range v.termEnds() {
 		if t.Term == term {

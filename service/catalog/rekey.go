@@ -16,7 +16,7 @@ const SealConfigID fsm.ID = seal.RecordID
 // sealed. Call OnKeysLost before the first Unseal.
 func (c *Catalog) OnKeysLost(f func(error)) { c.keysLost = f }
 
-// followKeys switches the barrier to the keys of the state's seal configuration. It must run before any record of that
+// followKeys makes s.barrier use the keyring of the state's seal configuration. It must run before any record of that
 // state is decrypted, on the goroutine that loads the state.
 func (s *session) followKeys(state *fsm.View) error {
 	if revision, _ := state.Revision(fsm.KindSealConfig, SealConfigID); revision != s.keysRevision {
@@ -75,12 +75,13 @@ func (v *View) Rekey() (*kms.Rekey, error) {
 	return body.(*kms.Rekey), nil
 }
 
-// termEndSlack is the longest time, in ms, for which a node may still issue sessions under the previous keyring term
-// after a rekey has finished.
+// termEndSlack is the longest time, in ms, for which a node may still issue sessions under the previous keyring after a
+// rekey has finished.
 const termEndSlack = 60_000
 
-// termEnds returns the end times of the replaced keyring terms, from the record of the last rekey. By the time that
-// record is gone, all sessions of those terms have ended.
+// termEnds returns the times at which rekeys replaced earlier terms (generations) of the keyring. They are read from
+// the record of the last rekey, or from its tombstone. The result is nil once the tombstone is gone, by which time all
+// sessions of those terms have expired.
 func (v *View) termEnds() []kms.TermEnd {
 	body, err := v.Open(v.IDs().Rekey())
 	if err != nil {
@@ -89,15 +90,15 @@ func (v *View) termEnds() []kms.TermEnd {
 	return body.(*kms.Rekey).Terms
 }
 
-// ReplacingTerm returns the list of terms to store in the record of a new rekey: the terms replaced earlier, then the
-// active term with no end time yet.
+// ReplacingTerm returns the list of keyring terms (generations) to store in the record of a new rekey. The list has the
+// terms replaced earlier, followed by the active term, which has no end time yet.
 func (v *View) ReplacingTerm() []kms.TermEnd {
 	return append(v.EndedTerms(0), kms.TermEnd{Term: v.session.barrier.Term(), Until: math.MaxInt64})
 }
 
-// EndedTerms returns the list of terms to store in the record of a rekey that has ended, most recently replaced last.
-// replaced is the log time, in ms, at which the rekey replaced the active term, or 0 if it did not. Terms so old that
-// nothing encrypted under them can remain are omitted.
+// EndedTerms returns the list of replaced keyring terms (generations) to store when a rekey ends, oldest first.
+// replaced is the time, in Unix ms, at which the rekey replaced the active term, or 0 if it did not. A term is omitted
+// if it ended more than fsm.TombstoneAge ago.
 func (v *View) EndedTerms(replaced int64) (all []kms.TermEnd) {
 	for _, t := range v.termEnds() {
 		if t.Until == math.MaxInt64 && replaced > 0 {

@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
-// Resealed is a batch of records that Reseal has re-encrypted because a rekey replaced their keyring term.
+// Resealed is a batch of records that Reseal has re-encrypted because a rekey replaced the keys that encrypted them.
 type Resealed struct {
 	Writes []fsm.Write
 	Guards []fsm.Guard // guards against changes to the records since the view
@@ -16,11 +16,13 @@ type Resealed struct {
 	Next   fsm.Ref     // start of the next batch; the zero Ref after the last batch
 }
 
-// Reseal re-encrypts records of replaced keyring terms under the active term. It starts at from (the zero Ref means the
-// beginning) and stops when it reaches maxRecords or maxBytes. The only error is CodeSealed.
+// Reseal re-encrypts, under the current keyring, records that are still encrypted under keys that a rekey replaced. It
+// starts at from (the zero Ref means the beginning) and stops when it reaches maxRecords or maxBytes. The only error is
+// CodeSealed.
 //
-// The records' contents stay the same, except that an audit anchor loses a trail head that predates a restore. Such a
-// head is invalid, but only the record's timestamp shows this, and rewriting the record changes the timestamp.
+// The records' contents stay the same, with one exception: an audit anchor from before a restore loses its position in
+// the audit trail. That position is outdated. Only the record's timestamp shows this, and rewriting the record changes
+// the timestamp.
 func (v *View) Reseal(from fsm.Ref, maxRecords, maxBytes int) (all Resealed, err error) {
 	b, size := v.session.barrier, 0
 	v.state.AscendBefore(b.Term(), from, func(ref fsm.Ref, r fsm.Record) bool {
@@ -60,17 +62,18 @@ func (v *View) reseal(ref fsm.Ref, r fsm.Record) (fsm.Write, error) {
 	return encryptRecord(b, ref, v.state.NextRevision(ref.Kind, ref.ID), plain, r.Scopes)
 }
 
-// SealedRecords returns the number of live encrypted records, and how many of them are encrypted under keyring terms
-// that a rekey has replaced.
+// SealedRecords returns the number of live encrypted records, and how many of them are encrypted under keys that a
+// rekey has replaced.
 func (v *View) SealedRecords() (all, old uint64) {
 	all, _ = v.state.SealedBefore(math.MaxUint32)
 	old, _ = v.state.SealedBefore(v.session.barrier.Term())
 	return all, old
 }
 
-// TermsEnd returns the log time, in ms, at which the keyring terms replaced by a rekey can be retired, provided that no
-// live record still uses them. By then their sessions and tokens have expired and their tombstones are gone. end is 0
-// if there are no replaced terms. unused reports that nothing in the state is encrypted under those terms.
+// TermsEnd returns the time, in Unix ms, at which the terms (generations) that a rekey replaced can be removed from the
+// keyring, provided that no live record still uses them. By then their sessions and tokens have expired and their
+// tombstones are gone. end is 0 if there are no replaced terms. unused reports that nothing in the state is encrypted
+// under those terms.
 func (v *View) TermsEnd() (end int64, unused bool) {
 	b := v.session.barrier
 	if b.OldestTerm() == b.Term() {
@@ -88,9 +91,9 @@ func (v *View) TermsEnd() (end int64, unused bool) {
 	return replaced + longestSession, live == 0
 }
 
-// RetireTerms returns the writes and guards that retire every keyring term except the active term. The transaction
-// fails if any record is still encrypted under an old term, or if a rekey is pending, because the rekey's keyring
-// contains the old terms.
+// RetireTerms returns the writes and guards that remove all terms (generations) from the keyring except the active
+// term. The transaction fails if any record is still encrypted under an old term, or if a rekey is pending, because the
+// rekey's keyring contains the old terms.
 func (v *View) RetireTerms() (writes []fsm.Write, guards []fsm.Guard, err error) {
 	present, guard, err := v.SealConfig()
 	if err != nil {
@@ -106,8 +109,8 @@ func (v *View) RetireTerms() (writes []fsm.Write, guards []fsm.Guard, err error)
 	return []fsm.Write{v.PutSealConfig(body), oldest}, []fsm.Guard{guard, Absent(v.IDs().Rekey())}, err
 }
 
-// HasRetiredTerm reports whether a token claims to be encrypted under a keyring term that has been retired. It does not
-// verify the token.
+// HasRetiredTerm reports whether a token claims to be encrypted under a key that has been removed from the keyring. It
+// does not verify the token.
 func (v *View) HasRetiredTerm(token []byte) bool {
 	return len(token) >= seal.TokenOverhead && seal.TokenTerm(token) < v.session.barrier.OldestTerm()
 }

@@ -20,7 +20,8 @@ import (
 // drainTime is how long sealing waits for open Holds to be released.
 const drainTime = 5 * time.Second
 
-// session holds the decrypted state from one Unseal to the next Seal.
+// session holds the decrypted state from one Unseal to the next Seal. It is unrelated to the sessions of roles and
+// users.
 type session struct {
 	barrier   *seal.Barrier
 	partition string
@@ -28,7 +29,7 @@ type session struct {
 	view      atomic.Pointer[View] // set before the session is published, never nil again
 
 	closed        atomic.Bool   // no new Holds are granted
-	drainTimedOut atomic.Bool   // the drain timed out, so no more responses may be sent
+	drainTimedOut atomic.Bool   // sealing stopped waiting for Holds, so no more responses may be sent
 	held          atomic.Int64  // number of open Holds
 	drained       chan struct{} // capacity 1; signalled when held reaches 0 after closed is set
 
@@ -137,7 +138,7 @@ func (s *session) wipe() {
 // handle holds the decrypted material of one key version, or the error from trying to decrypt it.
 type handle struct {
 	version  uint32
-	merged   string // ID of merged material; "" for the key's own material
+	merged   string // ID of material that was merged in from a backup; "" for the key's own material
 	record   fsm.ID // ID of the material's record
 	revision uint64 // revision of that record
 	material *material.Key

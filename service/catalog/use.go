@@ -28,7 +28,7 @@ type useTracker struct {
 	mu         sync.Mutex
 	operations map[string]*kms.KeyUse // guarded by mu: the last use by operation
 	callers    map[string]*kms.KeyUse // guarded by mu: the last use by principal, at most maxTrackedCallers
-	dirty      bool                   // guarded by mu: the key was used since the last drain
+	dirty      bool                   // guarded by mu: the key was used since DrainUse last returned it
 }
 
 // useSeed stops callers from choosing names that collide in useTracker.recent. It is never modified.
@@ -47,7 +47,8 @@ func (k *Key) NoteUse(operation string, at int64, principalARN, requestID string
 	place := (maphash.String(useSeed, principalARN) ^ maphash.String(useSeed, operation)) % uint64(len(u.recent))
 	for i := range uint64(2) { // Two slots keep a colliding pair of uses from evicting each other.
 		one := u.recent[place^i].Load()
-		// Ignore an entry that lies further in the future, because the clock must have been set back since.
+		// A cached use that is more than useResolution in the future does not match. It means that the clock was set
+		// back.
 		if one != nil && at-one.At < useResolution && one.At-at < useResolution && one.Operation == operation &&
 			one.Principal == principalARN {
 			return
@@ -75,7 +76,7 @@ func (k *Key) KeepUse() {
 	}
 }
 
-// record stores a use and reports whether it is the first since the last drain.
+// record stores a use and reports whether it is the first since DrainUse last returned the key.
 func (u *useTracker) record(one *kms.KeyUse) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -157,7 +158,7 @@ func compareUses(a, b *kms.KeyUse) int {
 		cmp.Compare(a.EventID, b.EventID), cmp.Compare(a.RequestID, b.RequestID))
 }
 
-// usedKeyQueue holds the keys that were used since they were last drained, in order of first use.
+// usedKeyQueue holds the keys that were used since DrainUse last returned them, in order of first use.
 type usedKeyQueue struct {
 	mu   sync.Mutex
 	keys []*Key // guarded by mu
@@ -249,8 +250,8 @@ func (v *View) UsedAccessKeys() (ids []string) {
 	return ids
 }
 
-// AccessKeyWritten marks the uses of an access key up to time at as written, either because they are stored or because
-// they need not be.
+// AccessKeyWritten records that the uses of an access key up to time at have been stored, or need not be stored.
+// UsedAccessKeys then omits the access key until it is used again.
 func (v *View) AccessKeyWritten(id string, at int64) {
 	if known, ok := v.session.accessKeys.Load(id); ok {
 		known.(*accessKeyUse).written.Store(at)

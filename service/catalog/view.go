@@ -34,7 +34,7 @@ type View struct {
 	// recent caches the keys that were looked up in this view, indexed by a hash of their ID and region. A repeated
 	// lookup therefore takes constant time regardless of the number of keys.
 	recent [256]atomic.Pointer[Key]
-	// a similar cache of access keys and their identities' permissions
+	// recentCredentials caches the access keys that were looked up in this view, with their identities' permissions.
 	recentCredentials [256]atomic.Pointer[auth.Credential]
 }
 
@@ -46,20 +46,21 @@ func (v *View) Index() uint64 { return v.state.Index() }
 // State returns the encrypted records from which the view was built.
 func (v *View) State() *fsm.View { return v.state }
 
-// Epoch identifies the log history that the view belongs to. Indexes are comparable only within one epoch.
+// Epoch returns a number that increases whenever the cluster is restored from a backup or recovered. Log indexes are
+// comparable only between views with the same epoch.
 func (v *View) Epoch() uint64 { return v.state.Epoch() }
 
-// Held reports whether rotations and deletions are on hold because the state was restored and has not been released
-// yet.
+// Held reports whether rotations and deletions are paused after a restore. They resume when an operator runs 'lockstep
+// operator snapshot release'.
 func (v *View) Held() bool { return v.state.Held() }
 
-// LogTime returns log time at the view's index, in ms.
+// LogTime returns the cluster's time, in Unix ms, as of the last command that the view holds.
 func (v *View) LogTime() int64 { return v.state.LogTime() }
 
 // IDs returns the helper that computes record IDs.
 func (v *View) IDs() IDs { return NewIDs(v.session.barrier) }
 
-// Members returns the number of live records in a scope.
+// Members returns the number of live records in a scope, which is a group of records such as the grants of one key.
 func (v *View) Members(scope fsm.ScopeID) uint64 {
 	_, members := v.state.Scope(scope)
 	return members

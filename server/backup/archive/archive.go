@@ -8,8 +8,8 @@
 // manifest, under a key derived from the root key. Anyone can therefore check that a file is complete, and anyone with
 // a threshold of the shares can check that a node of the cluster made it.
 //
-// Every later release can read a backup from Write, and Verify detects every flipped or missing bit. The package makes
-// no decisions about restoring.
+// Every later release can read the backups that Write produces, and Verify detects every flipped or missing bit. This
+// package does not decide whether a backup may be restored.
 package archive
 
 import (
@@ -47,7 +47,7 @@ type Manifest struct {
 	ClusterID [16]byte `cbor:"1,keyasint"`
 	Epoch     uint64   `cbor:"2,keyasint"`
 	Index     uint64   `cbor:"3,keyasint"` // index of the last change in the backup
-	LogTime   int64    `cbor:"4,keyasint"` // log time of that change, in ms
+	LogTime   int64    `cbor:"4,keyasint"` // timestamp of that change, in Unix ms
 	Level     uint32   `cbor:"5,keyasint"`
 	Records   uint64   `cbor:"6,keyasint"`
 	Keys      uint64   `cbor:"7,keyasint"`
@@ -247,7 +247,8 @@ func (m *Manifest) checkState(v *fsm.View, h hash.Hash) error {
 	return nil
 }
 
-// Load reads the state of a backup, and rejects a state that does not match the manifest in proof.
+// Load reads the state of a backup, and rejects a state that does not match the manifest. proof is the encoded manifest
+// followed by its MAC, as in File.Proof.
 func Load(snapshot io.Reader, proof []byte) (*fsm.FSM, *Manifest, error) {
 	m, err := decodeManifest(proof)
 	if err != nil {
@@ -261,8 +262,9 @@ func Load(snapshot io.Reader, proof []byte) (*fsm.FSM, *Manifest, error) {
 	return state, m, m.checkState(state.View(), hash)
 }
 
-// Prove unlocks the state of a backup with a threshold of its shares, and rejects a backup that was not made by a node
-// of its cluster. The caller owns the returned Barrier.
+// Prove decrypts the keyring of a backup's state v with a threshold of its key shares. It then checks the MAC in proof
+// (see File.Proof), which shows that a node of the cluster made the backup. The caller must wipe the returned Barrier,
+// which holds the keyring.
 func Prove(v *fsm.View, proof []byte, shares []string, allowUnlocked bool) (*seal.Barrier, error) {
 	c, err := SealConfig(v)
 	if err != nil {

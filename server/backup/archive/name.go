@@ -46,7 +46,8 @@ func (n Name) Compare(other Name) int {
 // IsFuture reports whether the backup is dated later than now, by more than normal clock skew.
 func (n Name) IsFuture(now time.Time) bool { return n.Made.After(now.Add(time.Minute)) }
 
-// EpochStart returns the time of the restore or recovery that began the backup's epoch, or zero if there was none.
+// EpochStart returns the time of the cluster's last restore or recovery before the backup was made, or the zero time if
+// there was none.
 func (n Name) EpochStart() time.Time {
 	if at := fsm.EpochTime(n.Epoch); at != 0 {
 		return time.Unix(at, 0)

@@ -2,7 +2,8 @@ package archive
 
 import "github.com/lockstep-kms/lockstep/fsm"
 
-// ManifestOf decodes the manifest in a backup's proof. The manifest is not authenticated until Prove succeeds.
+// ManifestOf decodes the manifest in proof, which is the File.Proof of a backup. The manifest is not authenticated
+// until Prove succeeds.
 func ManifestOf(proof []byte) (*Manifest, error) { return decodeManifest(proof) }
 
 // SealRecord reads the whole backup and returns its encoded seal configuration. Individual key shares can be checked

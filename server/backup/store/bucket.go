@@ -258,7 +258,7 @@ func (b *Bucket) size(ctx context.Context, name string) (int64, error) {
 	if errors.Is(err, fs.ErrPermission) || isUnsupported(err) {
 		files, failed := b.List(ctx)
 		if failed != nil {
-			return 0, failed // The error for a listing has a reason, which the error for a HEAD request lacks.
+			return 0, failed // Prefer the listing's error, because the response to a HEAD request gives no reason.
 		}
 		if !slices.ContainsFunc(files, func(f File) bool { return f.Name == name }) {
 			at := Scheme + b.bucket + "/" + b.prefix + name

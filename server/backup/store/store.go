@@ -20,7 +20,8 @@ type Store interface {
 	Open(ctx context.Context, name string) (Content, error)
 	// Remove removes a file from the listing. A versioned bucket keeps the file's versions.
 	Remove(ctx context.Context, name string) error
-	// Purge removes a file, hidden or not, with all its versions. If any version remains, the error wraps ErrKept.
+	// Purge removes a file with all its versions, even if List does not show the file. If any version remains, the
+	// error wraps ErrKept.
 	Purge(ctx context.Context, name string) error
 	// Hidden returns the names of the files that List does not show, but of which the store still has a version.
 	Hidden(ctx context.Context) ([]string, error)

@@ -60,9 +60,11 @@ func (s signer) SignHTTP(ctx context.Context, c aws.Credentials, q *http.Request
 	return s.HTTPSignerV4.SignHTTP(ctx, c, q, hash, service, region, at, options...)
 }
 
-// checksums returns the single checksum to send with a request's body, which a bucket with Object Lock requires. The
-// default is Content-MD5, which every service supports and which only protects the transfer. The CRC is computed here,
-// because over TLS the SDK would send it in the trailer of a chunked body, which many services cannot read.
+// checksums returns the checksum to send with a request's body, because a bucket with Object Lock requires one. At most
+// one result is set. The default is Content-MD5, which every service supports. It only detects transfer errors.
+//
+// The CRC is computed here and not by the SDK. Over TLS, the SDK would send it in the trailer of a chunked body, which
+// many services cannot read.
 func (b *Bucket) checksums(body []byte) (contentMD5, crc *string) {
 	switch {
 	case b.crc:

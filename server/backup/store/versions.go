@@ -69,8 +69,9 @@ func (b *Bucket) Hidden(ctx context.Context) (names []string, err error) {
 	return slices.Compact(names), err
 }
 
-// checkUnversioned returns ErrVersionsUnseen if the first or last object has a version id. A bucket that never had
-// versioning returns no version ids, so it needs no permission to list versions.
+// checkUnversioned is called if the bucket's versions cannot be listed. That is harmless if the bucket never had
+// versioning, in which case its objects have no version ids. checkUnversioned returns ErrVersionsUnseen if the first or
+// the last object has a version id.
 func (b *Bucket) checkUnversioned(ctx context.Context) error {
 	files, err := b.List(ctx)
 	if len(files) == 0 {
@@ -92,7 +93,9 @@ func (b *Bucket) Purge(ctx context.Context, name string) error {
 		all, err := b.versions(ctx, name)
 		return slices.DeleteFunc(all, func(v version) bool { return v.name != name }), err
 	}
-	all, _ := own() // A failure matters only if the bucket has versions, which the delete will show.
+	// Ignore the error here. It matters only if the bucket has versions, and the response to the delete below shows
+	// whether it does.
+	all, _ := own()
 	if !slices.ContainsFunc(all, func(v version) bool { return v.marker && v.latest }) {
 		in := &s3.DeleteObjectInput{Bucket: &b.bucket, Key: b.key(name)}
 		deleted, err := call(ctx, b, name, b.client.DeleteObject, in)

@@ -2,9 +2,9 @@ package consensus
 
 import "github.com/hashicorp/raft"
 
-// A candidate has no leader, but Raft may still report one. Raft records the sender of a heartbeat that arrives just as
-// the node stands for election, and forgets a leader only when the node changes state. Until then, the node refuses to
-// vote for any other candidate.
+// A candidate has no leader, but Raft may still report one. This happens if a heartbeat arrives just as the node
+// becomes a candidate. Raft records the sender as the leader, and forgets it only at the node's next change of state.
+// Until then, the node refuses to vote for any other candidate.
 
 // LeaderName returns the name of the leader as known to this node, or "".
 func (n *Node) LeaderName() string {
@@ -15,8 +15,9 @@ func (n *Node) LeaderName() string {
 	return string(name)
 }
 
-// ignoreFormerLeader modifies a vote request so that a candidate judges it only by term and log. If the node has found
-// a leader by the time Raft reads the request, the cost is one election.
+// ignoreFormerLeader works around Raft refusing a vote because this node, itself a candidate, still remembers a leader.
+// It modifies the incoming vote request so that Raft judges it only by term and log. If the node has found a real
+// leader by the time Raft reads the request, the worst result is one unnecessary election.
 func (n *Node) ignoreFormerLeader(request any) {
 	former, _ := n.LeaderWithID()
 	if former == "" || n.State() != raft.Candidate {
@@ -26,8 +27,8 @@ func (n *Node) ignoreFormerLeader(request any) {
 	case *raft.RequestVoteRequest:
 		q.LeadershipTransfer = true
 	case *raft.RequestPreVoteRequest:
-		// A pre-vote has no such flag. Raft compares this address with its leader's, and uses the id for everything
-		// else.
+		// A pre-vote has no LeadershipTransfer flag, so pretend that the request comes from the remembered leader. Raft
+		// uses Addr only for that comparison, and the id for everything else.
 		q.Addr = []byte(former)
 	}
 }

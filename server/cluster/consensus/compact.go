@@ -29,7 +29,7 @@ type backlog struct {
 	wake      chan struct{} // has capacity 1; signals that a snapshot may be due
 
 	applied      atomic.Int64 // bytes of entries applied since the node started
-	saved        atomic.Int64 // the part of applied that the newest snapshot covers
+	saved        atomic.Int64 // value of applied when the newest snapshot began
 	snapshotSize atomic.Int64 // size of the newest snapshot
 	lost         atomic.Bool  // the newest snapshot is unreadable, or Raft is not continuing from it
 }
@@ -64,14 +64,14 @@ func (b *backlog) noteSnapshot(applied int64, by *raft.SnapshotMeta) {
 const sizesKept = 1 << 18
 
 // entrySizes holds the sizes of the most recently applied entries, so that trimming need not read the log. Only the
-// goroutine that applies entries adds to it. Adding does not affect an earlier copy.
+// goroutine that applies entries adds to it. A copy of the struct stays valid while sizes are added to the original.
 type entrySizes struct {
 	first uint64 // log index of bytes[0]
 	bytes []uint32
 }
 
 func (s *entrySizes) add(l *raft.Log) {
-	// There is a gap, caused by a new leader's first entry or by a snapshot.
+	// Start over if indexes were skipped, which happens after an election and after a snapshot is installed.
 	if l.Index != s.first+uint64(len(s.bytes)) {
 		*s = entrySizes{first: l.Index}
 	}
@@ -126,8 +126,8 @@ func (s *ownSnapshot) Release() {
 	kept, err := s.n.snapshots.List()
 	if err == nil && len(kept) > 0 {
 		s.n.backlog.noteSnapshot(s.applied, kept[0])
-		// Raft continues from the snapshot that finished last, even if a newer snapshot from the leader was installed
-		// in the meantime.
+		// Raft treats the snapshot that finished last as current, even if a newer snapshot from the leader was
+		// installed in the meantime. In that case, ask for another snapshot.
 		if _, at := s.n.ends(); at.Index < kept[0].Index && kept[0].Index <= s.n.AppliedIndex() {
 			s.n.backlog.markSnapshotLost()
 		}

@@ -1,9 +1,9 @@
 // Package consensus runs Raft on this node. It manages the log, the snapshots, Raft's RPCs, and the progress that the
 // nodes remember about each other.
 //
-// It guarantees that a node that has lost acknowledged data is part of no majority. Such a node neither votes nor
-// stands for election until it has all the data again. Data that survives on only one node is neither truncated nor
-// overwritten there.
+// It guarantees that a node that has lost acknowledged data does not count toward any majority. Such a node neither
+// votes nor stands for election until it has all the data again. If acknowledged data survives on only one node, that
+// node does not let a leader truncate or overwrite it.
 //
 // The package knows nothing about leases, member records or the meaning of commands. It reports its findings to the
 // owner of a [Node] through the callbacks in [Config]. See DESIGN.md.

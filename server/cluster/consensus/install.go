@@ -11,9 +11,9 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// A snapshot from the leader replaces the whole state of this node. By Raft's rules the snapshot contains that state,
-// unless a majority has lost data. In that case this node may have the only copy. The snapshot is therefore inspected
-// before it is installed, just as the end of the log is inspected before it is truncated (see parking).
+// A snapshot from the leader replaces the whole state of this node. Normally the snapshot includes everything that this
+// node has applied. If a majority has lost data, however, this node may have the only copy. The snapshot is therefore
+// inspected before it is installed. raftLog.DeleteRange protects the log in the same way.
 
 // mayInstall returns nil if the leader may send this node a snapshot that ends at end.
 func (n *Node) mayInstall(end logEnd) error {
@@ -24,8 +24,8 @@ func (n *Node) mayInstall(end logEnd) error {
 	return n.checkSnapshotNotStale(end)
 }
 
-// checkSnapshotNotStale refuses a snapshot that this node has overtaken while the snapshot was in transit. A snapshot
-// that is resent because the response was lost is accepted again.
+// checkSnapshotNotStale refuses a snapshot that is older than this node's state, which can happen if entries arrive
+// while the snapshot is in transit. A snapshot that is resent because the response was lost is accepted again.
 func (n *Node) checkSnapshotNotStale(end logEnd) error {
 	if end.Index < n.AppliedIndex() && end.Term <= n.end().Term {
 		return rpc.Errorf(rpc.KindRefused, "the snapshot is older than what is here")
@@ -46,14 +46,15 @@ func (s inspectingStore) Create(version raft.SnapshotVersion, index, term uint64
 	if _, offered := s.n.offeredSnapshots.Load(logEnd{term, index}); err != nil || !offered {
 		return sink, err // Unless Create failed, this is the node's own snapshot.
 	}
-	// This node's own snapshot can have the same end. Entries are applied while it is taken, so get the view before
-	// checking that the node is not past that end.
+	// This may still be the node's own snapshot, if that ends at the same entry as a leader's. Entries are then being
+	// applied concurrently. Read the state before the check below, so that the state cannot be newer than the snapshot.
 	here := s.n.fsm.View()
-	// The node has applied newer entries since mayInstall.
+	// Check again, because the node may have applied newer entries since mayInstall.
 	if err := s.n.checkSnapshotNotStale(logEnd{term, index}); err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
-	// After a recovery, it is no longer known which earlier entries were acknowledged.
+	// If the leader's cluster was recovered (see Recover), it is unknown which of this node's entries were
+	// acknowledged. Require the snapshot to contain all of them.
 	if isRecovered(s.n.end().Term, term) {
 		if here, err = replayAll(s.n.entries, s); err != nil {
 			return nil, errors.Join(err, sink.Cancel())
@@ -73,8 +74,8 @@ func (s inspectingStore) Create(version raft.SnapshotVersion, index, term uint64
 		nil
 }
 
-// inspect reads the state that a leader sends, and returns nil if that state contains everything in here, this node's
-// view.
+// inspect reads the snapshot that a leader sends. If the snapshot lacks anything in this node's own state (here),
+// inspect quarantines the node and returns an error.
 func (n *Node) inspect(state io.Reader, here *fsm.View) error {
 	next := fsm.New(fsm.Options{})
 	if err := next.Restore(io.NopCloser(state)); err != nil {

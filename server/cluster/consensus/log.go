@@ -10,16 +10,16 @@ import (
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// peekingLog is the log store for readers outside Raft's goroutines. It reads with Peek, because after
-// storage.LogStore.Arm a failed GetLog parks the calling goroutine instead of returning.
+// peekingLog is the log store for readers outside Raft's goroutines. It reads with Peek, which returns errors. The
+// store's own GetLog would block the goroutine on a failure (see storage.LogStore.Arm).
 type peekingLog struct{ *storage.LogStore }
 
 // GetLog implements raft.LogStore.
 func (s peekingLog) GetLog(index uint64, log *raft.Log) error { return s.Peek(index, log) }
 
 // raftLog is the log store that Raft uses: a cache on top of peekingLog. If a read fails, it falls back to the store's
-// GetLog, which parks the goroutine so that Raft does not panic. It also refuses to truncate entries that were already
-// applied.
+// GetLog, which blocks on a failure, because returning the error would make Raft panic. It also refuses to truncate
+// entries that were already applied.
 type raftLog struct {
 	*raft.LogCache
 	n *Node
@@ -44,9 +44,11 @@ func (s raftLog) StoreLogs(logs []*raft.Log) error {
 }
 
 // DeleteRange implements raft.LogStore. It refuses to truncate entries that this node has applied, and quarantines the
-// node instead. Raft's rules prevent a leader from asking for that unless a majority has lost data, in which case this
-// node may hold the only copy. If the end of the log predates a recovery, it is unknown which entries were
-// acknowledged, so all of its commands are protected.
+// node instead. A leader asks for such a truncation only if a majority has lost data, so this node may hold the only
+// copy.
+//
+// If the cluster was recovered (see Recover) after the last entry was written, it is unknown which entries were
+// acknowledged. DeleteRange then refuses to truncate any command.
 func (s raftLog) DeleteRange(from, to uint64) error {
 	first, err := s.FirstIndex()
 	if err != nil {

@@ -28,9 +28,9 @@ func meetAtSnapshot(q *raft.AppendEntriesRequest, snapshot logEnd) {
 	}
 }
 
-// mayMissSnapshot reports whether q may need meetAtSnapshot. It saves the common request, which follows the last log
-// entry, the cost of looking up the snapshot. A request that follows a snapshot from a leader needs the check too,
-// because Raft still remembers the end of the replaced log and prefers it to the snapshot at the same index.
+// mayMissSnapshot reports whether q may need meetAtSnapshot. Most requests directly follow the last log entry, and this
+// check spares them the lookup of the snapshot. The exception is a request that follows a snapshot from a leader. Raft
+// may still remember a replaced log entry at the same index, and would compare q with that entry.
 func (n *Node) mayMissSnapshot(q *raft.AppendEntriesRequest) bool {
 	_, offered := n.offeredSnapshots.Load(logEnd{q.PrevLogTerm, q.PrevLogEntry})
 	return offered || q.PrevLogEntry < n.LastIndex()
@@ -48,8 +48,8 @@ func checkStored(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) er
 }
 
 // If responses are lost, a follower can be ahead of the position from which its leader is sending. If the follower has
-// compacted its log since, it cannot match any request. The leader then does the same as at the start of a term: it
-// asks the follower to match the follower's last entry.
+// compacted its log since, it lacks the entries to compare with and rejects every request. The leader therefore probes
+// at the follower's last entry. If that entry matches the leader's log, so do all earlier entries.
 
 // appendFunc sends an AppendEntries request to one follower.
 type appendFunc func(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error

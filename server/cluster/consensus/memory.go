@@ -17,10 +17,12 @@ import (
 // record each other's progress, and a node reports its own progress to the others before its vote counts (DESIGN.md, "A
 // node that forgot").
 
-// memoryKey is the key of the memory record in the stable store. Older releases ignore this key.
+// memoryKey is the key under which the record of the nodes' progress is saved in Raft's stable store. Older releases
+// ignore this key.
 const memoryKey = "lockstep.memory"
 
-// memory is the durable record of this node's own progress and of the progress that other nodes have reported to it.
+// memory is the durable record of this node's own progress and of the progress that other nodes have reported to it. A
+// node's progress is how often it has started and how far it has applied the log.
 //
 //	{0: schema 1, 1: starts, 2: mark, 3: applied, 4: born ns, 5: doubt, 6: above, 7: [{1: node id, 2: starts, 3: mark, 4: applied}, ...]}
 type memory struct {
@@ -63,7 +65,8 @@ func (d Doubt) String() string {
 	return ""
 }
 
-// memoryStore holds the memory record and persists it. A hung disk blocks only the callers that need to save.
+// memoryStore holds and persists the record of the nodes' progress, which is used to detect a node that has lost data.
+// A hung disk blocks only the callers that need to save.
 type memoryStore struct {
 	store  *storage.LogStore
 	saving chan struct{} // capacity 1; lock held during a save, acquired before mu
@@ -74,10 +77,10 @@ type memoryStore struct {
 	dirty           bool          // guarded by mu: m has unsaved changes
 	peerStarts      uint64        // guarded by mu: number of peer starts recorded
 	savedPeerStarts uint64        // guarded by mu: number of peer starts saved to disk
-	since           time.Duration // guarded by mu: time since boot at which the doubt arose
+	since           time.Duration // guarded by mu: Config.Boot when m.Doubt was raised
 }
 
-// openMemoryStore reads the memory record and saves it with this start counted.
+// openMemoryStore reads the record of the nodes' progress, increments this node's start count, and saves the record.
 func openMemoryStore(store *storage.LogStore, now time.Duration) (*memoryStore, error) {
 	k := &memoryStore{store: store, since: now, saving: make(chan struct{}, 1)}
 	body, err := store.GetNote(memoryKey)
@@ -117,7 +120,7 @@ func randomMark() uint64 {
 	return binary.BigEndian.Uint64(b[:])
 }
 
-// save writes the memory record to disk if it has unsaved changes.
+// save writes k.m to disk if it has unsaved changes.
 func (k *memoryStore) save(ctx context.Context) error {
 	select {
 	case k.saving <- struct{}{}:
@@ -160,7 +163,7 @@ func (k *memoryStore) doubt() Doubt {
 	return k.m.Doubt
 }
 
-// doubtSince returns the time at which the current doubt arose, and whether there is a doubt.
+// doubtSince reports whether this node may have lost acknowledged data (open), and since when it has suspected so.
 func (k *memoryStore) doubtSince() (since time.Duration, open bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -184,8 +187,9 @@ func (k *memoryStore) ownProgress() recallRequest {
 	return recallRequest{Starts: k.m.Starts, Mark: k.m.Mark, Applied: k.m.Applied}
 }
 
-// recall compares the progress that node id reports with the progress recorded for it, and records any advance. If
-// unsaved is true, a peer's start is not on disk yet, and the caller must call save before it responds.
+// recall compares the progress that node id reports with the progress recorded for it. If the node has gone backwards,
+// recall sets Forgot in the answer. Otherwise it records the new progress. If unsaved is true, a peer's start count is
+// not on disk yet, and the caller must call save before it responds.
 func (k *memoryStore) recall(id string, q recallRequest) (a recallAnswer, unsaved bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -215,8 +219,8 @@ func (k *memoryStore) recall(id string, q recallRequest) (a recallAnswer, unsave
 	return recallAnswer{}, k.savedPeerStarts != k.peerStarts
 }
 
-// recordObjection records that another member knows of more progress than this node reported in q. It reports whether
-// the node was not already in the Forgot state.
+// recordObjection records that this node has lost data: another member remembers more progress than this node reported
+// in q. starts is the start count that the member remembers. The result is true if the loss was not known before.
 func (k *memoryStore) recordObjection(q recallRequest, starts uint64, now time.Duration) (news bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -233,8 +237,8 @@ func (k *memoryStore) recordObjection(q recallRequest, starts uint64, now time.D
 }
 
 // clearDoubt declares that this node again has all the data that it acknowledged. If the node had forgotten data, its
-// start count is raised above any count that other members have recorded. The doubt is cleared only if the save
-// succeeds.
+// start count is raised above any count that other members have recorded. If the record cannot be saved, the node keeps
+// its previous Doubt.
 func (k *memoryStore) clearDoubt() error {
 	k.mu.Lock()
 	was := k.m.Doubt

@@ -39,8 +39,8 @@ type Config struct {
 	Boot      func() time.Duration // monotonic time since a fixed moment; keeps running during suspend
 
 	Raft    *raft.Config  // timeouts and thresholds; Open sets the other fields
-	Ask     time.Duration // timeout for asking other nodes about this node's recorded progress
-	Remind  time.Duration // interval between checks for progress to report to other nodes
+	Ask     time.Duration // timeout for asking other nodes whether this node has lost data
+	Remind  time.Duration // interval between checks whether other nodes need a report (see Introduce)
 	Contact time.Duration // how long a candidate may count a vote after receiving it
 
 	SnapshotBytes, TrailingBytes int64 // byte equivalents of Raft's entry thresholds (see compact.go); 0 means no limit
@@ -51,7 +51,7 @@ type Config struct {
 
 	Quarantined func() string            // returns why this node's state must not be spread, or ""
 	Quarantine  func(why string)         // called if other nodes lack acknowledged entries that this node has
-	Forgot      func(member, why string) // called if a member has recorded more progress than this node has
+	Forgot      func(member, why string) // called if a member's records show that this node has lost data
 	Trouble     func(error)              // called when the log cannot be written, and with nil on recovery
 	ApplyHook   func(*raft.Log)          // for tests: sees every entry before it is applied, and may modify it
 }
@@ -68,28 +68,28 @@ type Node struct {
 	pace       pace
 	memory     *memoryStore
 	running    chan struct{}          // closed once Raft has been created
-	introduced chan struct{}          // closed once all reachable nodes were asked about this node's progress
+	introduced chan struct{}          // closed once all reachable nodes were asked whether this node lost data
 	surveyed   atomic.Pointer[survey] // result of asking all other voters; nil until all have responded
 
 	store        *storage.LogStore
 	snapshots    *storage.SnapshotStore
-	entries      raft.LogStore // store behind a cache; failed reads return an error and never park
+	entries      raft.LogStore // cached access to store; a failed read returns an error instead of blocking
 	netTransport *raft.NetworkTransport
 	backlog      backlog
 	sizes        entrySizes // used only by the goroutine that applies entries
 
 	trouble       atomic.Pointer[error] // why the log cannot be written; nil if it can
-	left          atomic.Bool           // Leave was called
+	left          atomic.Bool           // Release was called
 	configIndex   atomic.Uint64         // index of the last committed configuration applied on this node
 	leaderChanges atomic.Uint64         // number of leader changes observed
 	// by raft.ServerID: term of the last attempt to transfer leadership to that server
 	transfers sync.Map
-	// set of the logEnds of snapshots that leaders have sent; several can be in flight
+	// offeredSnapshots is the set of snapshots that leaders have sent, keyed by logEnd. Several can be in transit.
 	offeredSnapshots sync.Map
 }
 
-// Open opens the log and the snapshots, starts Raft, and begins serving recall requests from other nodes. The caller
-// must cancel ctx before calling Close.
+// Open opens the log and the snapshots, starts Raft, and begins serving methodRecall to other nodes. The caller must
+// cancel ctx before calling Close.
 func Open(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{
 		cfg: cfg, ctx: ctx, id: cfg.Dir.NodeID(), fsm: cfg.FSM, log: cfg.Logger,
@@ -183,9 +183,9 @@ const stopTimeout = 10 * time.Second // how long Close waits for Raft's goroutin
 // ErrNotStopped is returned by Close if Raft hangs and Close has given up waiting.
 var ErrNotStopped = errors.New("raft did not stop in time")
 
-// Close stops Raft and then closes its transport and log store. Releasing the store ends any parked goroutines. A
-// goroutine that hangs in a disk write cannot be ended, so Close abandons it once the store reports a hung disk, or at
-// the latest after stopTimeout.
+// Close stops Raft and then closes its transport and log store. It ends any goroutines that the store has blocked after
+// a disk error (see storage.LogStore.Arm). A goroutine that hangs in a disk write cannot be ended, so Close abandons it
+// once the store reports a hung disk, or at the latest after stopTimeout.
 func (n *Node) Close() error {
 	stopping := n.Shutdown()
 	n.pace.wakeups.fire()

@@ -18,7 +18,7 @@ import (
 
 const maxIdleDelay = time.Second // longest time that an idle pipeline delays a request
 
-// pace notifies the pipelines of events on this node.
+// pace tells the leader's replication pipelines about new entries and commits, so that they need not poll.
 type pace struct {
 	committed func(term uint64) uint64 // the commit index if this node leads in term, else 0
 	stored    atomic.Uint64            // index of the last entry passed to the log store

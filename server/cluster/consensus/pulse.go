@@ -12,15 +12,15 @@ import (
 )
 
 // HeartbeatGap returns the interval between heartbeats for a given heartbeat timeout, for example 100 ms for a timeout
-// of 350 ms. For longer timeouts the interval does not exceed Raft's own, because a follower may still be using the
-// shorter timeout.
+// of 350 ms. For longer timeouts, the interval stays at 100 ms until Raft's own longest interval, a fifth of the
+// timeout, exceeds that. It grows no faster because a follower may still be configured with a shorter timeout.
 func HeartbeatGap(timeout time.Duration) time.Duration {
 	return max(min(timeout*2/7, 100*time.Millisecond), timeout/5)
 }
 
 // heartbeatScheduler aligns the heartbeats to all followers so that they are sent together. Raft itself sends five to
-// ten per timeout, on a separate schedule for each follower. A heartbeat is delayed only before it is sent, so neither
-// side records a contact that did not happen.
+// ten per timeout, on a separate schedule for each follower. The scheduler only delays heartbeats before they are sent.
+// It never fakes or holds back a response, so the times of last contact stay correct on both sides.
 type heartbeatScheduler struct {
 	gap time.Duration
 	due sync.Map // raft.ServerID -> time.Time of the next heartbeat, if the last one succeeded

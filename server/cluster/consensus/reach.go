@@ -10,8 +10,9 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 )
 
-// Reach returns how far back this node's log and snapshots go, as log time in ms, or 0 if they are empty. They may
-// contain any data that the records have held since that time. Free pages in the log file are not considered.
+// Reach returns the timestamps, in Unix ms, of the oldest command in this node's log and of its oldest snapshot. A
+// value is 0 if there is no such data. Records that were deleted after these times may still be on disk. Free pages in
+// the log file are not considered.
 func (n *Node) Reach() (log, snapshots int64, err error) {
 	if log, err = n.logReach(); err != nil {
 		return 0, 0, err

@@ -18,8 +18,8 @@ import (
 // Recovery describes the data directory that Recover examined or recovered.
 type Recovery struct {
 	Name   string // the node's name
-	Epoch  uint64 // the epoch in which the log began
-	Latest uint64 // latest epoch that the node has heard of; above Epoch if it was left behind
+	Epoch  uint64 // number of the Raft log; a recovery or a restore into empty nodes begins a higher one
+	Latest uint64 // latest epoch that the node has heard of; higher if the cluster went on without it
 	// Term is the term of the last entry. Within one epoch, the most advanced directory has the highest term and, among
 	// equal terms, the highest last index.
 	Term   uint64
@@ -103,8 +103,8 @@ func recoverLog(dir *storage.Dir, log *storage.LogStore, do bool) (_ Recovery, e
 		func() error { return cutAfter(log, end.Index) },
 		func() error { return raft.RecoverCluster(config, all, log, log, snapshots, nowhere, alone) },
 		func() error { return failed },
-		// Raise the term only now. Otherwise, if the old cluster were restarted after a failed recovery, its nodes
-		// would continue in the new cluster's terms.
+		// Raise the term only after the steps above have succeeded. If the recovery failed and the old cluster were
+		// restarted, a raised term would spread to it, and its entries could be confused with a recovered cluster's.
 		func() error { return log.SetUint64(currentTerm, term+recoveryTermGap) },
 		func() error { return resetMemory(log) },
 		func() error { return dir.SetEpochs(all.View().Began(), 0) },
@@ -127,8 +127,8 @@ func cutAfter(log raft.LogStore, index uint64) error {
 	return log.DeleteRange(index+1, last)
 }
 
-// recoveryKey is the stable store key under which a recovery in progress records the newest snapshot from before it.
-// The value is empty at all other times.
+// recoveryKey is a key in Raft's stable store. While a recovery is in progress, its value is the id of the snapshot
+// that was the newest when the recovery began. The value is empty at all other times.
 const recoveryKey = "lockstep.recovery"
 
 func newestOf(kept []*raft.SnapshotMeta) string {
@@ -158,8 +158,8 @@ func checkRecovery(dir *storage.Dir, log *storage.LogStore, snapshots raft.Snaps
 	if err != nil {
 		return err
 	}
-	// The newest snapshot can also differ because a snapshot was damaged or because release 1 has run here since. A
-	// snapshot from a recovery has a one-member configuration at index 1.
+	// A changed newest snapshot does not prove that the recovery wrote it: a snapshot may have been damaged, or release
+	// 1 may have run here since. So also check for the mark of a recovery, a one-member configuration at index 1.
 	if string(noted) != newestOf(kept) && len(kept) > 0 && kept[0].ConfigurationIndex == 1 && len(kept[0].Configuration.Servers) == 1 {
 		return fmt.Errorf("the recovery of this data directory was interrupted, and nothing is lost by that: finish it with 'lockstep operator recover --data-dir %s'", dir.Path())
 	}
@@ -183,7 +183,8 @@ var currentTerm = []byte("CurrentTerm")
 
 const recoveryTermGap = 1 << 20
 
-// isRecovered reports whether the cluster was recovered between two terms.
+// isRecovered reports whether Recover ran between the Raft terms before and now. Recover raises the term by
+// recoveryTermGap, far more than elections do.
 func isRecovered(before, now uint64) bool { return now >= before+recoveryTermGap/2 }
 
 // replayAll returns the state that results from a node's newest snapshot and its entire log, including uncommitted
@@ -235,8 +236,8 @@ func highestApplied(log *storage.LogStore) (uint64, error) {
 	return index, nil
 }
 
-// resetMemory clears any doubt about the node's own data, because an operator has decided that this data is
-// authoritative.
+// resetMemory erases the node's suspicion that it has lost data, and its records of the other nodes' progress. By
+// running Recover, an operator has decided that this node's data is authoritative.
 func resetMemory(log *storage.LogStore) error {
 	body, err := log.GetNote(memoryKey)
 	if err != nil || body == nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// methodRecall is the RPC with which any node asks another whether it has recorded more progress for the caller than
-// the caller reports.
+// methodRecall is the RPC with which a node finds out whether it has lost data. The caller reports its start count and
+// log position, and the receiver compares them with the caller's earlier reports.
 const methodRecall = "replica.recall"
 
 // recallRequest is a node's report of its own progress, which the receiver compares with its records.
@@ -85,8 +85,8 @@ func (n *Node) serveRecall(ctx context.Context, p transport.Peer, q recallReques
 	return answer, nil
 }
 
-// recall asks node s whether it has recorded more progress than this node has. It returns an error if s has, or if s
-// did not respond.
+// recall reports this node's progress to node s. It returns an error if s remembers more progress, which means that
+// this node has lost data. It also returns an error if s does not respond.
 func (n *Node) recall(ctx context.Context, s raft.Server) (recallAnswer, error) {
 	q, answer, err := n.recallOnce(ctx, s)
 	// Retry, because a later request from this node may have arrived first and reported more progress.
@@ -101,7 +101,8 @@ func (n *Node) recall(ctx context.Context, s raft.Server) (recallAnswer, error) 
 	case !answer.Forgot, n.isAlone():
 		return answer, nil
 	}
-	// Introduce saves the objection. If the node stops first, it hears the objection again at its next start.
+	// The loss is recorded only in memory here, and Introduce saves it later. If the node stops before that, s reports
+	// the loss again at the next start.
 	if n.memory.recordObjection(q, answer.Starts, n.cfg.Boot()) {
 		n.log.Error("this node has lost data that it had acknowledged",
 			"says", s.Address, "consequence", Forgot.String())
@@ -147,7 +148,8 @@ func (n *Node) Introduce() {
 		if news := n.reportToAll(told, withApplied); withApplied && !news && n.memory.doubt() == Sure {
 			every *= remindEvery
 		}
-		// Ask here, because otherwise only an election would survey the voters.
+		// Ask the voters whether this copied directory is up to date. Otherwise the node would ask only at the next
+		// election.
 		if n.memory.doubt() == Copied && n.Has(n.id) {
 			ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Ask)
 			if _, err := n.askVoters(ctx); err != nil {
@@ -158,8 +160,9 @@ func (n *Node) Introduce() {
 	}
 }
 
-// reportToAll reports to every node that has not heard of this start. If withApplied is true, it also reports to nodes
-// that have not heard the latest applied index. It returns whether any node needed a report.
+// reportToAll sends this node's progress to every node that has not received it since this node started. told holds the
+// last report that each node has received. If withApplied is true, nodes whose last report has an older applied index
+// get a new report too. The result is true if any node needed a report.
 func (n *Node) reportToAll(told map[raft.Server]recallRequest, withApplied bool) bool {
 	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Ask)
 	defer cancel()
@@ -230,9 +233,9 @@ func (n *Node) checkVoteAllowed(id raft.ServerID, log logEnd) error {
 	return rpc.Errorf(rpc.KindRefused, "node id %s is no voter", id)
 }
 
-// askVoters surveys all other voters, and caches a successful result until the node restarts. Any entry that this node
-// may have forgotten is either in the most up-to-date of their logs or was lost by all voters, which cannot be
-// detected.
+// askVoters asks all other voters where their logs end, and caches a successful result until the node restarts. The
+// most up-to-date of those logs contains every entry that this node may have lost. The exception is an entry that all
+// voters have lost, which cannot be detected.
 func (n *Node) askVoters(ctx context.Context) (survey, error) {
 	if known := n.surveyed.Load(); known != nil {
 		return *known, nil
@@ -266,9 +269,10 @@ func (n *Node) askVoters(ctx context.Context) (survey, error) {
 	return known, nil
 }
 
-// SeenTerm returns the latest term that this node knows of, for a leader that is confirming its leadership. A node that
-// may have forgotten a later term returns an error until it has surveyed all voters, so it does not count towards that
-// leader's quorum.
+// SeenTerm returns the latest term that this node knows of, for a leader that is confirming its leadership. A node
+// whose data may be an old copy could have seen a later term and lost it. Such a node returns an error, so that it does
+// not count toward the leader's quorum. If the node is only known to be a copy, the error ends once it has asked all
+// other voters for their terms.
 func (n *Node) SeenTerm() (uint64, error) {
 	term := n.CurrentTerm()
 	if d := n.memory.doubt(); d != Sure {
@@ -281,12 +285,16 @@ func (n *Node) SeenTerm() (uint64, error) {
 	return term, nil
 }
 
-// CatchUp clears a doubt once this node has committed the leader's log up to index last. The leader reported last in
-// response to a read index request that was sent at boot time asked; 0 means that the leader reported no index. A node
-// that has forgotten data does not confirm the leader's term, so the leader's quorum did not depend on this node.
+// CatchUp lets a node that may have lost data vote again, once the node has committed the leader's log up to index
+// last. last is the end of the leader's log, or 0 if the leader did not report it. asked is the time (by Config.Boot)
+// at which this node asked the leader.
+//
+// The leader's answer can be trusted, because a quorum confirmed its leadership. A node that has lost data is never
+// part of that quorum (see SeenTerm).
 func (n *Node) CatchUp(ctx context.Context, last uint64, asked time.Duration) {
 	since, open := n.memory.doubtSince()
-	// A vote that this node gave before it lost data stays valid for as long as its candidate waits for other votes.
+	// A candidate may still count a vote that this node gave before it lost data. Use only an answer that was requested
+	// at least Config.Contact after the loss was noticed, when such votes have expired.
 	if !open || last == 0 || asked-since < n.cfg.Contact {
 		return
 	}

@@ -9,8 +9,9 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// raftFSM is the state machine that Raft uses. It refuses to take snapshots while the node is quarantined, because they
-// would outlive the quarantine. It also records the index of each committed configuration.
+// raftFSM is the state machine that Raft uses. It refuses to take snapshots while the node is quarantined, because a
+// restart ends the quarantine and would load the wrong state from them. It also records the index of each committed
+// configuration.
 type raftFSM struct {
 	*fsm.FSM
 	n         *Node
@@ -65,7 +66,8 @@ func (s raftFSM) ApplyBatch(logs []*raft.Log) []any {
 	}
 	epoch := s.View().Epoch()
 	answers := s.FSM.ApplyBatch(logs)
-	// A small entry restored a backup, and replaying it at startup would read the whole state again.
+	// One of the entries restored a backup. The entry is small, but replaying it at startup would read a whole state,
+	// so count it with the size of a snapshot.
 	if s.View().Epoch() != epoch {
 		bytes += s.n.backlog.snapshotSize.Load()
 	}

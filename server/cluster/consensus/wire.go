@@ -11,13 +11,13 @@ import (
 )
 
 // raftTransport wraps Raft's network transport and adds the behaviour that Raft leaves to its transport. Every call is
-// addressed to one incarnation of a node. Votes are exchanged only between nodes that have not lost data. Pipelines are
-// closed when Raft stops reading them (pipeline.go), and a follower that returns does not wait out a backoff
-// (returning.go).
+// addressed to a node id as well as a name, so that it cannot reach a node that has replaced the intended one. Votes
+// are exchanged only between nodes that have not lost data. Pipelines are closed when Raft stops reading them
+// (pipeline.go), and a follower that returns does not wait out a backoff (returning.go).
 type raftTransport struct {
 	*raft.NetworkTransport
 	n          *Node
-	calls      chan raft.RPC // incoming RPCs; vote requests have been screened
+	calls      chan raft.RPC // incoming RPCs; vote requests appear only if mayVote allows them
 	followers  *followerWaiter
 	heartbeats *heartbeatScheduler
 }
@@ -102,6 +102,7 @@ func (w raftTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddres
 	return w.NetworkTransport.RequestPreVote(id, incarnation(id, target), q, a)
 }
 
+// incarnation returns the transport address that reaches the node called target only if that node has the given id.
 func incarnation(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress {
 	return transport.Incarnation(string(target), string(id))
 }
@@ -182,11 +183,12 @@ const formationEntry = 1
 
 // mayVote returns nil if this node may vote for candidate. The argument log is the end of the candidate's log.
 //
-// A node that is not in its own configuration is either new or has come back with an empty directory. Such a node votes
-// while a cluster is being formed. After that, it rejects requests from release 1, because they may be meant for the
-// node that it replaces, whose log it does not have. A later release addresses this exact node, which proves that the
-// node is in the candidate's configuration. Its log can still be empty if the first leader stopped before sending
-// anything.
+// A node that is missing from its own Raft configuration is either new or has come back with an empty directory. It
+// votes freely while a cluster is being formed. After that, it votes only for candidates on release 2 or later.
+//
+// Such a candidate addresses its request to a node id, which proves that it counts this very node as a voter. (A
+// voter's log can be empty if the first leader stopped before sending anything.) A candidate on release 1 uses only the
+// name, and may mean an earlier node of that name, whose log this node does not have.
 func (n *Node) mayVote(candidate raft.Server, log logEnd) error {
 	if err := n.checkIntroduced(); err != nil {
 		return err

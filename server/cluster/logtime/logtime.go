@@ -10,10 +10,11 @@ import (
 const (
 	jumpThreshold = 2 * time.Second  // A clock that deviates this much from the elapsed time has jumped.
 	maxSampleAge  = 10 * time.Second // Older samples are ignored.
-	maxStampLead  = 30 * time.Second // A stamp this far ahead of the median is abandoned.
+	maxStampLead  = 30 * time.Second // Timestamps go back to the median if they are this far ahead of it.
 )
 
-// Sample is a reading of a node's wall clock, paired with this node's boot clock at that moment.
+// Sample is a reading of a node's wall clock. Boot is the reading of the local boot clock, a monotonic clock that keeps
+// running during suspend, at the same moment.
 type Sample struct {
 	Wall int64 // Unix time in milliseconds
 	Boot time.Duration
@@ -32,8 +33,8 @@ type Clocks struct {
 	Jumped time.Duration
 }
 
-// New returns Clocks that start from the log time known at the election. Stamps advance from that time until a majority
-// has reported its clocks.
+// New returns the Clocks of a newly elected leader. logTime is the timestamp of the last log entry, and now is the boot
+// clock. Timestamps advance from logTime until a majority has reported its clocks.
 func New(logTime int64, now time.Duration) Clocks {
 	return Clocks{samples: map[string]Sample{}, lastMedian: Sample{Wall: logTime, Boot: now}, stamp: logTime}
 }
@@ -72,8 +73,9 @@ func (c *Clocks) Median(voters []string, now time.Duration) int64 {
 	return c.lastMedian.At(now)
 }
 
-// Next returns the stamp for an entry that is logged now, which is the median. The stamp goes backwards only if the
-// previous stamp is far ahead of the median. Log time is set back to such a stamp only when an operator requests it.
+// Next returns the timestamp for an entry that is logged now, which is normally the median. If the median is slightly
+// behind the previous timestamp, Next repeats that timestamp. If it is more than maxStampLead behind, Next goes back to
+// the median. The state machine's own time follows such a step back only when an operator requests it.
 func (c *Clocks) Next(voters []string, now time.Duration) int64 {
 	if median := c.Median(voters, now); median > c.stamp || c.stamp-median > maxStampLead.Milliseconds() {
 		c.stamp = median

@@ -18,8 +18,8 @@ func CheckPeer(v *fsm.View, p transport.Peer) error {
 	return Admit(v, n, p.NodeID, p.KeyHash[:])
 }
 
-// Admit returns an error if an incarnation of a node may not talk to the members. n is the node's record; its key
-// record is read from v.
+// Admit returns an error if the node with the given id and certificate key may not talk to the members. n is the record
+// for the node's name. The node's other keys are read from v.
 func Admit(v *fsm.View, n Node, nodeID string, keyHash []byte) error {
 	switch {
 	case n.IsRetired(nodeID):

@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-// keysRecord is the body of a record of kind node that lists the former certificate keys and the next key of the node
-// called Name[1:]. A key of a removed node is refused under any node name.
+// keysRecord lists the former certificate keys and the next key of one node. It is stored as a record of kind node, and
+// Name is "~" followed by the node's name. A key of a removed node is refused under any node name.
 //
 //	{0: schema 1, 1: "~" and the node's name, 11: [{1: key hash, 2: removed}, ...], 12: key hash}
 //
@@ -20,7 +20,7 @@ type keysRecord struct {
 	Schema uint8       `cbor:"0,keyasint"`
 	Name   string      `cbor:"1,keyasint"`
 	Keys   []formerKey `cbor:"11,keyasint"`           // oldest first
-	Next   []byte      `cbor:"12,keyasint,omitempty"` // offered by the current incarnation; see Offer
+	Next   []byte      `cbor:"12,keyasint,omitempty"` // the key that the node is about to use; see Offer
 }
 
 type formerKey struct {
@@ -68,7 +68,8 @@ func indexOfKey(keys []formerKey, hash []byte) int {
 	return slices.IndexFunc(keys, func(k formerKey) bool { return bytes.Equal(k.Hash, hash) })
 }
 
-// removedNodesWithKey returns the names of the removed nodes that had a key and therefore cause it to be refused.
+// removedNodesWithKey returns the names of the removed nodes that had the certificate key with the given hash. It
+// leaves out a node if an operator has allowed the key again.
 func removedNodesWithKey(v *fsm.View, hash []byte) (names []string) {
 	all := All(v)
 	v.Ascend(fsm.KindNode, keysPrefix, func(id fsm.ID, rec fsm.Record) bool {

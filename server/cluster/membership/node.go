@@ -30,20 +30,20 @@ type Node struct {
 	FeatureLevel uint32    `cbor:"7,keyasint,omitempty"`
 	Removed      bool      `cbor:"8,keyasint,omitempty"`
 	Allowed      bool      `cbor:"9,keyasint,omitempty"`  // may join once, regardless of the other fields
-	Retired      []retired `cbor:"10,keyasint,omitempty"` // earlier incarnations, oldest first
+	Retired      []retired `cbor:"10,keyasint,omitempty"` // earlier nodes of this name, oldest first
 	Demoted      bool      `cbor:"13,keyasint,omitempty"` // has no vote until an operator gives it one
 	Replica      bool      `cbor:"14,keyasint,omitempty"` // has no vote, by its own configuration
 }
 
-// retired is an incarnation of a node that a later incarnation replaced.
+// retired identifies a node that was replaced by another node with the same name and a new node id.
 type retired struct {
 	ID string `cbor:"1,keyasint"`
-	At int64  `cbor:"2,keyasint"` // log time, ms
+	At int64  `cbor:"2,keyasint"` // time of the replacement, in Unix ms
 }
 
 const maxRetired = 16
 
-// Retire adds the current incarnation to the list of retired incarnations.
+// Retire records that the node with id n.NodeID was replaced at the given time, in Unix ms.
 func (n *Node) Retire(at int64) {
 	if n.NodeID == "" || n.IsRetired(n.NodeID) {
 		return
@@ -54,7 +54,7 @@ func (n *Node) Retire(at int64) {
 	}
 }
 
-// IsRetired reports whether an incarnation was replaced by another.
+// IsRetired reports whether the node with the given id had this name and was replaced by another node.
 func (n *Node) IsRetired(id string) bool {
 	return slices.ContainsFunc(n.Retired, func(r retired) bool { return r.ID == id })
 }

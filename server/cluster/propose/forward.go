@@ -26,8 +26,9 @@ const (
 )
 
 // batchDelay returns how much longer the next batch should grow before it is sent. Every batch costs each node a disk
-// write, regardless of its size. Under load, a batch therefore waits for half of the callers, so that one half gets its
-// responses while the other half is replicated. With only a few callers there is no delay.
+// write, regardless of its size. Under load, a batch therefore waits until it holds the transactions of half of the
+// concurrent callers. One half of the callers then gets its responses while the other half's batch is replicated. With
+// only a few callers there is no delay.
 func (pr *Proposer) batchDelay() time.Duration {
 	waiting, _ := pr.queue.depth()
 	underway := int(pr.forwardedTxns.Load())

@@ -3,8 +3,8 @@
 // Transactions wait in a queue, from which one goroutine takes them in batches. If this node is the leader, it packs a
 // batch into one log entry; otherwise it forwards the batch to the leader. A failed transaction that may be retried
 // returns to the queue unchanged. The state machine recognizes it by its id, so a transaction that is proposed twice is
-// applied once. A transaction is reported as failed only if it is certainly in no log; otherwise its outcome is
-// unknown.
+// applied once. A transaction is reported as failed only if it cannot have reached any node's log. Otherwise its
+// outcome is reported as unknown.
 package propose
 
 import (
@@ -60,11 +60,11 @@ type Proposer struct {
 	ctx      context.Context
 	cfg      Config
 	queue    *queue        // transactions that wait to be packed or forwarded
-	yields   yields        // records for which the leader's own transactions must wait
+	yields   yields        // records on which the leader lets another node's retry go first
 	flights  chan flight   // entries given to Raft, in order
 	forwards chan struct{} // a token for each batch on its way to the leader
 
-	forwardedTxns atomic.Int64  // transactions in those batches
+	forwardedTxns atomic.Int64  // number of transactions on their way to the leader
 	nextBatch     growingBatch  // the next batch; owned by the dispatcher
 	retryDelay    time.Duration // delay before retrying unsent transactions; owned by the dispatcher
 	// callers is the recent peak of concurrent transactions, which decays with each batch. It is owned by the
@@ -93,8 +93,8 @@ func (pr *Proposer) Close() { pr.queue.close() }
 // Propose submits t and returns its outcome. It looks for a leader for up to Timeout. Once an attempt may have been
 // logged, it waits up to another Timeout for the outcome.
 //
-// membership marks a membership change. Such a change is allowed while the nodes' states are split, so that the split
-// can be repaired.
+// membership marks a membership change. Other writes are blocked while the nodes' states differ and none has a
+// majority. Membership changes stay allowed, because the repair needs them.
 //
 // The error is an *rpc.Error, or a *kms.Error if t needs a level that the cluster has not reached.
 func (pr *Proposer) Propose(ctx context.Context, t *fsm.Txn, membership bool) (fsm.Outcome, error) {
@@ -143,8 +143,8 @@ func (pr *Proposer) awaitOutcome(ctx context.Context, p *pending) (fsm.Outcome, 
 	}
 }
 
-// giveUp stops waiting for p and removes it from the queue. p is known to have failed only if no attempt can have
-// reached a log.
+// giveUp stops waiting for p and removes it from the queue. It reports a definite failure only if no attempt can have
+// reached a log, and an unknown outcome otherwise.
 func (pr *Proposer) giveUp(p *pending) (fsm.Outcome, error) {
 	inQueue := p.state.Swap(abandoned) == queued
 	if o, met := pr.cfg.FSM.View().Txn(p.txn.ID, p.txn.Request); met {
@@ -215,8 +215,8 @@ func (pr *Proposer) send() bool {
 	select {
 	case pr.forwards <- struct{}{}:
 	default:
-		// Do not block: the dispatcher must stay free in case this node becomes the leader. The next batch that returns
-		// wakes it.
+		// Too many batches are on their way. Do not wait for one, because this goroutine must stay free in case this
+		// node becomes the leader. It is woken when a batch returns.
 		return false
 	}
 	batch := pr.queue.take(maxForwardBytes, maxForwardTxns, func(p *pending) bool { return !p.remote })
@@ -256,8 +256,8 @@ func (pr *Proposer) pack(stamp func() int64, batch []*pending) bool {
 	if level.Taken(pr.cfg.FSM.View(), level.ShortBatches) {
 		encode = fsm.EncodeShortBatch
 	}
-	// The encoded bytes are already available, but encoding again costs only 0.2 µs per transaction. It also validates
-	// them once more, which matters because no node can skip a bad log entry.
+	// Each transaction is already encoded in p.wire, but encoding it again costs only 0.2 µs. Doing so validates it
+	// once more, which matters because no node can skip a bad log entry.
 	data, err := encode(stamp(), txns)
 	if err != nil {
 		pr.failBatch(batch, rpc.Errorf(rpc.KindInvalid, "not a transaction: %v", err), false)

@@ -13,7 +13,7 @@ type pending struct {
 	txn        *fsm.Txn
 	wire       []byte // result of fsm.EncodeTxn; same size as in a log entry
 	remote     bool   // forwarded by another node, which does its own retries
-	membership bool   // A membership change is allowed while the states are split, so that the split can be repaired.
+	membership bool   // a membership change; allowed even while the nodes' states differ
 	done       chan struct{}
 
 	outcome fsm.Outcome // set before done is closed
@@ -76,8 +76,8 @@ func (q *queue) wakeDispatcher() {
 	}
 }
 
-// take claims the waiting transactions that want accepts, up to the limits. The first such transaction is claimed even
-// if it exceeds maxBytes.
+// take removes and returns the queued transactions for which want returns true, up to maxBytes and maxTxns. The first
+// such transaction is returned even if it exceeds maxBytes.
 func (q *queue) take(maxBytes, maxTxns int, want func(*pending) bool) (batch []*pending) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -12,15 +12,16 @@ import (
 // takes a few milliseconds, because that node must first catch up with the conflicting change.
 const maxYield = 100 * time.Millisecond
 
-// yields tracks the records on which another node's change has just lost a conflict. The leader always sees new changes
-// first. If it did not yield, a record that its own callers change constantly could never be changed through another
-// node.
+// yields tracks the records on which a change from another node has just failed with a conflict. The leader delays its
+// own changes to these records, so that the other node's retry can succeed. Without the delay, the leader would always
+// win, because it sees each new revision first.
 type yields struct {
 	mu    sync.Mutex
 	until map[fsm.Ref]time.Duration // guarded by mu: end of each wait, in boot time
 }
 
-// recordOutcome records the outcome of another node's transaction and reports whether that ended a wait for it.
+// recordOutcome records the outcome of another node's transaction. It reports whether the leader's own changes were
+// waiting for that transaction and may now proceed.
 func (y *yields) recordOutcome(t *fsm.Txn, status fsm.Status, now time.Duration) bool {
 	ref, ok := firstRecord(t)
 	if !ok {

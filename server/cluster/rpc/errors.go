@@ -15,7 +15,7 @@ const (
 	KindNoQuorum Kind = "no_quorum" // No leader with a quorum was found in time.
 	// The transaction may or may not have been applied. Proposing it again is safe.
 	KindOutcomeUnknown Kind = "outcome_unknown"
-	KindCannotConfirm  Kind = "cannot_confirm" // No fresh read index was obtained in time.
+	KindCannotConfirm  Kind = "cannot_confirm" // The leader did not confirm in time that this node is current.
 	KindNoLease        Kind = "no_lease"       // The freshness lease has expired or was never acquired.
 	KindQuarantined    Kind = "quarantined"    // This node's state differs from the majority's.
 	KindSplit          Kind = "digest_split"   // The nodes' states differ and none has a majority, so writes stop.
