@@ -12,23 +12,23 @@ const (
 	maxFreeBatches      = 4
 )
 
-// group is a set of callers whose records are committed together as one batch. Callers wait until settled is closed,
-// and then read err and signed.
+// group collects the records of concurrent callers, which are then written together as one batch. Callers wait until
+// the channel settled is closed, and then read err and signed.
 type group struct {
-	// lines holds the records, without their chain links. It is guarded by Log.mu while the group is pending, and then
-	// owned by the committer.
+	// lines holds the rendered records, which are not yet linked into the hash chain. It is guarded by Log.mu while the
+	// group is Log.pending, and then owned by the goroutine that runs Log.commit.
 	lines       []*[]byte
-	head        bool         // guarded like lines: append AuditHead after the records
+	head        bool         // guarded like lines: end the batch with a signature over the chain (AuditHead)
 	stop        bool         // guarded like lines: append AuditStopped last
-	wantNotices bool         // guarded like lines: write a batch for the notices, even without records
+	wantNotices bool         // guarded like lines: write a batch for Log.notices even if lines is empty
 	waiters     []sinkWaiter // guarded like lines
 
-	settled chan struct{} // closed under Log.mu, once
+	settled chan struct{} // closed under Log.mu when the batch has succeeded or failed
 	err     error         // written before settled is closed
-	signed  *chain.Head   // written before settled is closed: the head that AuditHead signs
+	signed  *chain.Head   // written before settled is closed: the signed chain position, or nil
 }
 
-// sinkWaiter waits until one particular sink has accepted or missed a batch.
+// sinkWaiter is a caller that waits until one particular sink has written a batch or has failed to.
 type sinkWaiter struct {
 	sink  *sinkQueue
 	taken chan error // buffered 1
@@ -36,23 +36,23 @@ type sinkWaiter struct {
 
 func (g *group) empty() bool { return len(g.lines) == 0 && !g.head && !g.stop && !g.wantNotices }
 
-// batch is a Batch on its way to the sinks.
+// batch is a Batch together with the state that tracks its delivery to the sinks.
 type batch struct {
 	Batch
-	group    *group // nil once settled
+	group    *group // the waiting callers; nil once they have their result
 	last     chainPos
-	preamble []notice       // the notices at the start of the batch
+	preamble []notice       // the log's own records, which start the batch
 	waiters  []sinkWaiter   // notified under Log.mu
 	notices  int            // number of entries from Log.notices in this batch
 	late     int            // number of entries from Log.late in this batch
-	block    *blockedPeriod // the blocked period that ends when enough sinks have this batch, or nil
+	block    *blockedPeriod // the outage that ends when enough sinks have this batch, or nil
 	dropped  int64          // number of dropped records that this batch reports
 	at       time.Time
 	due      time.Time  // the deadline for the waiting callers
-	signer   Signer     // nil if heads are not signed
-	head     chain.Head // the head that AuditHead signs; zero if the batch has no AuditHead
+	signer   Signer     // nil if the chain is not being signed
+	head     chain.Head // the chain position that the batch's AuditHead record signs; zero if it has no such record
 
-	refs    int   // guarded by Log.mu: references held by the committer and the sinks
+	refs    int   // guarded by Log.mu: references held by Log.commit and the sinks
 	taken   int   // guarded by Log.mu: number of sinks that have the batch
 	failed  int   // guarded by Log.mu: number of sinks that will not have it in time
 	failure error // guarded by Log.mu: the joined errors of those sinks
@@ -64,8 +64,8 @@ type chainPos struct {
 	hash chain.Hash
 }
 
-// notice builds a record about the trail itself, given the record's position in the chain. A notice is written again
-// until enough sinks have it.
+// notice builds a record that the log writes about itself, such as AuditStarted. seq is the record's sequence number,
+// and prev is the hash of the record before it. A notice is written again until enough sinks have it.
 type notice func(seq uint64, prev chain.Hash) Record
 
 // renewPending starts a new, empty pending group. The caller must hold mu or have exclusive access to l.
@@ -74,8 +74,8 @@ func (l *Log) renewPending() {
 	l.spare, l.waiting = nil, 0
 }
 
-// enqueue adds a record, without its chain link, to the pending group. The caller must not modify line until the group
-// is settled.
+// enqueue adds a rendered record to the group that will be written next, and returns that group. The caller must not
+// modify line until the group's channel settled is closed.
 func (l *Log) enqueue(line *[]byte) (*group, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -93,7 +93,8 @@ func (l *Log) enqueue(line *[]byte) (*group, error) {
 	return l.pending, nil
 }
 
-// updatePending applies change to the pending group, without adding a record, and wakes the committer.
+// updatePending applies change to the group that will be written next, and wakes the commit goroutine. It adds no
+// record.
 func (l *Log) updatePending(change func(*group)) (*group, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -108,7 +109,8 @@ func (l *Log) updatePending(change func(*group)) (*group, error) {
 	return l.pending, nil
 }
 
-// writeNotices queues notices and waits until enough sinks have them. On error, they stay queued for the next batch.
+// writeNotices queues records about the log itself and waits until enough sinks have them. On error, they stay queued
+// for the next batch.
 func (l *Log) writeNotices(n ...notice) error {
 	g, err := l.postNotices(n...)
 	if err != nil {
@@ -118,7 +120,8 @@ func (l *Log) writeNotices(n ...notice) error {
 	return g.err
 }
 
-// postNotices queues notices without waiting. On any error except ErrClosed, they stay queued for the next batch.
+// postNotices is like writeNotices, but does not wait. On any error except ErrClosed, the notices stay queued for the
+// next batch.
 func (l *Log) postNotices(n ...notice) (*group, error) {
 	return l.postNoticesWith(func(*group) {}, n...)
 }
@@ -140,7 +143,7 @@ func (l *Log) postNoticesWith(change func(*group), n ...notice) (*group, error) 
 	return l.pending, nil
 }
 
-// wake makes sure that the committer picks up the pending group. The caller must hold mu.
+// wake makes sure that the commit goroutine picks up l.pending. The caller must hold mu.
 func (l *Log) wake() {
 	if l.busy {
 		return
@@ -151,8 +154,8 @@ func (l *Log) wake() {
 	}
 }
 
-// commit is the committer goroutine. It builds one batch at a time, and starts the next only after the previous batch
-// is settled.
+// commit runs as a goroutine, called the committer. It turns the pending records into a batch and passes the batch to
+// the sinks. It starts the next batch only after the previous batch has succeeded or failed.
 func (l *Log) commit() {
 	defer l.stopSinks()
 	for range l.work {
@@ -179,9 +182,9 @@ func (l *Log) commit() {
 	}
 }
 
-// takePending takes the pending group and chooses the sinks for its batch. It returns nil if there is nothing to do. It
-// returns a group without a batch if too few sinks are available; that group has already failed and gets no position in
-// the chain.
+// takePending takes the pending group, chooses the sinks for it, and returns it with a new batch. It returns a nil
+// group if there is nothing to write. If too few sinks are available, it fails the group and returns it with a nil
+// batch; the group's records then get no sequence numbers.
 func (l *Log) takePending() (*group, *batch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -202,8 +205,9 @@ func (l *Log) takePending() (*group, *batch) {
 	return g, b
 }
 
-// newBatch creates a batch that starts with the trail's notices. Notices of records that the chosen sinks have missed
-// come first, so that the explanation of a gap directly follows the gap. The caller must hold mu.
+// newBatch creates a batch that starts with the records that the log writes about itself. If a chosen sink has missed
+// records, the AuditRecordsMissed record comes first, so that it directly follows the gap in that sink. The caller must
+// hold mu.
 func (l *Log) newBatch(g *group, now time.Time) *batch {
 	var b *batch
 	if n := len(l.batches); n > 0 {
@@ -229,7 +233,8 @@ func (l *Log) newBatch(g *group, now time.Time) *batch {
 	}
 	b.notices, b.late, b.block = len(l.notices), 0, l.blocked.Load()
 	b.preamble = append(b.preamble, l.notices...)
-	// Hold back late records while blocked, or every retry would write them again to the working sinks.
+	// While the log is blocked, leave out the records queued by Later. The batch will probably fail again, and each
+	// attempt would add another copy of them to the sinks that still work.
 	if b.block == nil || g.stop {
 		b.late = len(l.late)
 		b.preamble = append(b.preamble, l.late...)
@@ -276,14 +281,16 @@ func (l *Log) appendChained(b *batch, record []byte) {
 	b.Ends = append(b.Ends, len(b.Lines))
 }
 
-// settle releases the callers of a batch once its outcome is certain. The caller must hold mu.
+// settle wakes the callers that wait for b, if b has succeeded or failed. A batch succeeds when the required number of
+// sinks have it, and fails when too many sinks have failed to reach that number. The caller must hold mu.
 func (l *Log) settle(b *batch) {
 	g := b.group
 	switch {
 	case g == nil:
 		return
 	case b.taken >= l.options.Require || len(b.Ends) == 0:
-		if len(b.Ends) > 0 { // An empty batch acknowledges nothing, because the records before it may have failed.
+		// An empty batch was never written, so it does not show that the sinks work or have the earlier records.
+		if len(b.Ends) > 0 {
 			l.acked = b.last.seq
 			l.blocked.CompareAndSwap(b.block, nil)
 		}
@@ -295,7 +302,7 @@ func (l *Log) settle(b *batch) {
 		}
 		if len(l.late) == 0 {
 			l.late = nil
-		} else if !l.closed { // The next batch carries the remaining late records.
+		} else if !l.closed { // Start another batch for the remaining records that Later queued.
 			l.pending.wantNotices = true
 			l.wake()
 		}
@@ -324,7 +331,7 @@ func (b *batch) notifyWaiters(m *sinkQueue, err error) {
 	}
 }
 
-// reuse recycles the buffers of a settled group and its batch.
+// reuse recycles the buffers of a group and its batch, after the group's callers have their result.
 func (l *Log) reuse(g *group, b *batch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -21,11 +21,12 @@ const (
 	tempSuffix    = ".tmp" // suffix of a file that is still being written
 	shippedSuffix = ".shipped"
 
-	// compressPause is the sleep after each block, which takes a third of a millisecond to compress. Compression
-	// therefore uses at most a quarter of one CPU and never delays other work for long, yet still outpaces new records
-	// on a busy machine.
+	// compressPause is how long compression sleeps after each block. A block takes about a third of a millisecond, so
+	// compression uses at most a quarter of one CPU and never delays other work for long. That is still faster than a
+	// busy node writes new records.
 	compressPause = time.Millisecond
-	// syncEvery is the number of bytes written between syncs. A larger sync would delay the syncs of records.
+	// syncEvery is the number of compressed bytes written between two fsync calls. Syncing more data at once would
+	// delay the fsync calls for new audit records.
 	syncEvery = 1 << 20
 )
 
@@ -34,12 +35,12 @@ var (
 	errContentDiffers = errors.New("it differs from the original file")
 )
 
-// compress compresses the rotated files, oldest first. The newest rotated file stays uncompressed, because a program
-// that tails the files may still be reading it, and because a release that reads only plain files finds the end of the
-// chain there.
+// compress compresses the rotated files, oldest first. The newest rotated file stays uncompressed for two reasons. A
+// program that tails the files may still be reading it. And a release that cannot read compressed files needs it to
+// find the last record of the hash chain.
 //
-// A plain file is removed only after the compressed file has its final name, is on disk, and has been read back and
-// compared. A crash therefore leaves one file or both. If both remain, the next sweep removes the plain file.
+// An uncompressed file is removed only after its compressed copy has its final name, is on disk, and has been read back
+// and compared. A crash therefore leaves one file or both. If both remain, the next call removes the uncompressed file.
 func (s *FileSink) compress() {
 	all, err := s.rotatedFiles()
 	if err == nil {
@@ -86,8 +87,8 @@ func (s *FileSink) removeTempFiles() error {
 	return err
 }
 
-// compressFile writes a compressed copy of f to the path to, unless exists says that the copy is already there, and
-// then removes f.
+// compressFile writes a compressed copy of f to the path to, and then removes f. If exists is true, the copy is already
+// there and is only compared with f.
 func (s *FileSink) compressFile(f rotatedFile, to string, exists bool) error {
 	plain, err := s.options.files.read(f.path)
 	if err != nil {
@@ -198,8 +199,8 @@ func dropPageCache(f file) {
 	}
 }
 
-// pause sleeps between blocks of work. It returns an error to abort the work if the sink is closing, or if the disk is
-// full and the next sweep may free space.
+// pause sleeps between two blocks of compression. It returns an error to abort the compression if the sink is closing.
+// It also does so if the disk is full and a retention limit is set, so that the removal of old files can run.
 func (s *FileSink) pause() error {
 	time.Sleep(compressPause)
 	switch {
@@ -237,8 +238,9 @@ func (s *FileSink) compressedByUs(path string) bool {
 	return ours
 }
 
-// shippedMarks returns the names of the marker files that show that the file at path was shipped to a receiver. A
-// marker may use the file's current name or its name before compression.
+// shippedMarks returns the possible names of the marker file for the audit file at path. A marker file shows that the
+// audit file has been sent to a remote receiver. Its name is based on the audit file's current name, or on the name
+// before compression.
 func shippedMarks(path string) []string {
 	marks := []string{path + shippedSuffix}
 	if plain, zipped := strings.CutSuffix(path, chain.Compressed); zipped {

@@ -8,9 +8,9 @@
 // is used again once it recovers.
 //
 // The converse is not guaranteed: a record whose Append failed may still be in a sink, even though its response was
-// never sent. If the change was made despite the failure, Later writes its record as soon as possible. Anyone with
-// access to a sink can read its records. The packages that implement the operations decide which parameters are
-// recorded; plaintext, ciphertext, secrets and shares never are.
+// never sent. If the audited operation changed something although Append failed, Log.Later writes its record as soon as
+// possible. Anyone with access to a sink can read its records. The packages that implement the operations decide which
+// parameters are recorded; plaintext, ciphertext, secrets and shares never are.
 //
 // The table shows the effect of a fault on a file sink that is required. If the sink is not required, Append returns
 // nil, and a later record in the file explains the gap.

@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/internal/platform"
 )
 
-// FileOptions configures OpenFile. The zero value means durability `write` and no rotation.
+// FileOptions configures OpenFile. The zero value means no fsync after writes, and no rotation.
 type FileOptions struct {
 	Fsync      bool          // Write returns after fsync, so records survive a power loss
 	MaxSize    int64         // size in bytes at which the file is rotated; 0: never
@@ -42,10 +42,10 @@ type file interface {
 
 // FileSink is a Sink that appends to a file, with one write per batch.
 //
-// After an error, the file is reopened for the next batch, so the sink recovers by itself. If a failed write left a
-// torn line, the next write first ends that line with a newline. If a regular file has been moved, deleted or replaced,
-// the sink switches to the file that is now at the path. File maintenance, such as rotation and sweeping, rarely delays
-// a record by more than a rename, and never makes a record fail.
+// After an error, the file is reopened for the next batch, so the sink recovers by itself. If a failed write left an
+// incomplete (torn) line, the next write first ends that line with a newline. If a regular file has been moved, deleted
+// or replaced, the sink switches to the file that is now at the path. Rotating, compressing and removing old files
+// never makes a record fail, and rarely delays a record for longer than a rename takes.
 type FileSink struct {
 	path    string      // immutable
 	options FileOptions // immutable, with defaults filled in
@@ -58,14 +58,14 @@ type FileSink struct {
 	torn        bool          // owned by Write: out ends in a line without its newline
 	pathChecked time.Time     // owned by Write: when the path was last checked
 	sweepAt     time.Time     // owned by Write
-	swept       time.Time     // owned by Write: when the last sweep began
+	swept       time.Time     // owned by Write: when the last sweep (removal of old files) began
 	sweeps      sync.WaitGroup
 
-	packed map[string]bool // owned by the sweep: files that this node compressed
+	packed map[string]bool // owned by the sweep goroutine: files that this node compressed
 
 	reopen          atomic.Bool
 	size            atomic.Int64 // size of a regular file after the last write
-	periodEnd       atomic.Int64 // end of the file's period, in Unix ns; 0: never
+	periodEnd       atomic.Int64 // when the file is due for rotation by MaxAge, in Unix ns; 0: never
 	rotateNotBefore atomic.Int64 // do not rotate before this time, in Unix ns
 	sweeping        atomic.Bool
 	closing         atomic.Bool
@@ -73,7 +73,7 @@ type FileSink struct {
 	rotateErr       atomic.Pointer[error] // error of the last rotation, or nil
 	removeErr       atomic.Pointer[error] // why the last sweep could not remove a file, or nil
 	compressErr     atomic.Pointer[error] // error of the last compression, or nil
-	syncErr         atomic.Pointer[error] // error that leaves the durability of written records in doubt, or nil
+	syncErr         atomic.Pointer[error] // first failed fsync, after which written records may be lost; or nil
 
 	syncing sync.Mutex // serializes calls of Sync
 
@@ -81,10 +81,10 @@ type FileSink struct {
 	unsynced []file // guarded by mu: previous files that may still have unsynced data
 }
 
-// OpenFile opens path for appending, and creates it with mode 0600 if it does not exist. An existing regular file is
-// changed to that mode if this process's user owns it, and is rejected if another user owns it and it is accessible to
-// others. A disk that cannot be written to right now is not an error; the sink fails and is retried later. OpenFile
-// does fail if it cannot read the end of the chain.
+// OpenFile opens path for appending, and creates it with mode 0600 if it does not exist. If an existing regular file is
+// accessible to other users, OpenFile changes its mode to 0600, or fails if another user owns the file. A disk that
+// cannot be written to right now is not an error; the sink's writes fail until the disk recovers. OpenFile does fail if
+// it cannot read the last record, from which the hash chain must continue.
 func OpenFile(path string, o FileOptions) (*FileSink, error) {
 	if o.files == nil {
 		o.files = osFiles{}
@@ -115,10 +115,11 @@ func OpenFile(path string, o FileOptions) (*FileSink, error) {
 // Name implements Sink.
 func (s *FileSink) Name() string { return "file:" + s.path }
 
-// Last returns the end of the chain as it was found in the files when the sink was opened.
+// Last returns the last record that the sink's files held when the sink was opened.
 func (s *FileSink) Last() Found { return s.found }
 
-// Announce sets the callback that records file removals. Without one, removals are not recorded.
+// Announce sets the function that writes an audit record when the sink removes an old file. If it is never called,
+// removals are not recorded.
 func (s *FileSink) Announce(record announce) { s.record = record }
 
 // Write implements Sink.
@@ -174,8 +175,9 @@ func (s *FileSink) moved(busy bool) bool {
 	return false
 }
 
-// open opens the file and checks whether a failed write or a crash left a torn line at its end. The line is terminated
-// by the next write, not here, because open must succeed on a full disk so that old files can be removed.
+// open opens the file and checks whether a failed write or a crash left an incomplete line at its end. The next write
+// adds the missing newline. open does not write it, because open must succeed on a full disk so that old files can be
+// removed.
 func (s *FileSink) open() error {
 	f, err := s.options.files.open(s.path)
 	if err != nil {
@@ -289,7 +291,8 @@ func restrictToOwner(f *os.File) error {
 	return fmt.Errorf("%s has mode %v and belongs to another user: let nobody but its owner read or write it (chmod 600)", f.Name(), info.Mode().Perm())
 }
 
-// move creates the destination exclusively first, because a rename would silently replace an existing file.
+// move renames a file, and fails if the destination exists. os.Rename would silently replace the destination, so move
+// first creates it with O_EXCL.
 func (osFiles) move(from, to string) error {
 	f, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

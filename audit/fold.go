@@ -9,31 +9,31 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// These limits bound the records of refusals. Even a flood from many sources writes at most foldOwn individual records
-// and foldSources + 1 summary records per second.
+// These limits bound the audit records for refused requests of unauthenticated callers. Even a flood from many
+// addresses writes at most foldOwn individual records and foldSources + 1 summary records per second.
 const (
 	foldWindow  = time.Second
-	foldAfter   = 10  // see Options.FoldAfter
-	foldOwn     = 100 // see Options.FoldOwn
+	foldAfter   = 10  // default of Options.FoldAfter
+	foldOwn     = 100 // default of Options.FoldOwn
 	foldSources = 256 // distinct sources per window; the rest are grouped as foldOthers
 	foldNames   = 16  // distinct event names or error codes per record; the rest are grouped as foldOther
 	foldOthers  = "others"
 	foldOther   = "other"
 )
 
-// fold summarizes the refusals of unauthenticated callers. In each one-second window, ten refusals per source and a
-// hundred in total get individual records. The rest are counted, and written as one summary record per source when the
-// window ends. A window starts with the first refusal after the previous window has ended. An IPv6 source is its /64
-// network.
+// fold keeps unauthenticated callers from flooding the trail with refused requests. In each one-second window, ten
+// refusals per source address and a hundred in total get individual records by default. The rest are counted, and
+// written as one summary record per source when the window ends. A window starts with the first refusal after the
+// previous window has ended. An IPv6 source is its /64 network.
 //
-// A counted refusal gets its response before its record is written. A crash therefore loses the counts of the current
-// window and any summaries that are not written yet. While records cannot be written, refusals are not counted but fail
-// as audit-blocked.
+// A counted refusal gets its response before its summary is written. A crash therefore loses the counts of the current
+// window and any summaries that are not written yet. While records cannot be written, refusals are not counted; the
+// caller gets kms.CodeAuditBlocked instead.
 type fold struct {
 	log   *Log
 	timer *time.Timer // fires only at the end of a window
 
-	posting sync.Mutex // held while summaries are posted, so that close waits for the previous window
+	posting sync.Mutex // held during write, so that close waits for a write that the timer started
 
 	mu      sync.Mutex
 	sources map[string]*tally // guarded by mu: tallies of this window; nil if no window is open
@@ -50,7 +50,7 @@ type tally struct {
 	first, last  time.Time
 	events       map[string]uint64
 	codes        map[string]uint64 // by errorCode
-	epoch, index uint64            // of the latest refusal
+	epoch, index uint64            // version of the replicated state at the latest refusal
 }
 
 func (f *fold) init(l *Log) {
@@ -59,8 +59,9 @@ func (f *fold) init(l *Log) {
 	f.timer.Stop()
 }
 
-// tryCount reports whether the refusal r was counted and so needs no record of its own. If it returns an error, the
-// caller gets that error instead of the refusal.
+// tryCount counts the refusal r towards a summary record if the limits on individual records are reached. It reports
+// whether it did; if so, r must not be written. If it returns an error, the client must get that error instead of the
+// refusal.
 func (f *fold) tryCount(r *Record) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -144,11 +145,13 @@ func (f *fold) write() {
 		}
 	}
 	if counted != nil {
-		_, _ = f.log.postNotices(counted...) // The log is closed only after the last summaries are posted.
+		// This cannot lose the summaries: Log.Close calls f.close before it closes the log.
+		_, _ = f.log.postNotices(counted...)
 	}
 }
 
-// close posts the remaining summaries before the log's last batch. Later refusals get individual records.
+// close passes the remaining summaries to the log, before the log writes its last batch. Later refusals get individual
+// records.
 func (f *fold) close() {
 	f.mu.Lock()
 	f.closed = true
@@ -172,8 +175,8 @@ func (t *tally) notice(node string) notice {
 	return func(uint64, chain.Hash) Record { return r }
 }
 
-// NetworkOf returns the source by which refusals are counted: an IPv4 address, an IPv6 /64 network, or the truncated
-// text if addr is not an IP address.
+// NetworkOf returns the key under which refusals from addr are counted. That is the address itself for IPv4, and the
+// /64 network for IPv6. If addr is not an IP address, it is returned truncated.
 func NetworkOf(addr string) string {
 	a, err := netip.ParseAddr(addr)
 	if err != nil {

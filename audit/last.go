@@ -19,11 +19,12 @@ const (
 	olderFiles       = 8        // number of rotated files searched for the end of the chain
 )
 
-// stoppedMark occurs only in the line of an AuditStopped record, because quotes inside strings are escaped.
+// stoppedMark identifies the line of an AuditStopped record. A caller cannot forge it inside another record, because
+// quotes inside strings are escaped.
 var stoppedMark = []byte(`,"eventSource":"` + serviceEventSource + `","eventName":"` + eventStopped + `",`)
 
-// findChainEnd looks for the end of the chain in the current file or, if that has no chained record yet, in the rotated
-// files.
+// findChainEnd returns the last record of the hash chain. It looks in the current file and, if that file has no chained
+// record yet, in the rotated files.
 func (s *FileSink) findChainEnd() (Found, error) {
 	found, size, err := s.findInFile()
 	if err != nil || found.Seq != 0 || size < 0 {
@@ -37,13 +38,14 @@ func (s *FileSink) findChainEnd() (Found, error) {
 	for _, f := range older {
 		plain[f.path] = true
 	}
-	// A compressed file whose plain file still exists may be incomplete.
+	// Ignore a compressed file if its uncompressed original still exists, because the copy may be incomplete.
 	older = slices.DeleteFunc(older, func(f rotatedFile) bool {
 		return f.zipped && plain[strings.TrimSuffix(f.path, chain.Compressed)]
 	})
 	older = older[max(0, len(older)-olderFiles):]
 	begins, damaged := uint64(0), map[string]error{}
-	for _, f := range older { // Read them all, because copying may have changed their modification times.
+	// Read every file instead of only the newest. The order may rest on modification times, which copying changes.
+	for _, f := range older {
 		first, last, err := rangeOf(f.path)
 		if err != nil {
 			damaged[f.path] = err
@@ -59,14 +61,14 @@ func (s *FileSink) findChainEnd() (Found, error) {
 		if err == nil {
 			continue
 		}
-		// Otherwise the damaged file precedes a readable file.
+		// A damaged file can be ignored only if a readable file is known to start later in the chain.
 		if first := firstReadableSeq(f.path); first == 0 || first >= begins {
 			return Found{}, fmt.Errorf("the end of the audit trail may be in %s, which cannot be read: put a whole copy of it there, or move it away, and what only it had counts as missing: %w", f.path, err)
 		}
 		s.options.Logger.Warn("a rotated audit file cannot be read; the trail continues from a later file",
 			"file", f.path, "error", err)
 	}
-	found.Clean = found.Clean && size == 0 // Any content of the current file was written after AuditStopped.
+	found.Clean = found.Clean && size == 0 // If the current file has content, something was written after AuditStopped.
 	return found, nil
 }
 
@@ -153,8 +155,9 @@ func firstReadableSeq(path string) uint64 {
 	return 0
 }
 
-// lastRecord returns the last complete, chained line in a file of the given size. Torn lines and unchained lines from
-// older releases are skipped. The result is Clean if the line is AuditStopped and ends the file.
+// lastRecord returns the last complete line that is linked into the hash chain, in a file of the given size. It skips
+// incomplete lines, and lines from older releases that have no link. The result is Clean if the line is AuditStopped
+// and ends the file.
 func lastRecord(f io.ReaderAt, size int64) (Found, error) {
 	for look := int64(initialScanBytes); ; look *= 2 {
 		look = min(look, size, maxScanBytes)
@@ -162,7 +165,7 @@ func lastRecord(f io.ReaderAt, size int64) (Found, error) {
 		if err != nil {
 			return Found{}, err
 		}
-		whole := bytes.LastIndexByte(text, '\n') // Anything after the last newline is torn.
+		whole := bytes.LastIndexByte(text, '\n') // Anything after the last newline is an incomplete line.
 		for whole >= 0 {
 			line := text[:whole]
 			whole = bytes.LastIndexByte(line, '\n')

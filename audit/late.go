@@ -7,13 +7,13 @@ import (
 )
 
 // maxLate is the maximum number of records that Later queues. No new operations start while records cannot be written,
-// so the queue holds only those that were in flight at that moment.
+// so the queue needs room only for the operations that were running when the writes began to fail.
 const maxLate = 1024
 
 // Later queues a record that Append could not write, for an action that was carried out anyway. The record is written
-// with its original event ID as soon as enough sinks accept records again, directly after the batch that ends the
-// blocked period. A sink that accepted the first attempt may then have the record twice. Queued records are lost if the
-// process exits. Records beyond maxLate are only counted, and reported in AuditRecordsDropped.
+// with its original event ID, directly after the first batch that enough sinks accept again. A sink that accepted the
+// first attempt may then have the record twice. Queued records are lost if the process exits. Records beyond maxLate
+// are only counted, and reported in AuditRecordsDropped.
 func (l *Log) Later(r Record) {
 	// Copy the slices, because the caller may keep using them.
 	r.Parameters, r.Response, r.Details, r.Resources = slices.Clone(r.Parameters), slices.Clone(r.Response), slices.Clone(r.Details), slices.Clone(r.Resources)
@@ -34,7 +34,7 @@ func (l *Log) queueLate(r *Record) bool {
 		return false
 	}
 	l.late = append(l.late, func(uint64, chain.Hash) Record { return *r })
-	if l.down == nil { // Otherwise the record goes into the first batch after a hung write ends.
+	if l.down == nil { // While hung writes leave too few sinks, the record waits for the first batch after they end.
 		l.pending.wantNotices = true
 		l.wake()
 	}

@@ -51,26 +51,28 @@ type Sink interface {
 	Close() error
 }
 
-// rotator is a Sink that lets the Log choose the rotation point, so that each file ends with a signed head.
-// WantsRotation is called before each batch, possibly while Write is running.
+// rotator is a Sink that lets the Log choose when to rotate its file, so that the Log can end each file with a
+// signature over the chain. WantsRotation is called before each batch, possibly while Write is running.
 type rotator interface{ WantsRotation(now time.Time) bool }
 
 // chainEndFinder is a Sink that knows the last record that it held when it was opened.
 type chainEndFinder interface{ Last() Found }
 
-// announcer is a Sink that writes records about itself, through the function that Announce provides (see Log.announce).
-// The sink must call that function from a separate goroutine, because it blocks until the record is written.
+// announcer is a Sink that writes audit records about its own actions, such as removing a file. The Log calls Announce
+// to give the sink a function for that (see Log.announce). The function blocks until the sink has written the record,
+// so the sink must call it from another goroutine than Write.
 type announcer interface{ Announce(record announce) }
 
-// Found is the end of the chain as found at startup. The zero value is the start of a new chain.
+// Found describes the last record that a sink held at startup, from which the hash chain continues. The zero value is
+// the start of a new chain.
 type Found struct {
 	Seq   uint64     // sequence number of the last complete record; 0 if there is none
-	Hash  chain.Hash // hash of that record's line
-	Clean bool       // that record is AuditStopped
+	Hash  chain.Hash // hash of the last record's line
+	Clean bool       // the last record is AuditStopped, so the node shut down cleanly
 }
 
-// Signer signs the heads of the chain. Sign is called by the committer goroutine, for which all records wait, and must
-// not call the Log.
+// Signer signs a head of the hash chain: the sequence number and hash of the latest record. No record is written while
+// Sign runs, and Sign must not call the Log.
 type Signer interface {
 	Sign(seq uint64, hash chain.Hash, at time.Time) (head chain.Head, public ed25519.PublicKey, sig []byte)
 }
@@ -83,8 +85,8 @@ type Options struct {
 	Node    string           // this node's name, for the trail's own records
 	Now     func() time.Time // nil means time.Now
 
-	// FoldAfter is the number of unauthenticated refusals per source and second that get individual records; 0 means
-	// 10.
+	// FoldAfter is the number of refused unauthenticated requests, per source address and second, that get individual
+	// records. Further refusals are counted in a summary record. 0 means 10.
 	FoldAfter int
 	FoldOwn   int // like FoldAfter, but for all sources together; 0 means 100
 
@@ -102,17 +104,17 @@ type Log struct {
 	runID   uint64                        // random and immutable; the first half of every event ID
 	count   atomic.Uint64                 // counter for the second half of event IDs
 	lines   sync.Pool                     // of *[]byte
-	blocked atomic.Pointer[blockedPeriod] // changes under mu
+	blocked atomic.Pointer[blockedPeriod] // nil unless records cannot be written; changed only under mu
 	fold    fold
 
-	from Found      // owned by the committer: where this run continues the chain
-	seq  uint64     // owned by the committer: sequence number of the last record
-	hash chain.Hash // owned by the committer: hash of the last record's line
-	text []byte     // owned by the committer: buffer for rendering a notice
+	from Found      // owned by the commit goroutine: the record from which this run continues the chain
+	seq  uint64     // owned by the commit goroutine: sequence number of the last record
+	hash chain.Hash // owned by the commit goroutine: hash of the last record's line
+	text []byte     // owned by the commit goroutine: buffer for rendering a notice
 
-	work  chan struct{} // buffered 1: wakes the committer; closed by Close
+	work  chan struct{} // buffered 1: wakes the commit goroutine; closed by Close
 	ended sync.WaitGroup
-	alarm *time.Timer // calls expire
+	alarm *time.Timer // calls expire, which fails the writes that have timed out
 
 	mu       sync.Mutex
 	sinks    []*sinkQueue // the slice is immutable
@@ -120,29 +122,30 @@ type Log struct {
 	begun    bool         // guarded by mu: the first batch has been built
 	pending  *group       // guarded by mu: collects new records; never nil
 	waiting  int          // guarded by mu: bytes in pending
-	notices  []notice     // guarded by mu: notices waiting to be written
+	notices  []notice     // guarded by mu: records about the log itself that wait to be written
 	late     []notice     // guarded by mu: records queued by Later
 	dropped  int64        // guarded by mu: records that Later dropped and that are not yet reported
 	spare    []*[]byte    // guarded by mu: a slice to reuse for the next pending group
 	batches  []*batch     // guarded by mu: free list
-	busy     bool         // guarded by mu: the committer is working on a batch
+	busy     bool         // guarded by mu: the commit goroutine is working on a batch
 	armed    bool         // guarded by mu: the alarm is set
 	down     error        // guarded by mu: non-nil while hung writes leave too few sinks
 	signer   Signer       // guarded by mu
 	closed   bool         // guarded by mu
-	finished bool         // guarded by mu: the committer has ended
+	finished bool         // guarded by mu: the commit goroutine has ended
 	closeErr error        // guarded by mu
 	acked    uint64       // guarded by mu: sequence number of the last record that enough sinks have
-	headSeq  uint64       // guarded by mu: sequence number covered by the last acknowledged head
+	headSeq  uint64       // guarded by mu: last record covered by a signature that enough sinks have
 	headTime time.Time    // guarded by mu
 }
 
 // blockedPeriod is a period during which too few sinks accept records.
 type blockedPeriod struct{ since time.Time }
 
-// New starts a Log, which takes ownership of the sinks and closes them. The chain continues from the highest record in
-// any sink, and the first new record, AuditStarted, names that position. New returns once that record has been written
-// or has failed; Healthy reports a failure. A sink that is still an Opening is put to use once it has opened.
+// New starts a Log, which takes ownership of the sinks and closes them. The hash chain continues from the record with
+// the highest sequence number in any sink. The first new record, AuditStarted, names that position. New returns once
+// AuditStarted has been written or has failed; Healthy reports a failure. A sink of type *Opening is used as soon as it
+// has opened.
 func New(o Options) (*Log, error) {
 	if o.Require == 0 {
 		o.Require = 1
@@ -222,8 +225,9 @@ func (l *Log) append(r *Record) error {
 	return nil
 }
 
-// AppendAll is like Append, for several records of one authenticated call. The records share writes, but the call never
-// has much more than the size of one long record pending, so it cannot fill the queue.
+// AppendAll is like Append, for several records of one authenticated call. It queues several records at once, so that
+// they share a write. After about maxDocument bytes, it waits for them to be written, so that one call cannot fill the
+// queue.
 func (l *Log) AppendAll(records []Record) error {
 	var groups []*group
 	var err error
@@ -248,8 +252,8 @@ func (l *Log) AppendAll(records []Record) error {
 	return nil
 }
 
-// block records that err prevented a record from being written, and returns the error for the caller. It queues the
-// AuditResumed notice immediately, so that whichever batch ends the blocked period reports that first.
+// block marks the log as blocked because err prevented a record from being written, and returns the error for the
+// caller. It already queues the AuditResumed record, so that the first batch that succeeds again reports the outage.
 func (l *Log) block(err error) error {
 	l.mu.Lock()
 	first := l.blocked.Load() == nil
@@ -276,8 +280,9 @@ func blockedError(cause error) error {
 // Blocked reports whether the last attempt to write records failed.
 func (l *Log) Blocked() bool { return l.blocked.Load() != nil }
 
-// Healthy returns nil if a record could be written now, and otherwise the error that Append would return. While the log
-// is blocked, Healthy probes it by writing the queued notices, including AuditResumed, and then the late records.
+// Healthy returns nil if a record could be written now, and otherwise the error that Append would return. If the log is
+// blocked, Healthy tests the sinks with two batches. The first holds the log's own queued records, including
+// AuditResumed, and the second holds the records queued by Later.
 func (l *Log) Healthy() error {
 	if l.blocked.Load() == nil {
 		return nil
@@ -304,16 +309,16 @@ func (l *Log) Found() (Found, bool) {
 	return l.found, !l.isOpeningFile()
 }
 
-// SetSigner sets the signer for future heads. A nil s disables signing.
+// SetSigner sets the Signer for future AuditHead records. A nil s disables signing.
 func (l *Log) SetSigner(s Signer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.signer = s
 }
 
-// SignHead appends an AuditHead record, which signs all records before it. It returns the signed head once enough sinks
-// have the record and a file has synced it to disk, regardless of the durability setting. It returns false if there is
-// no signer.
+// SignHead appends an AuditHead record, which signs all records before it. It returns the signed position once enough
+// sinks have the record and one file sink has synced it to disk, even if FileOptions.Fsync is off. It returns false if
+// there is no signer.
 func (l *Log) SignHead() (chain.Head, bool, error) {
 	g, err := l.updatePending(func(g *group) { g.head = true })
 	if err != nil {

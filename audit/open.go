@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Opening is a Sink that is still being opened. A Log treats it as hung until the real sink is available.
+// Opening is a placeholder for a Sink that is still being opened. A Log treats it like a sink whose write hangs, until
+// the real sink is available.
 type Opening struct {
 	name string
 	open func() (Sink, error)
@@ -55,7 +56,8 @@ func (o *Opening) Close() error {
 	return nil
 }
 
-// isFile reports whether the sink is a file, and so may hold the end of the chain.
+// isFile reports whether the sink is a file. Only a file can hold records of an earlier run, from which the hash chain
+// must continue.
 func (o *Opening) isFile() bool { return strings.HasPrefix(o.name, "file:") }
 
 var (
@@ -99,7 +101,8 @@ func (l *Log) attachSink(m *sinkQueue, s Sink) {
 	}
 	m.sink, m.lastErr, m.hung, m.openedLate = s, nil, false, true
 	l.down = l.hungError()
-	l.pending.wantNotices = true // Force a batch, which writes the waiting notices and reports the sink's gap.
+	// Start a batch, which writes the queued notices and reports the records that this sink missed.
+	l.pending.wantNotices = true
 	l.wake()
 	l.mu.Unlock()
 	l.logger.Info("the audit sink was opened", "sink", m.name)
@@ -114,8 +117,9 @@ func (l *Log) connectAnnouncer(m *sinkQueue, s Sink) {
 	}
 }
 
-// placeLateSinks determines the chain position of the sinks that opened late. The committer calls it before it builds a
-// batch, with mu held.
+// placeLateSinks handles the sinks that finished opening after the log had started. For each, it finds the last record
+// that the sink holds and marks the later records as missed. If the sink already holds the next sequence number, the
+// chain skips past the sink's records. It is called before each batch, with mu held.
 func (l *Log) placeLateSinks() {
 	for _, m := range l.sinks {
 		if !m.openedLate {
@@ -143,9 +147,10 @@ func (l *Log) placeLateSinks() {
 	}
 }
 
-// beginChain prepares the chain before the first batch. If no file has provided the end of the chain and a file is
-// still being opened, the chain starts above any sequence number that this file can contain. The number of microseconds
-// since 1970 is such a bound. The caller must hold mu.
+// beginChain fixes the first sequence number before the first batch. There is a special case if no records were found
+// but a file is still being opened. That file may hold records whose numbers must not be used again. The chain then
+// starts at the number of microseconds since 1970, which is higher than any number in the file. The caller must hold
+// mu.
 func (l *Log) beginChain() {
 	if l.begun {
 		return

@@ -13,14 +13,15 @@ const (
 	retryAfter = 1 * time.Second // delay before a failed sink is retried, if the other sinks suffice
 )
 
-// sinkQueue is a sink together with its queue of batches. A sink accepts batches in order. After it has missed a batch,
-// it gets only a batch that starts with AuditRecordsMissed, so every gap in a sink is explained.
+// sinkQueue is a sink together with its queue of batches, which the sink gets in order. If the sink misses a batch, the
+// next batch that it gets starts with an AuditRecordsMissed record. Every gap in a sink's records is therefore
+// explained.
 type sinkQueue struct {
-	sink  Sink       // an Opening is replaced once, under Log.mu, before the first write
+	sink  Sink       // an *Opening is replaced by the real sink, under Log.mu, before the first write
 	name  string     // immutable
 	ready *sync.Cond // uses Log.mu; signalled when a batch is queued or the log is closed
 
-	syncing atomic.Bool // a sync of the sink is running or waiting
+	syncing atomic.Bool // Log.syncThrough is syncing this sink, or waiting to do so
 
 	// The fields below are guarded by Log.mu.
 	queue      []*batch
@@ -28,11 +29,11 @@ type sinkQueue struct {
 	writing    *batch // the batch being written, or nil
 	began      time.Time
 	hung       bool // a write or the open has timed out and counts as failed
-	openedLate bool // the sink opened late, and its position in the chain is not yet known
+	openedLate bool // the sink opened after the log started, and placeLateSinks has not handled it yet
 
 	chosen     bool     // the sink gets the batch that is being built
 	taken      chainPos // the last record that the sink acknowledged
-	gap        uint64   // first record that the sink missed; 0 if there is no gap
+	gap        uint64   // sequence number of the first record that the sink missed; 0 if there is no gap
 	gapErr     error    // the cause of the gap
 	lastGapEnd uint64   // last record of the most recently reported gap, or 0
 	gapReport  *batch   // the batch whose AuditRecordsMissed reports the gap
@@ -43,8 +44,8 @@ type sinkQueue struct {
 	misses  uint64 // number of records missed
 	lastErr error  // error of the last write, or nil
 
-	awaited uint64        // the record for which a goroutine is waiting
-	arrival chan struct{} // closed when the sink has or has missed awaited; nil if nobody waits
+	awaited uint64        // sequence number of the record that the caller of awaitRecord waits for
+	arrival chan struct{} // closed when the sink has written or missed that record; nil if nobody waits
 }
 
 // addSinks creates a queue for each sink.
@@ -60,9 +61,10 @@ func (l *Log) addSinks(sinks []Sink) {
 	l.down = l.hungError()
 }
 
-// align sets the chain to continue from the highest record in any sink, preferring the first sink on a tie. A sink with
-// fewer records has missed the difference. A sink with a different record at that number has missed the whole chain. It
-// is called before the first batch, and the caller must hold mu or have exclusive access to l.
+// align makes the hash chain continue from the record with the highest sequence number in any sink. On a tie, the first
+// sink wins. A sink whose records end earlier is marked as having missed the rest. A sink that has a different record
+// with that number is marked as having missed the whole chain. It is called before the first batch, and the caller must
+// hold mu or have exclusive access to l.
 func (l *Log) align() {
 	for _, m := range l.sinks {
 		if f, ok := m.sink.(chainEndFinder); ok {
@@ -92,8 +94,8 @@ var (
 	errDiverged = errors.New("the sink has other records than another one")
 )
 
-// start starts the goroutines. If there is only one sink, the committer writes to it directly, which saves a context
-// switch per batch.
+// start starts the commit goroutine and one writer goroutine per sink. A single sink gets no writer: the commit
+// goroutine writes to it directly, which saves a context switch per batch.
 func (l *Log) start() {
 	l.ended.Add(1)
 	go l.commit()
@@ -117,7 +119,8 @@ func (l *Log) chooseSinks(now time.Time) error {
 			n++
 		}
 	}
-	for _, m := range l.sinks { // If more sinks are required, retry failed sinks without waiting.
+	// If too few were chosen, add the sinks that failed recently, without waiting for their retry time.
+	for _, m := range l.sinks {
 		if n < l.options.Require && !m.chosen && m.canQueue() {
 			m.chosen = true
 			n++
@@ -139,8 +142,8 @@ func (l *Log) chooseSinks(now time.Time) error {
 	return err
 }
 
-// canQueue reports whether a batch may be queued for the sink. A sink with a gap must first finish all earlier batches,
-// so that its last record is certain. The caller must hold Log.mu.
+// canQueue reports whether a batch may be queued for the sink. A sink that has missed records must first finish all
+// earlier batches, because the report of the gap names the last record that the sink has. The caller must hold Log.mu.
 func (m *sinkQueue) canQueue() bool {
 	switch {
 	case m.hung || m.queued > maxQueue:
@@ -159,7 +162,7 @@ func (m *sinkQueue) canQueue() bool {
 func (l *Log) deliver(b *batch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(b.Ends) == 0 { // A head was requested, but there is no signer.
+	if len(b.Ends) == 0 { // The batch is empty, for example because SignHead was called without a signer.
 		l.settle(b)
 		return
 	}
@@ -236,7 +239,7 @@ func (l *Log) dequeue(m *sinkQueue) *batch {
 	return b
 }
 
-// arm makes sure that the alarm fires within the timeout. The caller must hold mu.
+// arm makes sure that expire runs within the timeout. The caller must hold mu.
 func (l *Log) arm() {
 	if !l.armed {
 		l.armed = true
@@ -331,9 +334,9 @@ func (l *Log) dropQueued(m *sinkQueue, i int, why error) {
 	m.queue = m.queue[:i]
 }
 
-// expire is called by the alarm, which is set at most once per timeout. It fails writes that have exceeded the timeout,
-// and any batch, queued or being written, whose callers have waited that long. Batches queued behind a hung write are
-// discarded too, and are never written.
+// expire runs when the timer l.alarm fires. It fails each write that has taken longer than the timeout. It also fails
+// each batch whose callers have waited that long, whether the batch is queued or being written. Batches that are queued
+// behind a hung write are discarded, and are never written to that sink.
 func (l *Log) expire() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -352,7 +355,8 @@ func (l *Log) expire() {
 			l.recordFailure(m, b, ErrHung)
 			l.dropQueued(m, 0, ErrHung)
 		}
-		// Only the last queued batch can be unsettled. The sink is merely slow, so it keeps its other batches.
+		// Callers can be waiting only for the newest batch, because commit builds one batch at a time. If their
+		// deadline has passed, drop only that batch: the sink is slow but working, so it keeps the older batches.
 		if i := len(m.queue) - 1; i >= 0 && m.queue[i].group != nil && passed(m.queue[i].due) {
 			l.dropQueued(m, i, ErrBusy)
 		}
@@ -377,8 +381,8 @@ func (m *sinkQueue) writeDeadline(timeout time.Duration) time.Time {
 	return end
 }
 
-// hungError returns the errors of the hung sinks if too few other sinks remain, and otherwise nil. The caller must hold
-// mu.
+// hungError returns nil if at least Options.Require sinks are not hung. Otherwise it returns the errors of the hung
+// sinks. The caller must hold mu.
 func (l *Log) hungError() error {
 	var err error
 	n := 0
@@ -394,7 +398,8 @@ func (l *Log) hungError() error {
 	return err
 }
 
-// stopSinks tells the sink goroutines that the committer has finished. It closes a single sink itself.
+// stopSinks tells the sinks' writer goroutines that no more batches will come. A single sink has no such goroutine, so
+// stopSinks closes it directly.
 func (l *Log) stopSinks() {
 	defer l.ended.Done()
 	l.mu.Lock()
@@ -421,8 +426,8 @@ func (l *Log) closeSink(m *sinkQueue) {
 	l.closeErr = errors.Join(l.closeErr, err)
 }
 
-// waitClosed stops the committer and waits, at most for the timeout, until all records are written and the sinks are
-// closed.
+// waitClosed stops the commit goroutine and waits until all records are written and the sinks are closed. It returns
+// ErrHung if that takes longer than the timeout.
 func (l *Log) waitClosed() error {
 	close(l.work)
 	ended := make(chan struct{})

@@ -50,7 +50,7 @@ type Record struct {
 	Service      bool   // eventType is AwsServiceEvent: the event has no caller
 	Details      []Pair // serviceEventDetails; a non-nil value implies Service
 	Node         string // additionalEventData.node: the node that served the call
-	Epoch, Index uint64 // additionalEventData.index, "EPOCH.INDEX": the state used for the decision
+	Epoch, Index uint64 // additionalEventData.index, "EPOCH.INDEX": version of the state that the call used
 	Door         string // additionalEventData.door: the door that received the call, such as "rest"
 	TraceID      string // additionalEventData.traceId: the call's W3C trace id, 32 hex digits
 }
@@ -109,7 +109,7 @@ type Pair struct {
 	Members    []Pair
 	unquoted   bool // Value is a JSON number or boolean.
 	list       bool // Members is rendered as an array, without keys.
-	document   bool // The size limit is 24 KiB for Value or the array.
+	document   bool // Value, or the array, is limited by maxDocument instead of the usual limit.
 }
 
 // Int returns a Pair with a number.
@@ -142,8 +142,8 @@ func List[T ~string](key string, texts []T) Pair {
 // Entries returns a Pair with an array of the entries' values.
 func Entries(key string, entries []Pair) Pair { return Pair{Key: key, Members: entries, list: true} }
 
-// FirstEntries is like Entries, but takes only the first n entries that fit in one record without truncation, and at
-// least one. The caller must put the rest in further records.
+// FirstEntries is like Entries, but takes only as many entries as fit in one record without truncation, and at least
+// one. n is the number taken. The caller must put the rest in further records.
 func FirstEntries(key string, entries []Pair) (p Pair, n int) {
 	var text []byte
 	for size := len("[]"); n < len(entries); n++ {
@@ -163,9 +163,9 @@ func Document(key, text string) Pair { return Pair{Key: key, Value: text, docume
 // U+FFFD.
 func (r *Record) AppendJSON(b []byte) []byte { return append(r.appendOpen(b), "}}"...) }
 
-// appendOpen appends the record up to the point where chain.AppendLink continues. If the line is too long, it truncates
-// the parameters, response and details by the excess. That is always enough, because all other fields take less than 40
-// KiB.
+// appendOpen appends the record as JSON without the closing braces, so that chain.AppendLink can add the hash chain's
+// fields. If the line would exceed maxRecord, it shortens the parameters, response and details by the excess. That is
+// always enough, because all other fields take less than 40 KiB.
 func (r *Record) appendOpen(b []byte) []byte {
 	const atLeast = len("nullnullnull") // minimum size of the three truncated fields
 	start := len(b)
@@ -449,7 +449,8 @@ func appendKey(b []byte, s string) []byte { return appendText(b, s, 6*len(s)) }
 func appendText(b []byte, s string, limit int) []byte {
 	b = append(b, '"')
 	to := len(b) + max(limit, 0)
-	// Every input byte takes at least one output byte, so a character that is split here would not fit anyway.
+	// Drop the input that cannot fit. This may split a character, which is harmless: every input byte takes at least
+	// one output byte, so that character is beyond the limit.
 	s = s[:min(len(s), max(limit, 0)+utf8.UTFMax)]
 	start := 0
 	for i := 0; i < len(s); {

@@ -22,8 +22,8 @@ const (
 	nameAttempts = 1000
 )
 
-// beginFile records the size of the file and the end of its rotation period. The period is the one that contains the
-// last record, so an empty file has no period yet.
+// beginFile records the size of the file and the time at which it is due for rotation by age. That time is the end of
+// the MaxAge period that contains last, the time of the file's last record. An empty file is never due.
 func (s *FileSink) beginFile(size int64, last time.Time) {
 	s.size.Store(size)
 	s.periodEnd.Store(0)
@@ -41,7 +41,7 @@ func (s *FileSink) WantsRotation(now time.Time) bool {
 	return s.options.MaxSize > 0 && size >= s.options.MaxSize || ends != 0 && at >= ends
 }
 
-// maintainFiles runs after a write. It rotates the file and starts a sweep if they are due.
+// maintainFiles runs after a write. It rotates the file and starts the removal of old files, if either is due.
 func (s *FileSink) maintainFiles(rotate bool) {
 	now := s.options.Now()
 	s.full.Store(false)
@@ -61,8 +61,8 @@ func (s *FileSink) maintainFiles(rotate bool) {
 	}
 }
 
-// startSweep starts a background sweep, unless a sweep is already running. The remaining files are then compressed, if
-// that is enabled.
+// startSweep removes old files in the background and then, if compression is enabled, compresses the remaining files.
+// It does nothing if the previous run has not finished.
 func (s *FileSink) startSweep(now time.Time) {
 	if !s.sweeping.CompareAndSwap(false, true) {
 		return
@@ -77,8 +77,8 @@ func (s *FileSink) startSweep(now time.Time) {
 	})
 }
 
-// sweepAfterFailure starts a sweep after a failed write, because the disk may be full. It does so at most once a
-// minute, because failed writes come in bursts.
+// sweepAfterFailure starts the removal of old files after a failed write, because the disk may be full. It does so at
+// most once a minute, because failed writes come in bursts.
 func (s *FileSink) sweepAfterFailure(failure error) {
 	s.full.Store(platform.DiskFull(failure))
 	if now := s.options.Now(); now.Sub(s.swept) >= minSweepInterval {
@@ -153,13 +153,13 @@ func (s *FileSink) rotatedFiles() ([]rotatedFile, error) {
 	return all, nil
 }
 
-// sweep removes rotated files that are too old, exceed the size limit or have been shipped. It starts with the oldest,
-// so the remaining trail has no holes.
+// sweep removes rotated files that are too old, exceed the size limit or have been sent to a remote receiver. It starts
+// with the oldest, so the remaining trail has no holes.
 //
-// Each removal is first recorded in this sink and signed. Otherwise it would look like tampering. The same is true of a
-// removal record that was not signed before a restart, because anybody could have written it. A file that is only too
-// old or shipped stays until its removal is signed. If the files exceed the size limit or the disk is full, they are
-// removed regardless.
+// A missing file looks like tampering, so sweep first writes a signed audit record of the removal to this sink. An
+// unsigned record is weaker evidence, because after a restart anybody could have written it. A file therefore normally
+// stays until its removal record is signed. Only if the files exceed the size limit or the disk is full does sweep
+// remove it without a signature.
 func (s *FileSink) sweep(now time.Time) {
 	all, err := s.rotatedFiles()
 	if err != nil {
@@ -201,8 +201,9 @@ func (s *FileSink) sweep(now time.Time) {
 	s.removeErr.Store(nil)
 }
 
-// recordRemoval writes an audit record that the file at path is being removed. next is the file that follows it. If the
-// file is unreadable, its last record is derived from the start of next.
+// recordRemoval writes an audit record that says that the file at path is being removed, and which records the file
+// held. If the file is unreadable, its last sequence number and hash are taken from the first record of the following
+// file, next. If unsigned is true, the audit record need not be signed.
 func (s *FileSink) recordRemoval(path, next string, unsigned bool) error {
 	if s.record == nil {
 		return nil
@@ -222,7 +223,8 @@ func (s *FileSink) recordRemoval(path, next string, unsigned bool) error {
 	return err
 }
 
-// report logs a failed file operation and stores the error in where, until the operation succeeds and clears it.
+// report logs a failed file operation with the message what, and stores err in *where for Trouble to return. The caller
+// clears *where when the operation succeeds again.
 func (s *FileSink) report(where *atomic.Pointer[error], what string, err error) {
 	where.Store(&err)
 	s.options.Logger.Error(what, "file", s.path, "error", err)

@@ -5,8 +5,8 @@ import "time"
 // Stats is a snapshot of the state of a Log.
 type Stats struct {
 	Seq      uint64    // sequence number of the last record that enough sinks have accepted
-	HeadSeq  uint64    // last record covered by the last signed head; 0 if none since startup
-	HeadTime time.Time // time at which that head was signed
+	HeadSeq  uint64    // sequence number of the last record that a signature covers; 0 if none since startup
+	HeadTime time.Time // time of that signature
 	Blocked  bool      // Records cannot be written, so all requests are refused.
 	Folded   uint64    // refusals since startup that were aggregated into summary records
 	Sinks    []SinkStats
@@ -15,8 +15,8 @@ type Stats struct {
 // SinkStats is the state of one sink.
 type SinkStats struct {
 	Name string
-	// Healthy is true if the last write succeeded, no write hangs, and the sink has no gap that its next batch will not
-	// explain.
+	// Healthy is true if the last write succeeded and no write hangs. After the sink has missed records, it is false
+	// until the sink has accepted the record that reports the gap.
 	Healthy   bool
 	Records   uint64 // records acknowledged since startup
 	Missed    uint64 // records missed since startup

@@ -11,8 +11,8 @@ import (
 // syncer is a Sink that can make accepted records survive a power failure.
 type syncer interface{ Sync() error }
 
-// maxUnsynced is the maximum number of former files that wait for a Sync. Beyond that, the oldest is synced
-// immediately.
+// maxUnsynced is the maximum number of rotated or replaced files that are kept open for the next Sync. If there are
+// more, the oldest is synced immediately.
 const maxUnsynced = 8
 
 var (
@@ -20,9 +20,10 @@ var (
 	errNotRegularFile = errors.New("the sink is not a regular file")
 )
 
-// syncThrough returns nil as soon as one sink that supports syncing has all records up to seq on disk. A head is
-// anchored only after that, so that no anchor refers to a record that a power failure could lose. Sinks sync
-// independently, so a hung sink does not block the others. syncThrough waits for at most the log's timeout.
+// syncThrough returns nil as soon as one sink that supports syncing has all records up to seq on disk. The cluster
+// stores a signature over the chain only after that, so a stored signature never covers a record that a power failure
+// could lose. Sinks sync independently, so a hung sink does not block the others. syncThrough waits for at most the
+// log's timeout.
 func (l *Log) syncThrough(seq uint64) error {
 	late, cancel := context.WithTimeout(context.Background(), l.options.Timeout)
 	defer cancel()
@@ -93,8 +94,8 @@ func (m *sinkQueue) notifyWaiter() {
 	}
 }
 
-// missedRecord reports whether the sink missed record seq. It is also true for a record that precedes the notice of the
-// sink's last gap. Log.mu must be held.
+// missedRecord reports whether the sink may have missed record seq. Earlier gaps are not remembered, so every record up
+// to the end of the last reported gap counts as missed. Log.mu must be held.
 func (m *sinkQueue) missedRecord(seq uint64) bool {
 	switch {
 	case seq <= m.lastGapEnd:
@@ -112,8 +113,8 @@ func (l *Log) hasRecord(m *sinkQueue, seq uint64) bool {
 	return seq <= m.taken.seq && !m.missedRecord(seq)
 }
 
-// releaseFile stops using the open file, even if the path now names another file. Its data may not be on disk yet, so
-// the file is kept for the next Sync.
+// releaseFile stops writing to the open file. If the file's data may not be on disk yet, the file stays open until the
+// next Sync. Otherwise it is closed.
 func (s *FileSink) releaseFile() {
 	f := s.out
 	s.out = nil
@@ -139,8 +140,8 @@ func (s *FileSink) syncAndClose(left []file) {
 }
 
 // markSyncFailed records that written data may never reach the disk. After a failed fsync, Linux marks the pages as
-// clean, and a later fsync succeeds without writing them. All later records chain through that data, so this sink
-// cannot vouch for a head again until the node restarts.
+// clean, and a later fsync succeeds without writing them. The hashes of all later records depend on that data. Sync
+// therefore keeps returning the error until the node restarts.
 func (s *FileSink) markSyncFailed(err error) {
 	err = fmt.Errorf("what was written may not be on the disk, so no head is anchored by this sink until the node is started again: %w", err)
 	if s.syncErr.CompareAndSwap(nil, &err) {
@@ -174,8 +175,8 @@ func (s *FileSink) Sync() error {
 	return nil
 }
 
-// openCurrent opens the file at the sink's path. Sync calls it before it collects the former files, so that a file
-// which is rotated in the meantime is covered either way.
+// openCurrent opens the file at the sink's path. Sync calls it before it takes the list s.unsynced. A file that is
+// rotated in the meantime is then synced in any case: it is either the file opened here or on that list.
 func (s *FileSink) openCurrent() (file, error) {
 	info, err := os.Stat(s.path)
 	if err != nil {

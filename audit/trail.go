@@ -34,8 +34,9 @@ func (l *Log) serviceRecord(name string, details ...Pair) Record {
 		Identity: Identity{Type: "Service", PrincipalID: l.options.Node}, Details: details}
 }
 
-// startedRecord returns the record of this startup. It names the record directly before it. That is where the chain was
-// resumed, unless sinks missed records before the startup was recorded.
+// startedRecord returns the AuditStarted record, which gives the sequence number and hash of the record before it.
+// Normally that is the last record found at startup. It is a later record if the log first had to report missed
+// records, or if an earlier attempt to write AuditStarted failed.
 func (l *Log) startedRecord(seq uint64, prev chain.Hash) Record {
 	names := make([]string, len(l.sinks))
 	for i, m := range l.sinks {
@@ -58,7 +59,7 @@ func (l *Log) missedNotice(m *sinkQueue, to uint64) notice {
 	}
 }
 
-// sign adds to a batch a signed head that covers all earlier records.
+// sign appends an AuditHead record to b, with a signature that covers all earlier records.
 func (l *Log) sign(b *batch) {
 	head, public, sig := b.signer.Sign(l.seq, l.hash, b.at)
 	if sig == nil {
@@ -73,15 +74,16 @@ func (l *Log) sign(b *batch) {
 	})
 }
 
-// announce is Log.announce, bound to one sink.
+// announce is the function with which a sink writes an audit record about itself. It calls Log.announce for that sink.
 type announce func(unsigned bool, name string, details ...Pair) error
 
-// errUnsigned is returned when there is no signer for heads.
+// errUnsigned is returned when a record must be signed but the log has no Signer.
 var errUnsigned = errors.New("the node is sealed: nobody signs the audit trail")
 
-// announce records an event that a sink reports about itself, followed by a signed head. It returns nil only once that
-// same sink has accepted both, because the event concerns no other sink. If unsigned is true, the head is optional.
-// Otherwise nothing is recorded while there is no signer.
+// announce writes an audit record about an action of the sink m, followed by a signature over the chain. It returns nil
+// only once m itself has accepted both, because the record must be in the sink that it describes. If there is no signer
+// and unsigned is true, the record is written without a signature. If there is no signer and unsigned is false, nothing
+// is written.
 func (l *Log) announce(m *sinkQueue, unsigned bool, name string, details ...Pair) error {
 	r := l.serviceRecord(name, details...)
 	l.mu.Lock()

@@ -15,7 +15,7 @@ const compressionRatio = 0.1
 // Use is the disk usage of a trail.
 type Use struct {
 	Files   int64     // bytes in the trail's files
-	Index   int64     // bytes in the index next to the files
+	Index   int64     // bytes in the search index, the directory next to the files
 	Settled int64     // bytes in the files once all of them are compressed
 	Oldest  time.Time // rotation time of the oldest rotated file; zero if there is none
 }

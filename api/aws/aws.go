@@ -2,8 +2,9 @@
 // service, and the service's errors into errors that AWS clients understand.
 //
 // Only an AWS Signature Version 4 signature proves an identity at these doors. As at AWS, a request is authenticated
-// before any other problem with it is reported, unless the request cannot be read at all. The package makes no other
-// decisions. The most important invariant is that a call's region and identity are the ones that were signed.
+// before any other problem with it is reported, unless the request cannot be read at all. All other decisions are left
+// to the service. The most important invariant is that a call runs with the region and the identity that the client
+// signed.
 package aws
 
 import (
@@ -32,7 +33,8 @@ type Service interface {
 type Config struct {
 	Service Service
 	Door    *door.Door
-	// Named reports whether a Host header names this node. If Named is nil, every host does.
+	// Named reports whether the value of a Host header is one of this node's names. If Named is nil, every host counts
+	// as a name of this node.
 	Named func(host string) bool
 }
 
@@ -67,8 +69,9 @@ type Request struct {
 
 }
 
-// Do passes r, which was decoded from q and its body, to the service. Errors are *kms.Error, and are logged. A Result
-// accompanies an error if the call was decided on a state.
+// Do passes r to the service. r was decoded from the HTTP request q and its body. Errors are *kms.Error, and are
+// logged. Do may return a Result together with an error; the Result then tells which version of the replicated state
+// the service used for the call.
 func (e *Edge) Do(w http.ResponseWriter, q *http.Request, body []byte, s *Scope, r Request) (*gate.Result, error) {
 	source := e.Source(q)
 	c := &gate.Call{
@@ -103,8 +106,8 @@ func (e *Edge) Do(w http.ResponseWriter, q *http.Request, body []byte, s *Scope,
 	return result, err
 }
 
-// hint adds a likely cause to a signature mismatch if the request's host is not a name of this node: a proxy has
-// replaced the Host header that the client signed.
+// hint extends the message of a signature mismatch if host is not a name of this node. The likely cause is then that a
+// proxy replaced the Host header that the client signed. Other errors are returned unchanged.
 func (e *Edge) hint(err error, host string) error {
 	f, ok := Failure(err)
 	if !ok || f.Message != sigv4.MismatchMessage || e.isOwnHost == nil || e.isOwnHost(host) {
@@ -126,8 +129,8 @@ func Failure(err error) (f *auth.Failure, ok bool) {
 	return &auth.Failure{Kind: auth.FailureMissing, Message: "Missing Authentication Token"}, true
 }
 
-// Write sends a response. Its headers carry the request id in the form that AWS clients read, the index of the state
-// that the response is based on and, for a temporary error, the time to wait before retrying.
+// Write sends a response. It sets the request id header that AWS clients read, and the header with the version of the
+// replicated state that the response is based on. If err is temporary, it also sets Retry-After.
 func (e *Edge) Write(w http.ResponseWriter, q *http.Request, status int, contentType string, r *gate.Result, err error, body []byte) {
 	h := w.Header()
 	h["X-Amzn-Requestid"] = h[wire.HeaderRequestID]
@@ -146,8 +149,8 @@ func (e *Edge) Write(w http.ResponseWriter, q *http.Request, status int, content
 	e.Send(w, q, body)
 }
 
-// retryAfter returns how long to wait before retrying after err, which is at least a second, or 0 if a retry would not
-// help.
+// retryAfter returns how long a client should wait before it retries after err. The result is at least a second, or 0
+// if a retry would not help.
 func retryAfter(err error) time.Duration {
 	if err == nil {
 		return 0

@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// fieldsOf returns the fields of an input shape, as described by its struct tags.
+// fieldsOf returns the fields of the request struct t, with the validation rules from their struct tags.
 func fieldsOf(t reflect.Type) []validate.Field {
 	return validate.FieldsOf(t, func(f *reflect.StructField) string {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -19,7 +19,7 @@ func fieldsOf(t reflect.Type) []validate.Field {
 	}, nil)
 }
 
-// validateInput validates an input shape that was decoded from body.
+// validateInput checks the request struct v, which was decoded from body, against the rules in members.
 func validateInput(v reflect.Value, members []validate.Field, body []byte) error {
 	var found validate.Findings
 	found.Fields("", v, members, func(m *validate.Field) bool { return hasField(body, m.Sent) })
@@ -36,10 +36,11 @@ func validateInput(v reflect.Value, members []validate.Field, body []byte) error
 	return nil
 }
 
+// noAlias is the validation rule for fields that accept a key id or key ARN, but not an alias.
 var noAlias = validate.Named("KeyID")
 
-// hasField reports whether a JSON object has a non-null field with the given name. A name that is written with escape
-// sequences counts as absent, so an empty string under such a name is treated as not sent.
+// hasField reports whether the JSON object in body has a non-null field named member. It compares names without
+// unescaping them, so it does not find a name that is written with escape sequences.
 func hasField(body []byte, member string) bool {
 	if !bytes.Contains(body, []byte(member)) {
 		return false

@@ -2,8 +2,8 @@ package awskms
 
 import "github.com/lockstep-kms/lockstep/kms"
 
-// toRequest converts a Recipient parameter (delivery to an enclave) into an empty marker, which the service then
-// refuses.
+// toRequest converts AWS's Recipient parameter, which asks for the result to be encrypted to a Nitro enclave. The
+// service refuses every request that has a recipient, so the content is dropped and only its presence is kept.
 func (r *recipient) toRequest() kms.Recipient {
 	if r == nil {
 		return nil

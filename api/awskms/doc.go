@@ -1,6 +1,6 @@
 // Package awskms is the door for AWS KMS clients. It speaks AWS JSON 1.1 over POST /, where the X-Amz-Target header
-// names the operation (for example TrentService.Encrypt). It converts AWS's shapes into service requests, and the
-// responses back into AWS's shapes, following service model 2014-11-01 and
+// names the operation (for example TrentService.Encrypt). It converts AWS's message structures, which AWS calls shapes,
+// into service requests, and converts the responses back. It follows service model 2014-11-01 and
 // https://docs.aws.amazon.com/kms/latest/APIReference/.
 //
 // Field names, types, constraints, error names and HTTP statuses match AWS KMS; docs/reference/aws-kms.md lists the

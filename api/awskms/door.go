@@ -31,18 +31,19 @@ type api struct {
 var kmsAPI = api{prefix: "TrentService.", scope: aws.Scope{Name: "awskms", Services: []string{"kms"}},
 	messageField: "message"}
 
-// action connects one operation to its AWS shapes. It is immutable after bind.
+// action connects one operation to the structs of its AWS request and response. It is immutable after bind.
 type action struct {
 	api       *api
 	operation *kms.Operation
-	input     reflect.Type // shape of the request
-	output    reflect.Type // shape of the response
+	input     reflect.Type // struct type of AWS's request
+	output    reflect.Type // struct type of AWS's response
 	fields    []validate.Field
-	convert   func(in any) (any, error)     // converts the input shape to the service's request
-	render    func(request, answer any) any // converts the service's response to the output shape
+	convert   func(in any) (any, error)     // converts AWS's request to the service's request
+	render    func(request, answer any) any // converts the service's response to AWS's response
 }
 
-// bind binds an operation to its shapes. The request function is only called with input that has passed validation.
+// bind returns the action for op. request converts AWS's request to the service's request, and is called only with
+// input that has passed validation. answer converts the service's response to AWS's response.
 func bind[In, Q, A, Out any](op *kms.Operation, request func(*In) (*Q, error), answer func(*Q, *A) *Out) *action {
 	return &action{
 		api:       &kmsAPI,

@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// exception is an error as AWS KMS reports it. Like AWS KMS, the door sends client errors with status 400 whatever the
-// service model says. SDKs decide whether to retry from the name and the status.
+// exception is an error as AWS KMS reports it. SDKs decide from the name and the status whether to retry. Like AWS KMS,
+// the door sends client errors with status 400, even where AWS's API definition lists another status.
 type exception struct {
 	name   string
 	status int
@@ -20,7 +20,8 @@ func clientException(name string) exception {
 	return exception{name: name, status: http.StatusBadRequest}
 }
 
-// retryableException covers every failure that a retry, on this node or another, can fix.
+// retryableException is the exception for every failure that may go away if the client retries, on this node or
+// another.
 var retryableException = exception{name: "DependencyTimeoutException", status: http.StatusServiceUnavailable}
 
 // exceptions maps every error code to an exception. The codes for key shares and initialization belong to the system

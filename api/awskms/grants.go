@@ -7,7 +7,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
-// Shapes of grants. Service principals and SourceArn refer to AWS's own services, which do not exist here.
+// These are the requests and responses of the grant operations. The fields for service principals and SourceArn refer
+// to AWS's own services, so a request that sets them is refused.
 type (
 	grantConstraints struct {
 		EncryptionContextSubset map[string]string `json:"EncryptionContextSubset,omitempty"`
@@ -83,7 +84,7 @@ type (
 	}
 )
 
-// Shapes of aliases.
+// These are the requests and responses of the alias operations.
 type (
 	aliasInput struct {
 		AliasName   string `json:"AliasName" is:"required,Alias"`
@@ -223,7 +224,8 @@ func aliasActions() []*action {
 	}
 }
 
-// errReserved has its own error name at AWS KMS, although no service model lists it.
+// errReserved is the error for an alias name that is reserved for managed keys. exceptionOf reports it as
+// NotAuthorizedException. AWS KMS does the same, although its API definition does not list that exception.
 var errReserved = kms.Errorf(kms.CodeInvalidAliasName, "The alias is reserved for a managed key.").WithoutText()
 
 func rejectReservedAlias(alias string) error {

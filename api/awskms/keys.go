@@ -91,7 +91,7 @@ func keyActions() []*action {
 			},
 			func(_ *kms.ReplicateKeyRequest, a *kms.ReplicateKeyAnswer) *replicateOutput {
 				m := metadata(&a.Key)
-				m.CurrentKeyMaterialID = "" // Only a key's description includes this id.
+				m.CurrentKeyMaterialID = "" // This id appears only in the description of a key, not in this response.
 				return &replicateOutput{ReplicaKeyMetadata: m, ReplicaPolicy: a.Policy, ReplicaTags: tagList(a.Tags)}
 			}),
 		bind(kms.OpUpdatePrimaryRegion,

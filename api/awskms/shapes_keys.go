@@ -2,8 +2,8 @@ package awskms
 
 import "github.com/lockstep-kms/lockstep/kms"
 
-// requestTag is a tag in a request. Its fields are pointers, because inside a list only a nil pointer shows that a
-// field was absent.
+// requestTag is a tag in a request. Its fields are pointers, so that validation can tell an absent field from an empty
+// string. The function hasField cannot do that here, because it sees only the top-level fields of a request.
 type requestTag struct {
 	TagKey   *string `json:"TagKey" is:"required,TagKey"`
 	TagValue *string `json:"TagValue" is:"required,TagValue"`
@@ -244,8 +244,8 @@ type (
 		Truncated  bool   `json:"Truncated"`
 	}
 
-	// rotationOutput never has OnDemandRotationStartDate set. AWS sets it only while a rotation is in progress, and
-	// rotations here finish at once.
+	// rotationOutput is the response of GetKeyRotationStatus. OnDemandRotationStartDate is never set: AWS sets it only
+	// while a rotation is in progress, and Lockstep's rotations finish at once.
 	rotationOutput struct {
 		KeyRotationEnabled        bool   `json:"KeyRotationEnabled"`
 		KeyID                     string `json:"KeyId,omitempty"`

@@ -5,8 +5,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
-// These are the shapes for custom key stores, which are outside the cluster and are not supported. The only successful
-// response is an empty listing.
+// These are the requests and responses of the operations on custom key stores, which keep keys outside the cluster.
+// Lockstep does not support such stores: listing them returns an empty list, and the other operations fail.
 type (
 	xksCredential struct {
 		AccessKeyID        *kms.SensitiveString `json:"AccessKeyId" is:"required,XksAccessKey"`

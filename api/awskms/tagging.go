@@ -6,8 +6,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
-// tagging describes the AWS Resource Groups Tagging API. The door serves only GetResources, which infrastructure tools
-// call, over the same keys as the KMS API. See
+// tagging describes the AWS Resource Groups Tagging API. The door serves only its GetResources operation, which
+// infrastructure tools call to find keys by their tags. See
 // https://docs.aws.amazon.com/resourcegroupstagging/latest/APIReference/API_GetResources.html.
 var tagging = api{
 	prefix:       "ResourceGroupsTaggingAPI_20170126.",
@@ -23,7 +23,7 @@ var tagging = api{
 	},
 }
 
-// These are the shapes of GetResources.
+// These types make up the request and the response of GetResources.
 type (
 	tagFilter struct {
 		Key    *string  `json:"Key" is:"required,TagKey"`

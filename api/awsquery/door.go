@@ -16,7 +16,7 @@ import (
 // Door serves form-encoded requests to POST /. It is safe for concurrent use.
 type Door struct {
 	edge       *aws.Edge
-	region     string // the region to which IAM calls are attributed
+	region     string // the region that is passed to the service for IAM calls
 	scopes     map[*api]*aws.Scope
 	operations map[*api]map[string]*operation
 }
@@ -26,7 +26,7 @@ type Door struct {
 // See https://docs.aws.amazon.com/general/latest/gr/iam-service.html.
 const iamSigningRegion = "us-east-1"
 
-// New returns a door that serves the given regions. IAM operations are attributed to the first region.
+// New returns a door that serves the given regions. IAM has no regions, so its calls run in the first region.
 func New(e *aws.Edge, regions []string) *Door {
 	d := &Door{edge: e, region: regions[0], operations: map[*api]map[string]*operation{sts: {}, iam: {}},
 		scopes: map[*api]*aws.Scope{
@@ -43,7 +43,7 @@ func New(e *aws.Edge, regions []string) *Door {
 func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	body, err := d.edge.ReadBody(w, q)
 	defer body.Release()
-	if err != nil { // The action is in the body, so it is unknown here.
+	if err != nil { // Without the body, the operation is unknown and the service cannot be called.
 		a := apiOf(q.Header, nil)
 		d.edge.Refused(a.name, kms.CodeOf(err))
 		d.writeError(w, q, a, nil, err)
@@ -115,8 +115,8 @@ func firstError(errs ...error) error {
 	return nil
 }
 
-// apiOf returns the API that a request is for. It goes by the service in the request's signature, or by the Version
-// parameter if the signature names neither STS nor IAM.
+// apiOf returns the API that a request is for, STS or IAM. It uses the service name in the request's signature. If the
+// signature names neither API, it uses the Version parameter.
 func apiOf(h http.Header, f form) *api {
 	switch service := sigv4.Service(h); {
 	case service == iam.name, service != sts.name && f["Version"] == iam.version:

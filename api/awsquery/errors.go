@@ -72,8 +72,8 @@ var stsErrorCodes = map[kms.Code]errorCode{
 	kms.CodeLevelNotTaken: {"ValidationError", http.StatusBadRequest},
 }
 
-// toAPIError converts err to the error that clients of API a expect. A code that neither STS nor IAM has a name for is
-// mapped by its class.
+// toAPIError converts err to the error that clients of the API a expect. If AWS has no equivalent of err's code, the
+// result depends on the code's class, such as kms.ClassUnavailable.
 func toAPIError(a *api, err error) *apiError {
 	if r, ok := errors.AsType[*apiError](err); ok {
 		return r
@@ -95,7 +95,8 @@ func toAPIError(a *api, err error) *apiError {
 		case kms.ClassUnavailable:
 			k = errorCode{"ServiceUnavailable", http.StatusServiceUnavailable}
 		case kms.ClassInternal, kms.ClassUnknown:
-			// If the outcome is unknown, a retry gets the result of the first attempt.
+			// Clients retry after status 500. That is safe even if the change may have been applied, because the
+			// service recognizes the retry and returns the result of the first attempt.
 			k = errorCode{a.internalErrorCode, http.StatusInternalServerError}
 		default:
 			k = iamErrorCodes[kms.CodeValidation]

@@ -14,13 +14,13 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// These are the limits on a form. No supported request needs more. For example, 50 tags take 100 pairs.
+// These limits on a form are high enough for every supported request. For example, 50 tags take 100 name-value pairs.
 const (
 	maxPairs = 512
 	maxName  = 128 // bytes of a parameter's name
 )
 
-// form holds a request's parameters by name, such as "Tags.member.1.Key". No name was given twice.
+// form maps the names of a request's parameters, such as "Tags.member.1.Key", to their values.
 type form map[string]string
 
 // parseForm parses application/x-www-form-urlencoded. It rejects input that two parsers could read differently: a
@@ -59,15 +59,15 @@ func malformed(format string, args ...any) error {
 	return kms.Errorf(kms.CodeInvalidRequest, format, args...)
 }
 
-// fieldsOf parses the tags of a shape. A parameter has the name of its Go field, unless the tag "aws" gives another
-// name.
+// fieldsOf returns the fields of the request struct t, with the validation rules from their struct tags. A field's
+// parameter name is its Go name, unless the tag "aws" gives another name.
 func fieldsOf(t reflect.Type) []validate.Field {
 	return validate.FieldsOf(t, func(f *reflect.StructField) string { return cmp.Or(f.Tag.Get("aws"), f.Name) }, nil)
 }
 
-// decode fills the shape that into points to from a form, and reports invalid values in AWS's wording. Lists use AWS's
-// encoding NAME.member.N, with N counting from 1 without gaps. A parameter that matches no field is refused. AWS
-// ignores such parameters, but that could silently drop a restriction that the caller relies on.
+// decode copies the parameters of f into the request struct that into points to, and reports invalid values in AWS's
+// wording. Lists use AWS's encoding NAME.member.N, with N counting from 1 without gaps. A parameter that matches no
+// field is refused. AWS ignores such parameters, but that could silently drop a restriction that the caller relies on.
 func decode(f form, into any, members []validate.Field) error {
 	d := decoder{form: f, findings: validate.Findings{Bare: true}}
 	d.decodeFields("", "", reflect.ValueOf(into).Elem(), members)
@@ -107,8 +107,8 @@ func (d *decoder) take(name string) (string, bool) {
 	return value, ok
 }
 
-// decodeFields decodes the fields of a struct and reports whether any field was given. prefix is prepended to parameter
-// names, and at to the field names in error messages.
+// decodeFields decodes the fields of the struct v and reports whether the form had any of them. The argument prefix is
+// prepended to parameter names. The argument at is prepended to the field names in error messages.
 func (d *decoder) decodeFields(prefix, at string, v reflect.Value, members []validate.Field) (given bool) {
 	for i := range members {
 		m := &members[i]
@@ -141,7 +141,7 @@ func (d *decoder) decodeList(name, at string, v reflect.Value, m *validate.Field
 		if one.Kind() == reflect.Struct {
 			before := d.findings
 			if found = d.decodeFields(name+".", at+".", one, m.Members); !found {
-				d.findings = before // The element is absent, so its required fields are not missing.
+				d.findings = before // The list has ended. Discard the errors about this element's missing fields.
 			}
 		} else {
 			found = d.decodeScalar(name, at, one, m.Each)

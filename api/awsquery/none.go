@@ -2,8 +2,8 @@ package awsquery
 
 import "github.com/lockstep-kms/lockstep/kms"
 
-// These are the shapes for IAM resources that Lockstep does not have. Tools list them all before they delete a user or
-// role. The lists have the type emptyList, so that they cannot hold any data.
+// These are the requests and responses for IAM resources that Lockstep does not have, such as MFA devices. Tools list
+// these resources before they delete a user or role, so the door responds with empty lists.
 type (
 	emptyList []struct{}
 
@@ -75,7 +75,7 @@ func absentResourceOperations() []*operation {
 			emptyResult[noServiceCredentials, serviceCredentials]),
 		serve(iam, kms.OpListVirtualMFADevices, emptyRequest[virtualDevices],
 			emptyResult[noVirtualDevices, virtualDevices]),
-		// The service refuses this operation, because users have no passwords.
+		// The service refuses the two operations on login profiles, because users have no passwords.
 		serveNoResult(iam, kms.OpGetLoginProfile, identityOf[optionalUserParam]),
 		serveNoResult(iam, kms.OpDeleteLoginProfile, identityOf[optionalUserParam]),
 	}

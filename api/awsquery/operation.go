@@ -26,17 +26,18 @@ var (
 type operation struct {
 	api *api
 	op  *kms.Operation
-	// decode parses the form into the operation's input shape.
+	// decode parses the form into the operation's request struct, which AWS calls its input shape.
 	decode func(form) (shape any, err error)
-	// requests converts the input shape to service requests. There is a single request, unless the AWS operation asks
-	// several questions at once.
+	// requests converts the decoded struct to service requests. There is one request, except for
+	// SimulatePrincipalPolicy, which needs one for each pair of action and resource.
 	requests func(shape any) []any
 	// result builds the content of the Result element from the service's responses. It is nil if the operation has no
 	// Result element.
 	result func(shape any, answers []any) any
 }
 
-// serve binds a service operation to AWS's input and result shapes.
+// serve returns the AWS operation that is implemented by op. request converts AWS's parameters to the service's
+// request, and result converts the service's response to AWS's result. result may be nil.
 func serve[Shape, Request, Answer, Result any](a *api, op *kms.Operation, request func(*Shape) *Request, result func(*Shape, *Answer) *Result) *operation {
 	members := fieldsOf(reflect.TypeFor[Shape]())
 	o := &operation{api: a, op: op,

@@ -117,8 +117,8 @@ type (
 	}
 )
 
-// filter returns the predicate that selects the listed entities of one kind: users, groups or roles. An EntityFilter
-// that names a kind of policy selects no entity.
+// filter returns a function that reports whether an entity passes the request's filters. kind is the kind of the
+// entities: "User", "Group" or "Role". If EntityFilter is set to any other value than kind, no entity passes.
 func (s *listEntities) filter(kind string) func(*kms.PolicyEntity) bool {
 	return func(e *kms.PolicyEntity) bool {
 		return (s.EntityFilter == "" || s.EntityFilter == kind) && strings.HasPrefix(e.Path, s.PathPrefix) &&

@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// These shapes are shared by several operations.
+// These parts of requests and responses are shared by several operations.
 type (
 	userParam struct {
 		UserName string `is:"required,UserName"`
@@ -68,7 +68,7 @@ type (
 	}
 )
 
-// named is a shape that names a user, group or role.
+// named is implemented by request parameters that name a user, group or role.
 type named interface{ name() string }
 
 func (s userParam) name() string  { return s.UserName }
@@ -93,8 +93,8 @@ func (l *listing) request() *kms.ListRequest {
 	return &kms.ListRequest{Limit: l.limit(), Marker: l.Marker}
 }
 
-// pageOf converts the entries that pass the shown filter. As at AWS, a filtered page may have fewer entries than were
-// requested.
+// pageOf converts with shape each entry for which shown returns true. As at AWS, a filtered page may have fewer entries
+// than were requested.
 func pageOf[E, R any](entries []E, shown func(*E) bool, shape func(*E) R) []R {
 	all := make([]R, 0, len(entries))
 	for i := range entries {
@@ -111,7 +111,7 @@ func hasPathPrefix(prefix string) func(*kms.IdentityEntry) bool {
 
 func keepAll[E any](*E) bool { return true }
 
-// tagMap converts tags to the service's map form. Keys that differ only in case count as duplicates; see tagList.check.
+// tagMap converts tags to the service's map form. Duplicate keys have already been rejected by tagList.check.
 func tagMap(tags tagList) map[string]string {
 	if len(tags) == 0 {
 		return nil
@@ -150,7 +150,7 @@ func tagsOf(tags map[string]string) *tagList {
 	return &all
 }
 
-// allTags is like tagsOf, for responses that always include the list.
+// allTags is like tagsOf, but returns the list by value, for responses that include the list even if it is empty.
 func allTags(tags map[string]string) tagList { return valueOrZero(tagsOf(tags)) }
 
 // document is a policy document as IAM returns it, percent-encoded according to RFC 3986.

@@ -107,8 +107,8 @@ func simulation() *operation {
 		}}
 }
 
-// policyType returns IAM's name for the kind of policy that made the decision. An inline policy is identified by the
-// ARN of the user, group or role that holds it.
+// policyType returns IAM's name for the kind of policy that decided v. For an inline policy, v.PolicyID contains the
+// ARN of the user, group or role that holds the policy, and the kind is taken from that ARN.
 func policyType(v *kms.Verdict) string {
 	if slices.Contains([]string{"key policy", "trust policy"}, v.Source) {
 		return "resource"

@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	maxResponseBytes = 16 << 20               // maximum size of a response, in bytes
+	maxResponseBytes = 16 << 20               // maximum size of a response body
 	pauseMax         = 2 * time.Second        // longest pause between two rounds over the addresses
-	pauseMin         = 100 * time.Millisecond // shortest pause between two rounds
+	pauseMin         = 100 * time.Millisecond // shortest pause between two rounds over the addresses
 )
 
 // retryPolicy says when a request may be sent again.
@@ -32,7 +32,7 @@ type retryPolicy int
 
 const (
 	retryIfUnsent retryPolicy = iota // retry only if no connection could be made
-	retryAlways                      // reads, computations, and writes with an idempotency key
+	retryAlways                      // for reads, cryptographic operations, and writes with an idempotency key
 )
 
 // target says which nodes a call may go to and when it may be sent again.
@@ -49,9 +49,9 @@ func targetOf(rt wire.Route, request any) target {
 		return target{retry: retryIfUnsent}
 	case *UnsealRequest:
 		return target{pinned: !r.Cluster, retry: retryIfUnsent}
-	case *RootAccessKeyRequest: // A second root access key simply replaces the first.
+	case *RootAccessKeyRequest: // A retry is safe, because a new root access key replaces the previous one.
 		return target{retry: retryAlways}
-	case *ceremony.AddAutoUnsealRequest: // Another node would add its own provider.
+	case *ceremony.AddAutoUnsealRequest: // Stay on one node, because each node adds its own auto-unseal provider.
 		return target{pinned: true, retry: retryAlways}
 	case *kms.SealRequest:
 		return target{pinned: !r.Cluster, retry: retryAlways}
@@ -192,8 +192,9 @@ func encodeRequest(rt wire.Route, request any, p *preparedRequest, query url.Val
 	return nil
 }
 
-// tryNodes calls ask for one node after another, starting with the node that last responded, until the call succeeds or
-// fails with an error that cannot be retried. After each full round, it pauses for as long as the last error requests.
+// tryNodes calls ask for one node after another, starting with the node that last responded. It stops when ask
+// succeeds, when an error cannot be retried, or when the attempts are used up. After it has tried every node, it pauses
+// for the time that the last error's Retry-After asks for.
 func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask func(context.Context, *node) error) error {
 	order, attempts := c.order(), c.cfg.Attempts
 	if t.pinned {
@@ -218,7 +219,8 @@ func (c *Client) tryNodes(ctx context.Context, t target, o *options, ask func(co
 		if !mayRetry(err, t.retry) {
 			return err
 		}
-		// Keep the error of a write that may have been applied, because a later rejection does not undo it.
+		// If an earlier attempt on this node may have applied the write, keep that attempt's error. The caller must
+		// learn that the write may have happened, even if the retry was rejected.
 		if o.idempotencyKey == "" || !mayHaveApplied(failed[n.index]) {
 			failed[n.index] = err
 		}
@@ -246,7 +248,7 @@ func (c *Client) combineErrors(failed []error) error {
 func (c *Client) withTimeout(ctx context.Context, o *options, n *node, ask func(context.Context, *node) error) error {
 	limit := c.cfg.Timeout + o.timeout
 	if o.wait == "all" && o.timeout == 0 {
-		return ask(ctx, n) // No timeout applies, because the call can last as long as the slowest member's lease.
+		return ask(ctx, n) // WaitAll without a limit may wait until the slowest member's lease expires.
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -259,7 +261,7 @@ func (c *Client) order() []*node {
 	return append(slices.Clone(c.nodes[last:]), c.nodes[:last]...)
 }
 
-// pause waits between two rounds for the delay that err requests, within pauseMin and pauseMax. It returns false if ctx
+// pause sleeps for the Retry-After time of err, but at least pauseMin and at most pauseMax. It returns false if ctx
 // ends first.
 func pause(ctx context.Context, err error) bool {
 	wait := pauseMin

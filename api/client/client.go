@@ -52,12 +52,12 @@ type Config struct {
 	SecretAccessKey string
 	SessionToken    string // sent as a bearer token, instead of the access key
 	Region          string // "" means the first region that the cluster serves
-	// Account is the account to which a TLS client certificate logs in; "" means the operator account. Other
-	// credentials already belong to an account.
+	// Account is the account in which a TLS client certificate is authenticated; "" means the operator account. Access
+	// keys and sessions do not need it, because they belong to one account.
 	Account string
 	TLS     *tls.Config   // nil means the system's roots
 	HTTP    *http.Client  // nil means a default client that uses TLS
-	Timeout time.Duration // timeout of one attempt, default 15 s; WaitAll extends it by its limit
+	Timeout time.Duration // Timeout limits one attempt. The default is 15 s. The limit given to WaitAll is added to it.
 	// Attempts is the total number of attempts over all addresses; 1 disables retries. The default is two per address.
 	Attempts  int
 	UserAgent string
@@ -120,8 +120,9 @@ func (u *Unanswered) Error() string {
 	return b.String()
 }
 
-// Unwrap returns the nodes' errors. Error responses come before transport errors, because they carry a code. An unknown
-// outcome comes first of all, because a rejection by another node does not prove that nothing was done.
+// Unwrap returns the nodes' errors, the most informative first. First come responses that say that the write may have
+// been applied, because a rejection by another node does not rule that out. Then come the other error responses, and
+// last the transport errors, which have no error code.
 func (u *Unanswered) Unwrap() []error {
 	var answered, silent []error
 	for _, n := range u.Nodes {
@@ -181,10 +182,10 @@ func New(c Config) (*Client, error) {
 // Meta holds the metadata of a response.
 type Meta struct {
 	Addr      string // address of the node that responded
-	Index     string // EPOCH.INDEX of the state that the node used
+	Index     string // version of the replicated state that the node used, as EPOCH.INDEX; see MinIndex
 	RequestID string
-	// Awaiting lists the members that may still honour the old state. It is non-nil only if the limit given to WaitAll
-	// expired.
+	// Awaiting lists the members that may not have seen the change yet. It is non-nil only if the limit given to
+	// WaitAll expired.
 	Awaiting []string
 	Attempts int
 }
@@ -206,16 +207,17 @@ type Option func(*options)
 // key for each call that changes something.
 func IdempotencyKey(key string) Option { return func(o *options) { o.idempotencyKey = key } }
 
-// MinIndex requires a state at least as new as the Meta.Index of an earlier response.
+// MinIndex makes the node serve the call from a state that is at least as new as index, which is the Meta.Index of an
+// earlier response.
 func MinIndex(index string) Option { return func(o *options) { o.minIndex = index } }
 
-// WaitAll makes the call wait until every member honours the change, or until limit has passed. A limit of 0 means no
-// limit.
+// WaitAll makes the call wait until no member can still serve requests from the state before the change, or until limit
+// has passed. A limit of 0 means no limit.
 func WaitAll(limit time.Duration) Option {
 	return func(o *options) { o.wait, o.timeout = "all", limit }
 }
 
-// WaitNone makes the call return without waiting for other members.
+// WaitNone makes a write return without waiting for the other members to see the change.
 func WaitNone() Option { return func(o *options) { o.wait = "none" } }
 
 // Stale makes the call read the node's local state without contacting the leader.

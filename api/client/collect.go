@@ -12,7 +12,8 @@ import (
 // Pass the ticket as the only key share to the method that performs the ceremony.
 func (c *Client) CollectKeyShares(ctx context.Context, r ceremony.CollectRequest) (*ceremony.CollectAnswer, error) {
 	r.Region = cmp.Or(r.Region, c.cfg.Region)
-	pinned := r.Ceremony == ceremony.KindAutoUnsealAdd // Another node would name its own provider.
+	// Stay on one node, because each node has its own auto-unseal provider.
+	pinned := r.Ceremony == ceremony.KindAutoUnsealAdd
 	return collectCall[ceremony.CollectAnswer](ctx, c, wire.Collect, &r, pinned)
 }
 
@@ -21,8 +22,9 @@ func (c *Client) CancelCollect(ctx context.Context, id string) (*ceremony.Collec
 	return collectCall[ceremony.Collection](ctx, c, wire.CancelCollect, &ceremony.CancelCollectRequest{ID: id}, false)
 }
 
-// collectCall makes a call about a share collection. Failing over is safe, because every node can find every collection
-// and a repeated share counts only once.
+// collectCall calls a route that collects key shares or cancels a collection. Retrying on another node is safe, because
+// every node can find every collection, and a share that is sent twice counts only once. If pinned is true, only the
+// first address is used.
 func collectCall[Answer any](ctx context.Context, c *Client, route string, request any, pinned bool) (*Answer, error) {
 	o, answer := applyOptions(nil), new(Answer)
 	send, err := c.prepare(wire.SystemRoute(route), request, o)

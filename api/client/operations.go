@@ -42,8 +42,9 @@ func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer, opts ...Option) 
 	return c.saveSnapshot(ctx, nil, w, opts)
 }
 
-// SavePreviousState writes to w the backup that a node saved before a restore. The file is the path from the restore's
-// response, or its last element. The node that has the file must be among the client's addresses.
+// SavePreviousState writes to w the backup that a node saved of its own state before a restore. file is the path that
+// the restore's response gave for this backup, or the base name of that path. The node that has the file must be among
+// the client's addresses.
 func (c *Client) SavePreviousState(ctx context.Context, file string, w io.Writer, opts ...Option) error {
 	name := file[strings.LastIndexAny(file, `/\`)+1:] // The node may use a different path separator than the client.
 	if name == "" {
@@ -59,7 +60,9 @@ func (c *Client) saveSnapshot(ctx context.Context, request any, w io.Writer, opt
 		return err
 	}
 	begun := false
-	o.wait = "all" // This only disables the attempt timeout; the request is already encoded.
+	// Setting wait turns off the timeout in withTimeout. The node does not see it, because the request is already
+	// encoded.
+	o.wait = "all"
 	return c.tryNodes(ctx, target{retry: retryAlways}, o, func(ctx context.Context, n *node) error {
 		if begun {
 			return errors.New("the node went away while it wrote the backup; save again")
@@ -151,8 +154,8 @@ func (c *Client) Unseal(ctx context.Context, r UnsealRequest) (*UnsealAnswer, er
 	return answer, nil
 }
 
-// waitForUnseal waits while a node decrypts its records. It reports whether the node was decrypting and is now
-// unsealed.
+// waitForUnseal polls a node while it decrypts its records, and stores the last response in status. It returns true if
+// the node was decrypting at first and ended up unsealed.
 func (c *Client) waitForUnseal(ctx context.Context, n *node, status *SealStatus) bool {
 	o := applyOptions(nil)
 	send, err := c.prepare(wire.SystemRoute(wire.SealStatusOf), nil, o)

@@ -16,8 +16,9 @@ type chart struct {
 	Title, Figure, Caption string
 	Whole, Part            string // legend labels
 	From, To, Top          string // axis labels
-	Bad                    bool
-	Bars                   []bar
+	// Bad is true if the chart shows errors.
+	Bad  bool
+	Bars []bar
 }
 
 type bar struct {
@@ -25,7 +26,8 @@ type bar struct {
 	Label       string
 }
 
-// scaled scales the bars to the chart's height. Non-zero values get a minimum height, so that they stay visible.
+// scaled returns c with its bar values converted to percentages of the tallest bar. A non-zero value gets a minimum
+// height, so that it stays visible. unit formats the label at the top of the axis.
 func (c chart) scaled(unit func(float64) string) chart {
 	top := 0.0
 	for _, b := range c.Bars {

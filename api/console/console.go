@@ -23,7 +23,8 @@ type page struct {
 	template string // template name in pages/
 	section  string // navigation section; "" for pages that need no session
 	show     func(*visit) error
-	// act handles the page's forms. Unless it redirects, the page is then shown, along with any error.
+	// act handles a POST of one of the page's forms. Unless act redirects, the page is shown afterwards, together with
+	// any error that act returned.
 	act func(*visit) error
 }
 
@@ -59,7 +60,8 @@ var pages = []page{
 	{homePath, "problem", "", showNotFound, nil},
 }
 
-// pageIDParams lists the query parameters that identify the object that a page shows.
+// pageIDParams lists the query parameters that say which object a page shows, such as a user or a policy. A POST
+// ignores all other query parameters.
 var pageIDParams = []string{"of", "name", "policy", "kind", "arn", "region", "again"}
 
 // Service executes operations for the console. It is implemented by *service.Service.
@@ -95,8 +97,8 @@ func New(c Config) *Door {
 	return d
 }
 
-// Mount adds the console to r. It must be mounted before the doors that serve the path "/", which it claims only for
-// browser requests.
+// Mount adds the console's routes to r. The console serves the path "/" only for browsers, and the AWS doors serve it
+// for all other clients. Mount must therefore be called before those doors are mounted.
 func (d *Door) Mount(r *mux.Router) {
 	r.MatcherFunc(func(q *http.Request, _ *mux.RouteMatch) bool {
 		path := q.URL.Path
@@ -183,13 +185,14 @@ func (v *visit) parseRequest(p page) error {
 		return err
 	}
 	fields := v.q.URL.RawQuery
-	// Anyone can craft a link, so the query may identify the page but must not control what a form does.
+	// In a POST, keep only the query parameters that identify the page. Anyone can craft a link with a query, so the
+	// query must not control what a form does.
 	if v.posted() {
 		query := v.q.URL.Query()
 		maps.DeleteFunc(query, func(name string, _ []string) bool { return !slices.Contains(pageIDParams, name) })
 		fields = string(body.Bytes) + "&" + query.Encode()
 	}
-	plain, _ := url.QueryUnescape(fields) // ParseQuery reports the same error.
+	plain, _ := url.QueryUnescape(fields) // ParseQuery below reports any invalid escape.
 	form, err := url.ParseQuery(fields)
 	if err != nil || !utf8.ValidString(plain) {
 		return kms.Errorf(kms.CodeInvalidRequest, "The address or the form cannot be read. Go back and try again.")

@@ -19,10 +19,13 @@ type cookie struct {
 
 var (
 	sessionCookie = cookie{"__Host-lockstep-session", time.Hour, http.SameSiteStrictMode}
-	// Lax, so that it is sent on the return from the identity provider
+	// loginCookie holds the state of a sign-in at an identity provider. It is SameSite=Lax, so that the browser sends
+	// it when the provider redirects back.
 	loginCookie = cookie{"__Host-lockstep-login", 10 * time.Minute, http.SameSiteLaxMode}
+	// startCookie holds the startProgress while a new cluster's key shares are handed out.
 	startCookie = cookie{"__Host-lockstep-start", 4 * time.Hour, http.SameSiteStrictMode}
-	// allows creating the key shares once
+	// ticketCookie holds a one-time value that the initialization form must repeat. It keeps a form that is sent twice
+	// from creating key shares twice.
 	ticketCookie = cookie{"__Host-lockstep-ticket", 4 * time.Hour, http.SameSiteStrictMode}
 	noteCookie   = cookie{"__Host-lockstep-note", time.Minute, http.SameSiteStrictMode}
 )
@@ -61,20 +64,20 @@ func unpack(text string, into any) bool {
 type note struct {
 	Text string
 	Bad  bool
-	Same []equivalent // commands equivalent to the change that was made
+	Same []equivalent // CLI commands and curl calls that would make the same change
 }
 
 func (v *visit) redirect(next string, n note) {
 	n.Text = fmt.Sprintf("%.450s", n.Text)
-	if len(pack(n)) > maxCookie { // Drop the commands for a long policy; the editor shows them anyway.
+	if len(pack(n)) > maxCookie { // The commands for a long policy do not fit. The policy editor shows them anyway.
 		n.Same = nil
 	}
 	noteCookie.set(v, pack(n))
 	v.next = next
 }
 
-// redirectWithError responds to a failed form that contained a secret. It redirects, because a direct response would
-// keep the form in the browser's history.
+// redirectWithError redirects to next and shows err there. It is for forms that contain a secret: after a direct
+// response, the browser would keep the submitted form in its history.
 func (v *visit) redirectWithError(next string, err error) error {
 	v.door.Door.Failed(v.w, v.q, err)
 	v.redirect(next, note{Text: kms.AsError(err).Message, Bad: true})

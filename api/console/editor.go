@@ -17,7 +17,7 @@ type editedPolicy struct {
 	Title, Back string
 	kind        policy.Kind
 
-	read, save               *kms.Operation // read also finds an existing policy that a new policy would replace
+	read, save               *kms.Operation // the operations that read and save the policy; read may be nil
 	readRequest, saveRequest any            // the requests for read and save
 	example                  string         // initial text of a new policy; "" for an existing policy
 	next                     string         // redirect target after saving; "" means the editor
@@ -112,7 +112,8 @@ func showEditor(v *visit) error {
 	v.Data["Error"], _ = errors.AsType[*policy.SyntaxError](err)
 	v.Data["Warnings"] = policy.Lint(document, vocabulary.All())
 	v.showEquivalent(s.save, s.saveRequest)
-	if !v.posted() || v.Field("do") != "" { // Skip the simulation for the refresh after each keystroke.
+	// The page's script posts the form without "do" after each keystroke. Skip the policy simulation for those posts.
+	if !v.posted() || v.Field("do") != "" {
 		explain(v)
 	}
 	return nil

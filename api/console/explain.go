@@ -11,8 +11,8 @@ import (
 
 var actions = sync.OnceValue(vocabulary.Actions)
 
-// action returns the action named in the form, or the action of usual by default. It expands shorthand such as
-// "decrypt" to kms:Decrypt.
+// action returns the policy action that the visitor typed into the form. If the field is empty, it returns the action
+// of the operation usual. It expands shorthand such as "decrypt" to kms:Decrypt.
 func (v *visit) action(usual *kms.Operation) string {
 	typed := cmp.Or(v.Field("may"), usual.Action)
 	for _, action := range actions() {
@@ -55,6 +55,8 @@ func explain(v *visit) {
 	v.loadPart("Verdict", kms.OpSimulatePrincipalPolicy, r)
 }
 
+// whoCan loads the page part that lists the principals that may perform an action on key. The action comes from the
+// form, and defaults to the action of the operation usual.
 func whoCan(v *visit, key string, usual *kms.Operation) {
 	v.Data["Action"] = v.action(usual)
 	v.loadPart("WhoCan", kms.OpWhoCan, &kms.WhoCanRequest{KeyID: key, Action: v.action(usual),

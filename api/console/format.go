@@ -142,7 +142,7 @@ func capitalize(text string) string {
 	return string(unicode.ToUpper(first)) + text[size:]
 }
 
-// phrase is a piece of a message's text and the command that follows it.
+// phrase is a piece of an error message or of advice: plain text, followed by a lockstep command if there is one.
 type phrase struct{ Text, Command string }
 
 // splitCommands splits a message into phrases at the lockstep commands that it quotes.

@@ -13,8 +13,8 @@ import (
 func showKeys(v *visit) error {
 	v.loadPart("Found", kms.OpSearchKeys, &kms.SearchKeysRequest{Query: v.Field("q"), KeyState: v.Field("state"),
 		KeySpec: v.Field("spec"), Marker: v.Field("marker")})
-	// Sort by name only if all results fit on one page. One of several pages stays in id order, because sorted by name
-	// it would appear to have gaps.
+	// The service returns keys in id order. Sort them by alias only if all results fit on one page. Sorting a single
+	// page out of several would suggest that the names between its entries do not exist.
 	if a := partResponse[kms.SearchKeysAnswer](v, "Found"); a != nil && a.NextMarker == "" && v.Field("marker") == "" {
 		name := func(k kms.FoundKey) string { return cmp.Or(strings.Join(k.Aliases, " "), "~") }
 		slices.SortStableFunc(a.Keys, func(a, b kms.FoundKey) int { return cmp.Compare(name(a), name(b)) })
@@ -37,7 +37,7 @@ func showNewKey(v *visit) error {
 		}
 	}
 	v.Data["Kinds"], v.Data["Usages"] = kinds, kms.KeyUsages
-	r, _ := createKeyRequest(v) // An incomplete tag is left out.
+	r, _ := createKeyRequest(v) // The error is about invalid tags, which the command shown then omits.
 	v.showEquivalent(kms.OpCreateKey, r)
 	return nil
 }

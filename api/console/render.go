@@ -19,8 +19,8 @@ import (
 //go:embed pages static
 var files embed.FS
 
-// templates returns the template of each page, combined with the layout. The templates are parsed on the first visit,
-// because most runs of the program are CLI commands.
+// templates returns the template of each page, combined with the layout. The templates are parsed on first use instead
+// of at startup, because the same binary also runs CLI commands, which do not need them.
 var templates = sync.OnceValue(func() map[string]*template.Template {
 	shared := template.Must(template.New("layout.html").Funcs(templateFuncs).ParseFS(files, "pages/shared/*.html"))
 	names, _ := fs.Glob(files, "pages/*.html") // The pattern is valid.
@@ -76,8 +76,8 @@ func (v *visit) Remedy(e *kms.Error) string {
 
 var staticTypes = map[string]string{".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
 
-// serveStatic serves an embedded file. Browsers must revalidate it on every use, because during an upgrade nodes of two
-// releases share one host name.
+// serveStatic serves an embedded file. Browsers must revalidate the file on every use, because during an upgrade the
+// same URL is served by nodes of two releases, whose files may differ.
 func serveStatic(w http.ResponseWriter, q *http.Request) {
 	content, err := files.ReadFile("static/" + q.PathValue("file"))
 	if err != nil {

@@ -20,8 +20,9 @@ import (
 // equivalent is the CLI command and the curl call that do the same as an action on a page.
 type equivalent struct{ Name, Command, Call string }
 
-// commands holds the CLI command template of each operation that pages offer. A word in braces is a field of the
-// request. An empty field is left out, together with the flag before it. A field after < is sent to standard input.
+// commands holds the CLI command template of each operation that pages offer. A word in braces stands for the request
+// field of that name. If the field is empty, it is left out together with the flag before it. The form <{Field} sends
+// the field to the command's standard input.
 var commands = func() map[*kms.Operation]string {
 	all := map[*kms.Operation]string{
 		kms.OpGetSessionToken:  "get-session-token --duration 1h",

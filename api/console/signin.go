@@ -35,7 +35,8 @@ func (v *visit) authenticate() (err error) {
 		return nil
 	}
 	here, token := v.q.URL.RequestURI(), sessionCookie.get(v)
-	// The browser withholds the cookie when a link comes from another site, such as a ticket system.
+	// The browser does not send the SameSite=Strict session cookie when the visitor follows a link from another site.
+	// Load the page again from within the console, so that the cookie is sent if there is one.
 	if token == "" && v.q.Header.Get("Sec-Fetch-Site") == "cross-site" {
 		v.redirectViaPage(safeRedirectTarget(here))
 		return nil
@@ -152,7 +153,8 @@ func createSession(v *visit, role string) (kms.SensitiveString, error) {
 	return s.SessionToken, nil
 }
 
-// setSessionCookie stores a session token in the browser. The token is encrypted and holds the whole session.
+// setSessionCookie stores a session token in the browser. The token contains the whole session in encrypted form, so it
+// can be too large for a cookie.
 func (v *visit) setSessionCookie(token kms.SensitiveString) error {
 	if len(token) > maxCookie {
 		return kms.Errorf(kms.CodeLimitExceeded, "This session is too large for a browser's cookie. Have the identity provider send fewer session tags.")
@@ -185,8 +187,9 @@ func beginProviderSignIn(v *visit) error {
 	if err != nil {
 		return err
 	}
-	// Each account has its own redirect URI, so that one tenant's provider never receives a code from another tenant's
-	// provider (RFC 9700, 4.4.2.2).
+	// Each account has its own redirect URI, which shows whose identity provider the browser returns from. This keeps
+	// an authorization code of one account's provider from being sent to another account's provider (the mix-up attack
+	// of RFC 9700, 4.4.2.2).
 	l := login{Role: role, State: rand.Text(), Nonce: rand.Text(), Verifier: kms.SensitiveString(rand.Text() + rand.Text()),
 		RedirectURI: v.origin() + signInPath + "/" + splitARN(role).account, Next: safeRedirectTarget(v.Field("next"))}
 	challenge := sha256.Sum256([]byte(l.Verifier))

@@ -15,16 +15,18 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// The first start shows each secret once, on its own page, although no node stores the secrets. They are passed from
-// page to page in a hidden field, each encrypted with its own key. A cookie holds the key of the next secret, and each
-// key is the hash of the previous key. Once a secret has been shown, nothing left in the browser can decrypt it.
+// When a cluster is initialized from the console, each key share and the secret access key is shown once, on its own
+// page. No node stores these secrets. Instead, they are passed from page to page in a hidden form field, each encrypted
+// with its own key. A cookie holds only the key of the next secret, and each key is the hash of the previous key. A
+// hash cannot be reversed, so nothing left in the browser can decrypt a secret that has already been shown.
 
 const (
 	maxShares    = 32
 	handoutLabel = "lockstep console handout"
 )
 
-// startProgress is the progress of a first start.
+// startProgress tracks the initialization of a cluster from the console: which secrets have been shown, and which key
+// shares their holders have entered again. It is stored in startCookie.
 type startProgress struct {
 	Next        int           // index of the next secret to show: the shares, then the secret access key
 	Key         kms.Sensitive // key that decrypts the next secret
@@ -35,6 +37,7 @@ type startProgress struct {
 
 type shareStatus struct {
 	Digest string // digest of the share
+	// Proven is true once the holder has entered the share again, which shows that it was saved correctly.
 	Proven bool
 }
 
@@ -73,7 +76,7 @@ func makeShares(v *visit) error {
 	r.Threshold, _ = strconv.Atoi(v.Field("threshold"))
 	if ticket := ticketCookie.get(v); ticket == "" || ticket != v.Field("ticket") {
 		v.Problem = kms.Errorf(kms.CodeInvalidRequest, "Nothing was made: this form was sent before, or this browser does not keep cookies, without which it cannot show the shares.")
-		return nil // Show the error directly, because a note would need a cookie.
+		return nil // Do not redirect, because the message would travel in a cookie, and cookies may be off.
 	}
 	a, err := callSystem(v, func(ctx context.Context, who sys.Caller) (*sys.InitAnswer, error) {
 		return v.door.Node.Init(ctx, who, r)
@@ -99,8 +102,8 @@ func makeShares(v *visit) error {
 	return nil
 }
 
-// handOut shows the secret that the form asks for, if it is the next secret. Otherwise it shows the page that calls for
-// the next holder.
+// handOut shows the next key share, or the secret access key, if the form asks for exactly that secret. Otherwise it
+// shows the page that asks the next share holder to come to the screen.
 func handOut(v *visit) error {
 	var c startProgress
 	var handouts [][]byte
@@ -139,8 +142,9 @@ func showProof(v *visit) error {
 	return nil
 }
 
-// prove checks a share that its holder enters again. Only the last shares, as many as the threshold, are sent to the
-// cluster. The cluster is therefore unsealed only when all shares are proven, and until then it can be initialized
+// prove checks a key share that its holder enters again to show that it was saved correctly. The first shares are only
+// compared with their digests. Only the last shares, as many as the threshold, are also submitted to unseal the
+// cluster. The cluster therefore stays sealed until every share has been checked. Until then, it can be initialized
 // again if a share was lost.
 func prove(v *visit) error {
 	var c startProgress

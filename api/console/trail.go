@@ -24,7 +24,7 @@ type record struct {
 	RequestParameters, ResponseElements, ServiceEventDetails map[string]json.RawMessage
 }
 
-// Principal returns the caller in the form that the filter accepts, or "" for an unauthenticated caller.
+// Principal returns the caller as the search form expects it, or "" for an unauthenticated caller.
 func (r *record) Principal() string { return cmp.Or(r.UserIdentity.ARN, r.UserIdentity.PrincipalID) }
 
 // Alias returns the alias by which the caller named the key, if any.
@@ -35,8 +35,8 @@ func (r *record) Alias() string {
 	return ""
 }
 
-// isPageView reports whether the record only results from viewing a console page. Sign-ins, uses of keys and refusals
-// are not page views.
+// isPageView reports whether the record is of a successful read that the console made to render a page. Sign-ins, uses
+// of keys and refusals are not page views.
 func (r *record) isPageView() bool {
 	if r.AdditionalEventData.Door != kms.ConsoleDoor || !r.ReadOnly || r.ErrorCode != "" || r.EventName == kms.OpGetSessionToken.Name {
 		return false
@@ -52,7 +52,7 @@ type filter struct {
 
 const (
 	trailRows     = 50
-	maxTrailPages = 4 // maximum number of result pages read to fill the rows
+	maxTrailPages = 4 // maximum number of LookupEvents calls made to fill one page of the console
 )
 
 func showTrail(v *visit) error {
@@ -84,10 +84,13 @@ func showTrail(v *visit) error {
 
 // trailPage is one page of the audit trail.
 type trailPage struct {
-	Records             []*record
+	Records []*record
+	// Folded counts the records that are hidden because they are console page views. SilentNodes counts the nodes that
+	// did not respond to the search.
 	Folded, SilentNodes int
 	NextMarker          string
-	// Newest and Oldest span all records that were read. The live tail uses them to detect missed records.
+	// Newest and Oldest are the times of the first and last records read, including hidden page views. The script that
+	// refreshes the page uses them to detect records that it missed between two refreshes.
 	Newest, Oldest time.Time
 }
 
@@ -111,7 +114,8 @@ func lookUpTrail(v *visit, r *kms.LookupEventsRequest, all bool) (*trailPage, er
 			}
 		}
 		found.SilentNodes, found.NextMarker, r.Marker = max(found.SilentNodes, a.SilentNodes), a.NextMarker, a.NextMarker
-		// The live tail already has the older records.
+		// Sec-Fetch-Dest is "empty" when the page's script refreshes the list. The script needs only one call, because
+		// it already has the older records.
 		if r.Marker == "" || a.SilentNodes > 0 || len(found.Records) >= trailRows/2 ||
 			v.q.Header.Get("Sec-Fetch-Dest") == "empty" {
 			break

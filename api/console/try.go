@@ -14,7 +14,7 @@ import (
 // trial is a pair of operations that can be tried with a key, such as Encrypt and Decrypt.
 type trial struct {
 	Make, Check *kms.Operation
-	Made        string // name of the output of Make
+	Made        string // label for the output of Make, such as "Ciphertext"
 	Algorithms  any
 }
 

@@ -10,21 +10,24 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 )
 
-// callSystem calls the node in the same way as the system door. That door never treats a browser's request as local.
-// Here the request is known to come from the console's own page, so it counts as local if the page has a loopback
-// address. A name that merely resolves to a loopback address is not enough, because anybody could own it.
+// callSystem runs f, which calls a system route of the node such as init or unseal. It applies the same concurrency
+// limit as the system door, and passes f the caller's description.
 func callSystem[A any](v *visit, f func(context.Context, sys.Caller) (*A, error)) (*A, error) {
 	place := v.door.Door.Acquire(v.door.System.Limiter(), v.q)
 	if place == nil {
 		return nil, door.Busy()
 	}
 	defer place.Release()
-	// The response to the last share is sent only after every record is decrypted.
+	// Unsealing can take long, because the node decrypts every record before it responds to the last key share.
 	door.Extend(v.w, door.MaxResponseTime)
 	defer door.Extend(v.w, 0)
 	return f(door.Context(v.w, v.q), v.caller())
 }
 
+// caller describes the visitor to the node. The system door never treats a browser's request as local. The console
+// knows that a form comes from its own page, so it treats a request over loopback as local if the page's host is
+// "localhost" or a loopback IP address. Other names that resolve to a loopback address do not count, because anybody
+// could own such a name.
 func (v *visit) caller() sys.Caller {
 	q := v.q.Clone(v.q.Context())
 	q.Header.Del("Origin")
@@ -56,8 +59,8 @@ func (v *visit) submitShare() (*sys.UnsealAnswer, error) {
 	})
 }
 
-// inFirstStart reports whether this browser is in the middle of a first start. A normal unseal would end the first
-// start before all shares are proven.
+// inFirstStart reports whether this browser has initialized the cluster and the holders have not all entered their key
+// shares again. A normal unseal at this point would skip that check for the remaining shares.
 func (v *visit) inFirstStart() bool {
 	return v.Health.Initialized && v.Health.Sealed && startCookie.get(v) != ""
 }

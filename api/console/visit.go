@@ -59,8 +59,8 @@ func (v *visit) Page() string { return v.template }
 // RequestID returns the id that identifies the visit in the log and the audit trail.
 func (v *visit) RequestID() string { return door.RequestID(v.w) }
 
-// With returns the URL of this page with one parameter changed. It drops the marker, so that a listing starts at its
-// first page.
+// With returns the URL of this page with one query parameter changed. It drops the paging parameter "marker", so that a
+// listing starts at its first page.
 func (v *visit) With(name, value string) string {
 	query := v.q.URL.Query()
 	query.Del("marker")
@@ -73,7 +73,7 @@ func (v *visit) posted() bool { return v.q.Method == http.MethodPost }
 
 // origin returns the console's origin as the browser sees it, which may differ behind a proxy.
 func (v *visit) origin() string {
-	// Posts from other origins have already been rejected.
+	// The Origin header of a POST can be trusted, because parseRequest has rejected posts from other origins.
 	if origin := v.q.Header.Get("Origin"); v.posted() && strings.HasPrefix(origin, "http") {
 		return origin
 	}
@@ -83,8 +83,8 @@ func (v *visit) origin() string {
 	return "https://" + v.q.Host
 }
 
-// do passes an operation to the gate. The first call of a visit confirms the node's state, so later reads may skip the
-// confirmation.
+// do runs an operation through the gate as the visitor. The call that authenticates the visitor has already checked
+// with the leader that this node's state is current. Later reads of the same visit skip that check.
 func (v *visit) do(op *kms.Operation, request any) (any, error) {
 	source := v.door.Door.Source(v.q)
 	c := &gate.Call{Operation: op, Request: request, RequestID: v.RequestID(), Source: source, UserAgent: v.q.UserAgent(),
@@ -119,8 +119,8 @@ func call[A any](v *visit, op *kms.Operation, request any) (*A, error) {
 	return answer.(*A), nil
 }
 
-// pagePart holds the response or the error for one part of a page. A visitor who may see only some parts still gets
-// those parts.
+// pagePart holds the response or the error for one part of a page. Each part has its own error, so that a visitor who
+// lacks the permission for one part still sees the other parts.
 type pagePart struct {
 	Answer  any
 	Problem *kms.Error
@@ -145,7 +145,8 @@ func partResponse[A any](v *visit, name string) *A {
 	return answer
 }
 
-// change calls an operation and redirects to next, which shows the message done.
+// change runs an operation that changes something. On success, it redirects to the URL next, where the text in done is
+// shown as a confirmation.
 func (v *visit) change(op *kms.Operation, request any, next, done string) error {
 	if _, err := v.do(op, request); err != nil {
 		return err

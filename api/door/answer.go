@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Status returns the HTTP status of a code.
+// Status returns the HTTP status for an error code.
 func Status(c kms.Code) int {
 	if c == kms.CodeUnsupportedEncoding {
 		return http.StatusUnsupportedMediaType
@@ -48,8 +48,8 @@ func Status(c kms.Code) int {
 	}
 }
 
-// Error writes the error response for err. An error that is not a *kms.Error becomes an internal error without details;
-// see Failed.
+// Error writes the error response for err. If err is not a *kms.Error, the client gets an internal error without
+// details, and the details are logged.
 func (d *Door) Error(w http.ResponseWriter, q *http.Request, err error) {
 	epoch, index := d.index()
 	d.ErrorAt(w, q, epoch, index, err)
@@ -70,7 +70,8 @@ func (d *Door) Refuse(w http.ResponseWriter, q *http.Request, door string, err e
 // Refused counts a request that was refused before it reached the service; see Config.
 func (d *Door) Refused(door string, code kms.Code) { d.refused(door, code) }
 
-// ErrorAt is like Error, but reports the epoch and index of the state on which the decision was based.
+// ErrorAt is like Error, but the response reports the given version of the replicated state instead of the node's
+// current version. Pass the epoch and index of the state that the service used for the request.
 func (d *Door) ErrorAt(w http.ResponseWriter, q *http.Request, epoch, index uint64, err error) {
 	e := kms.AsError(err)
 	id := RequestID(w)
@@ -100,9 +101,9 @@ func (d *Door) ErrorAt(w http.ResponseWriter, q *http.Request, epoch, index uint
 // Failed logs why the node could not serve a request, with the request's id. Every door calls it once per error
 // response.
 //
-// Only internal errors are logged at error level. Conditions such as being sealed, blocked or without a leader were
-// logged when they began, so they use debug level; otherwise any client, even an unauthenticated client, could flood
-// the log. Errors caused by the caller are not logged.
+// Internal errors are logged at error level. Errors such as a sealed node or a missing leader are logged at debug
+// level. The node has already logged such a condition when it began, and any client could flood the log by repeating
+// its request. Errors caused by the caller are not logged.
 func (d *Door) Failed(w http.ResponseWriter, q *http.Request, err error) {
 	e := kms.AsError(err)
 	level := slog.LevelDebug
@@ -149,8 +150,8 @@ func (d *Door) Write(w http.ResponseWriter, q *http.Request, status int, epoch, 
 	d.Send(w, q, d.newline)
 }
 
-// Send writes the body of a response. If too many unsent bytes are buffered, the source with the most unsent bytes
-// loses connections.
+// Send writes the body of a response. Large responses that clients have not read yet share a memory budget. When the
+// budget is exceeded, the client address that holds the most of it has its oldest responses aborted.
 func (d *Door) Send(w http.ResponseWriter, q *http.Request, body []byte) {
 	if len(body) > maxSmallBody {
 		cut := func() { _ = http.NewResponseController(w).SetWriteDeadline(time.Unix(1, 0)) }
@@ -159,7 +160,8 @@ func (d *Door) Send(w http.ResponseWriter, q *http.Request, body []byte) {
 	_, _ = w.Write(body) // A write error means that the client is gone, so it cannot be reported.
 }
 
-// FormatIndex returns "EPOCH.INDEX".
+// FormatIndex formats a version of the replicated state as "EPOCH.INDEX". The index is a position in the Raft log. The
+// epoch identifies the cluster's history, and changes when a backup is restored.
 func FormatIndex(epoch, index uint64) string {
 	var b [41]byte
 	s := strconv.AppendUint(b[:0], epoch, 10)
@@ -178,18 +180,19 @@ func newRequestID() string {
 	return kms.UUID(raw)
 }
 
-// MaxResponseTime is the longest time that a response may take. It equals the maximum revocation bound, which is the
-// longest useful wait.
+// MaxResponseTime is the longest time that a response may take. It equals the largest allowed revocation_bound, because
+// a write that waits for every member may have to wait until a member's lease expires.
 const MaxResponseTime = time.Hour
 
-// Extend moves the write deadline to a minute after by has elapsed, so that a response can be sent after the server's
-// write timeout.
+// Extend sets the write deadline of w to the duration by plus one minute from now. This lets a slow handler respond
+// after the server's write timeout would have expired.
 func Extend(w http.ResponseWriter, by time.Duration) {
-	// A test recorder has no deadlines.
+	// The error is ignored, because it only means that w has no deadlines, like httptest.ResponseRecorder.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(by + time.Minute))
 }
 
-// Stream streams the output of content. If content fails midway, it aborts the connection so that the client notices the truncation.
+// Stream sends the bytes that the function content writes as the response body. If content fails after its first write,
+// Stream aborts the connection, so that the client notices that the body is incomplete.
 func (d *Door) Stream(w http.ResponseWriter, q *http.Request, epoch, index uint64, content func(io.Writer) error) {
 	h := w.Header()
 	h.Set("Content-Type", "application/octet-stream")

@@ -15,7 +15,7 @@ import (
 
 const (
 	initialBufferSize = 4 << 10
-	maxSmallBody      = 64 << 10 // A larger body needs one of the LargeBodies slots.
+	maxSmallBody      = 64 << 10 // A larger request body counts against Config.LargeBodies.
 )
 
 // buffers is a pool of small body buffers. A buffer is wiped before it is returned to the pool.
@@ -28,7 +28,7 @@ type Body struct {
 	large Slot // nil for a small body
 }
 
-// Release wipes the body and releases its buffer and slot.
+// Release wipes the body and returns its buffer. A large body then stops counting against Config.LargeBodies.
 func (b *Body) Release() {
 	if b.Bytes == nil {
 		return
@@ -60,8 +60,8 @@ func checkEncoding(w http.ResponseWriter, value string) error {
 	return nil
 }
 
-// ReadBody reads the whole body. The body must not be compressed, must arrive within the body timeout and must not
-// exceed the body limit. A request can buffer more than 64 KiB only if one of the LargeBodies slots is free.
+// ReadBody reads the whole request body. The body must be uncompressed, arrive within Config.BodyTimeout and fit in
+// Config.BodyLimit. At most Config.LargeBodies requests at a time may hold a body over 64 KiB.
 func (d *Door) ReadBody(w http.ResponseWriter, q *http.Request) (b Body, err error) {
 	if q.ContentLength == 0 {
 		return b, nil

@@ -16,8 +16,9 @@ import (
 // maxDepth is the maximum nesting depth of objects and arrays. A policy document needs 6.
 const maxDepth = 32
 
-// maxValues is the maximum number of values in a body. A value can be sent in three bytes but takes many times that
-// once decoded, and bodies are decoded before authentication. The largest secret can have 16,000 values.
+// maxValues is the maximum number of JSON values in a body. It limits the memory that an unauthenticated client can
+// make the decoder allocate: a value can be sent in three bytes, but takes many times that once decoded. The limit
+// leaves room for the largest secret, which can have 16,000 values.
 const maxValues = 50_000
 
 // Decode decodes a body into v, which must point to a struct. An empty body counts as an empty object. Input that two
@@ -67,7 +68,7 @@ func checkShape(body []byte) error {
 			}
 		case c == ',':
 			if values++; values > maxValues {
-				// the same code as for any list that is too long
+				// CodeValidation is also what a caller gets for any other list that is too long.
 				return kms.Errorf(kms.CodeValidation, "The body has more than %d values.", maxValues)
 			}
 		case c == '}' || c == ']':

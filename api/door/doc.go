@@ -9,8 +9,8 @@
 // without a request id and closes the connection. The status is 400, or 431 for an oversized header, or 505 for an
 // unsupported HTTP version. A connection over the limits is closed without a response.
 //
-// Unauthenticated clients can hold only this much memory: the headers and up to 64 KiB of body per open connection,
-// until the timeouts expire, and a few larger bodies in total.
+// The memory that unauthenticated clients can occupy is bounded. Each open connection can hold its headers and up to 64
+// KiB of body until the timeouts expire. Only a few connections at a time can hold a larger body.
 //
 // The most important invariant is that any input accepted by the strict decoder is unambiguous. Duplicate names,
 // invalid UTF-8, unknown fields (except in DecodeExtensible) and trailing data are rejected, never interpreted.

@@ -36,14 +36,14 @@ const (
 
 // Config holds the limits and callbacks of a Door. The zero value is usable.
 type Config struct {
-	// Index returns the epoch and index of the node's state. It is used for responses that did not read the state
-	// themselves.
+	// Index returns the current version of the node's replicated state; see FormatIndex. A response reports this
+	// version if the request did not read the state.
 	Index func() (epoch, index uint64)
 	// Source returns the client address of a request, given the peer's address and the values of X-Forwarded-For. By
 	// default only the peer's address is used.
 	Source func(peer string, forwarded []string) string
-	// Refused is called for every request that a door rejects on its own, because such a request appears in none of the
-	// service's call metrics. door is one of Names, "sys", or NoDoor.
+	// Refused is called for every request that a door rejects without calling the service. It lets the node count these
+	// requests, which the service's metrics miss. door is one of Names, "sys", or NoDoor.
 	Refused     func(door string, code kms.Code)
 	Logger      *slog.Logger
 	BodyLimit   int64         // bytes of a request body, default 1 MiB
@@ -116,8 +116,8 @@ func (d *Door) Router() *mux.Router {
 	return r
 }
 
-// Routed returns a handler that dispatches with r, but avoids the two copies of each request that mux makes to pass on
-// path variables. Doors read the variables with Variable instead.
+// Routed returns a handler that dispatches requests with r. Unlike r.ServeHTTP, it does not copy each request twice to
+// attach the path variables. Handlers must therefore read those variables with Variable, not with mux.Vars.
 func Routed(r *mux.Router) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		var found mux.RouteMatch
@@ -230,7 +230,8 @@ func checkPath(q *http.Request) error {
 	if sent == "" {
 		sent = q.URL.Path // The path has no escapes that affect routing.
 	} else if q.URL.EscapedPath() != sent {
-		// The router would match a re-encoded path, in which an escaped slash has become a real slash.
+		// EscapedPath has encoded the path anew, which turns an escaped slash into a real slash. The router would then
+		// match a different path than the client sent.
 		return kms.Errorf(kms.CodeInvalidRequest, "The path holds characters that must be percent-encoded.")
 	}
 	if !utf8.ValidString(q.URL.Path) || strings.ContainsFunc(q.URL.Path, func(r rune) bool { return r < 0x20 || r == 0x7f || r == '\\' }) {
@@ -263,9 +264,9 @@ func newServer(h http.Handler, logger *slog.Logger, conns, each int) *http.Serve
 	return s
 }
 
-// Lean returns the lean listener for an API server. All REST and AWS operations except streams take the lean path, not
-// only the frequent ones. Clients use one connection for all operations, and a connection that leaves the lean path
-// never returns to it.
+// Lean wraps l in a lean.Listener, which serves simple HTTP/1.1 requests faster than net/http does. It may serve every
+// REST and AWS operation that does not stream its response, even the rare operations. The reason is that clients use
+// one connection for all operations, and a connection stays with net/http once it has been handed over.
 func Lean(l net.Listener, s *http.Server) *lean.Listener {
 	var streams []string
 	for _, rt := range wire.Routes() {

@@ -11,7 +11,7 @@ import (
 // most of them with a bad handshake. A panic is the node's own fault and is logged as an error.
 type errorLog struct{ *slog.Logger }
 
-// panicReport matches the line that net/http and the lean path log after recovering from a panic.
+// panicReport matches the line that net/http and package lean log after recovering from a panic.
 var panicReport = regexp.MustCompile(`^(http2?: )?panic serving `)
 
 func (l errorLog) Write(line []byte) (int, error) {

@@ -10,11 +10,12 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// maxHintSegments is the maximum number of segments in a path for which another spelling is suggested.
+// maxHintSegments is the most segments that an unknown path may have for joinNameSegments to look for a correction.
 const maxHintSegments = 16
 
-// notFoundError returns the error for an unknown path, with a hint at the path that was probably meant. It tries the
-// path without a trailing slash, and with the slashes in a name written as %2F, because a proxy may have decoded them.
+// notFoundError returns the error for an unknown path, with a hint at the path that was probably meant. It first tries
+// the path without a trailing slash. It then tries the path with the slashes in an object's name written as %2F,
+// because a proxy may have decoded them.
 func notFoundError(r *mux.Router, q *http.Request) error {
 	path, hint := q.URL.EscapedPath(), ""
 	there := strings.TrimRight(path, "/")
@@ -31,8 +32,9 @@ func notFoundError(r *mux.Router, q *http.Request) error {
 	return kms.Errorf(kms.CodeNotFound, "There is nothing at this path.%s", kms.Printable(hint))
 }
 
-// joinNameSegments looks for a served path in which the name segment and some following segments are joined with %2F.
-// It returns "" if there is none.
+// joinNameSegments assumes that an object's name was split at its slashes, as in /v1/keys/alias/orders. It joins the
+// segments of the name with %2F, trying each possible length, and returns the first path that has a route. It returns
+// "" if there is none.
 func joinNameSegments(r *mux.Router, q *http.Request, segments []string) string {
 	const name = 3 // index of the name segment, after "", "v1" and the collection
 	if len(segments) > maxHintSegments {

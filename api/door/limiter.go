@@ -17,7 +17,7 @@ type Limiter struct {
 	limit   int64
 	inUse   atomic.Int64
 	refused atomic.Uint64
-	reserve connCounter // see Door.Acquire
+	reserve connCounter // counts the extra slots that Door.Acquire hands out once limit is reached
 }
 
 // NewLimiter returns a Limiter that allows limit concurrent requests.
@@ -39,9 +39,9 @@ func (g *Limiter) Acquire() bool {
 // Slot is the capacity that a request holds in a Limiter.
 type Slot interface{ Release() }
 
-// Acquire is like g.Acquire, but falls back to a reserve, so that one source that fills the limiter cannot lock out the
-// others. The reserve has half as many slots as the limit, and each source may use an eighth of the reserve. Acquire
-// returns nil if no slot is free.
+// Acquire takes a slot of g for the request q, or returns nil if no slot is free. If g is full, Acquire takes one of
+// g's reserve slots, so that one client address that fills g cannot lock out all other clients. The reserve has half as
+// many slots as g's limit, and each address may use an eighth of the reserve.
 func (d *Door) Acquire(g *Limiter, q *http.Request) Slot {
 	if g.Acquire() {
 		return g
@@ -80,7 +80,8 @@ func (g *Limiter) Limit() int { return int(g.limit) }
 // Release frees a slot that Acquire took.
 func (g *Limiter) Release() { g.inUse.Add(-1) }
 
-// connCounter limits the number of connections, in total and per source, so that one source cannot take them all.
+// connCounter limits the number of connections, in total and per client address, so that one client cannot take them
+// all. A Limiter also uses it to count its reserve slots.
 type connCounter struct {
 	limit, perSourceLimit int
 

@@ -7,15 +7,15 @@ import (
 	"github.com/gorilla/mux"
 )
 
-// Path returns a matcher for the escaped path of a request. It replaces mux's own matcher on the hot path, and compares
-// segments instead of running a regular expression. A segment of template in braces is a variable and matches any
-// non-empty segment. Variable reads its value.
+// Path returns a matcher that compares the escaped path of a request with template, segment by segment. It is faster
+// than mux's own matcher, which runs a regular expression. A segment of template in braces is a variable and matches
+// any non-empty segment. Use Variable to read the value of a variable.
 func Path(template string) mux.MatcherFunc {
 	want := strings.Split(template, "/")
 	head, _, _ := strings.Cut(template, "{")
 	tail := template[strings.LastIndexByte(template, '}')+1:]
 	return func(q *http.Request, _ *mux.RouteMatch) bool {
-		// This rejects most routes, and is cheaper than escaping the path.
+		// Check the template's fixed start and end first. That rules out most routes without escaping the path.
 		if !strings.HasSuffix(q.URL.Path, tail) || !strings.HasPrefix(q.URL.Path, head) {
 			return false
 		}
@@ -35,8 +35,8 @@ func Path(template string) mux.MatcherFunc {
 	}
 }
 
-// Variable returns a function that reads a variable, still escaped, from the escaped paths that match template. It returns nil if the
-// template has no such variable.
+// Variable returns a function that extracts the variable {name} from an escaped path that matches template. The value
+// is not unescaped. Variable returns nil if the template has no such variable.
 func Variable(template, name string) func(path string) string {
 	before, _, found := strings.Cut(template, "{"+name+"}")
 	if !found {

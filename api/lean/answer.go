@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// A body with a longer declared length is not buffered. Otherwise every client that does not read would pin a copy.
+	// maxBufferedBody is the largest Content-Length for which a response body is buffered. A larger body is written
+	// directly, because a client that does not read would otherwise keep a large copy in memory.
 	maxBufferedBody = 64 << 10
 	maxPooledBuffer = 2 * maxBufferedBody // largest buffer that is reused for another response
 )
@@ -26,7 +27,7 @@ type responseWriter struct {
 	header     http.Header
 	status     int  // 0 until the header is written
 	closeAfter bool // the connection closes after this response
-	sniff      bool // the handler set no content type
+	sniff      bool // the handler set no Content-Type, so flush detects it from the body
 	streaming  bool // the body is written through instead of buffered
 	remaining  int  // bytes of a streamed body that are still to be written
 
@@ -71,8 +72,8 @@ func (a *responseWriter) WriteHeader(status int) {
 	}
 }
 
-// addHeader adds a header field to the head. It skips the fields that flush writes itself, and those that must not be
-// sent.
+// addHeader adds a header field to the buffered response header. It skips the fields that flush writes itself, and the
+// fields that must not be sent.
 func (a *responseWriter) addHeader(name string, values []string) {
 	switch {
 	case name == "Content-Length", name == "Transfer-Encoding", name == "Connection", name == "Date":
@@ -94,7 +95,9 @@ func (a *responseWriter) Write(p []byte) (int, error) {
 	case len(p) > a.remaining:
 		return 0, http.ErrContentLength
 	}
-	a.flush(a.remaining) // The head is flushed here and not earlier, because doors account for the time spent in Write.
+	// Send the header here and not in WriteHeader. Sending can block, and door.Send can interrupt a slow client only
+	// during Write.
+	a.flush(a.remaining)
 	n, err := a.conn.Write(p)
 	a.remaining -= n
 	return n, err
@@ -121,7 +124,8 @@ func (a *responseWriter) send(last bool) bool {
 	return !a.closeAfter
 }
 
-// flush completes the head and writes it together with the buffered body. It does nothing if the head was already sent.
+// flush completes the response header and writes it together with the buffered body. length is the value for
+// Content-Length. flush does nothing if the header was already sent.
 func (a *responseWriter) flush(length int) {
 	if len(a.head) == 0 {
 		return

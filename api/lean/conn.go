@@ -16,12 +16,14 @@ import (
 // longAgo is a deadline in the past, which interrupts a blocked read.
 var longAgo = time.Unix(1, 0)
 
-// conn is a connection that the lean path serves, until it closes or is handed to net/http. Only the goroutine that
-// runs serve uses its fields, except for idle and done.
+// conn is a connection that this package serves, until it closes or is handed to net/http. Its fields belong to the
+// goroutine that runs serve. Only idle and done are also used by other goroutines.
 type conn struct {
 	net.Conn
-	l    *Listener
-	idle atomic.Bool // No request has begun. The goroutine that resets the flag decides whether a request may begin.
+	l *Listener
+	// idle is true while the connection waits for a request. Both serve and Listener.Close swap it to false. If serve
+	// is first, it serves the request. If Close is first, the connection ends.
+	idle atomic.Bool
 	done chan struct{}
 
 	remote   string
@@ -37,8 +39,8 @@ func newConn(l *Listener, accepted net.Conn) *conn {
 	return c
 }
 
-// serve serves plain requests. It returns the connection that net/http should continue with, or nil if the connection
-// should be closed.
+// serve serves requests for as long as they are simple enough for this package. It returns the connection that net/http
+// should continue with, or nil if the connection should be closed.
 func (c *conn) serve() net.Conn {
 	s := c.l.server
 	defer func() {
@@ -101,9 +103,9 @@ func (c *conn) serveRequest() bool {
 	return c.response.send(c.l.stopping.Load())
 }
 
-// requestContext is the context of a request, and is canceled when the client disconnects. Detecting a disconnect takes
-// a goroutine and a read, so it starts only watchDelay after the first call of Done or Err. Most requests never call
-// them, and most writes finish within the delay.
+// requestContext is the context of a request, and is canceled when the client disconnects. Detecting a disconnect costs
+// a goroutine and a read, so detection starts only watchDelay after the first call of Done or Err. Most handlers call
+// neither method, and most requests that change the state finish within the delay.
 type requestContext struct {
 	context.Context
 	cancel context.CancelFunc
@@ -113,6 +115,7 @@ type requestContext struct {
 	read   chan []byte
 }
 
+// watchDelay is how long a requestContext waits before it starts to watch for a disconnect.
 const watchDelay = 100 * time.Millisecond
 
 // Done implements context.Context.
@@ -140,7 +143,8 @@ func (w *requestContext) begin() {
 	})
 }
 
-// end cancels the context, and returns any bytes of the next request that were read while watching.
+// end cancels the context and stops watching for a disconnect. The watching goroutine may have read the first byte of
+// the next request; end returns that byte.
 func (w *requestContext) end() []byte {
 	w.once.Do(func() {})
 	w.cancel()
@@ -151,7 +155,7 @@ func (w *requestContext) end() []byte {
 	return <-w.read
 }
 
-// rewind returns the connection with the bytes of the current request put back.
+// rewind returns a connection for net/http, whose Read first returns the bytes already read of the current request.
 func (c *conn) rewind() net.Conn {
 	r := &rewound{Conn: c.Conn, unread: bytes.Clone(c.in.bytes)}
 	if c.tls != nil {

@@ -18,7 +18,8 @@ import (
 	"time"
 )
 
-// Listener serves plain requests itself. Its Accept method returns only the connections that need an http.Server.
+// Listener serves simple HTTP/1.1 requests itself. Its Accept method returns only the connections that need an
+// http.Server.
 type Listener struct {
 	net.Listener
 	server     *http.Server
@@ -35,12 +36,12 @@ type Listener struct {
 	conns map[*conn]struct{} // guarded by mu
 }
 
-// Listen returns a listener for s to serve instead of inner. It uses the Handler, ReadHeaderTimeout, IdleTimeout,
-// WriteTimeout and ErrorLog of s. It wraps s.ConnState, which is called with StateNew and StateClosed once for each
-// connection, whether this package or s serves it.
+// Listen wraps inner in a Listener, which the caller passes to s.Serve. The Listener uses the Handler,
+// ReadHeaderTimeout, IdleTimeout, WriteTimeout and ErrorLog of s. It wraps s.ConnState, so that the hook sees StateNew
+// and StateClosed once for each connection, whether this package or s serves the connection.
 //
-// takes reports whether a path may be served here. It must reject paths that stream, because a response of unknown
-// length is sent only when the handler returns.
+// takes reports whether this package may serve a path. It must return false for paths that stream their response,
+// because this package buffers a response of unknown length until the handler returns.
 func Listen(inner net.Listener, s *http.Server, takes func(path string) bool) *Listener {
 	l := &Listener{Listener: inner, server: s, servesPath: takes, track: s.ConnState,
 		handedOver: make(chan net.Conn), failed: make(chan error), closed: make(chan struct{}),

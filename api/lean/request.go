@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// These are the limits of a plain request.
+// A request that exceeds one of these limits is handed to net/http.
 const (
 	maxHead            = 16 << 10    // bytes before the body
 	maxFields          = 64          // header lines
@@ -40,9 +40,10 @@ type input struct {
 	body    body
 }
 
-// begin waits for the start of a request. Like net/http, it considers a later request started only once four bytes have
-// arrived, and after a POST it skips leading line breaks among those bytes. net/http would do neither for a request
-// that is handed over, because it sees that request as the first.
+// begin waits for the start of a request. It copies two things that net/http does between requests. First, every
+// request after the first counts as started only once four bytes have arrived. Second, after a POST, leading line
+// breaks among those bytes are skipped. This cannot be left to net/http, because net/http treats a request that is
+// handed over as the first on its connection.
 func (in *input) begin() error {
 	in.pos, in.waiting = 0, false
 	start := 4
@@ -69,7 +70,7 @@ func (in *input) readMore() bool {
 		in.bytes = append(largeBufferPool.Get().(*[maxRequest]byte)[:0], in.bytes...)
 		clear(in.small[:])
 	}
-	// If the error persists, net/http sees it after the handover.
+	// The error is ignored. If nothing was read, the connection is handed to net/http, which reads again.
 	n, _ := in.conn.Read(in.bytes[len(in.bytes):cap(in.bytes)])
 	in.bytes = in.bytes[:len(in.bytes)+n]
 	return n > 0
@@ -93,8 +94,9 @@ func (in *input) drop(n int) {
 	}
 }
 
-// readLine returns the next line of the head, if it is printable ASCII and ends with CRLF. Each line is a separate
-// string, so that code that retains a name from the path does not also keep the credentials in memory.
+// readLine returns the next request line or header line, if it is printable ASCII and ends with CRLF. Each line is
+// copied to its own string. If all lines shared one string, a handler that keeps a substring of the path would also
+// keep the Authorization header in memory.
 func (in *input) readLine() (string, bool) {
 	for end := in.pos; ; {
 		b := in.bytes
@@ -114,8 +116,8 @@ func (in *input) readLine() (string, bool) {
 	}
 }
 
-// read reads a whole request and reports whether it is plain. It keeps all bytes in the buffer, so that the request can
-// still be handed over.
+// read reads a whole request and reports whether it is simple enough for this package. It keeps all bytes in the
+// buffer, so that the request can still be handed to net/http.
 func (in *input) read() bool {
 	q := &in.request
 	if !in.readRequestLine(q) || !in.readHeaders(q) {

@@ -1,7 +1,7 @@
 package rest
 
-// fieldDoc documents all JSON fields with the same name, in any message. A field's own comment replaces the
-// description, but not the example.
+// fieldDoc is the OpenAPI documentation for all JSON fields with the same name, in any message. If a Go field has a
+// comment, the comment replaces the description, and the example is still used.
 type fieldDoc struct {
 	description string
 	example     any // nil if there is no example
@@ -14,9 +14,9 @@ const (
 	exampleRoleARN = "arn:aws:iam::111122223333:role/shop"
 )
 
-// fieldDocs documents the fields of request and response bodies by JSON name. It omits names whose fields all have
-// their own comments. An entry TYPE.NAME takes precedence over NAME. Enumerations without a Go type are listed under
-// their shape name.
+// fieldDocs documents the fields of request and response bodies, keyed by JSON name. A name needs no entry if every Go
+// field with that name has a comment. A key of the form TYPE.NAME applies to one type, and takes precedence over NAME.
+// An enumeration that has no Go type is keyed by the name of its validation rule.
 var fieldDocs = map[string]fieldDoc{
 	// Keys
 	"key_id":                             {"The ARN of the key that was used.", exampleKeyARN},
@@ -308,7 +308,7 @@ var fieldDocs = map[string]fieldDoc{
 	"vpc_endpoint_service_name":            {"The name of the proxy's VPC endpoint service.", nil},
 	"vpc_endpoint_service_owner":           {"The account that owns the VPC endpoint service.", nil},
 
-	// Fields whose meaning differs from the row for their name
+	// Fields that mean something else than other fields of the same name
 	"KeyMetadata.key_id":                      {"The id of the key.", exampleKeyID},
 	"KeyMetadata.arn":                         {"The ARN of the key.", exampleKeyARN},
 	"KeyEntry.key_id":                         {"The id of the key.", exampleKeyID},

@@ -19,7 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// object is one JSON object of the document. encoding/json writes its keys in sorted order.
+// object is a JSON object in the OpenAPI document. encoding/json writes its keys in sorted order.
 type object = map[string]any
 
 // openAPI returns the OpenAPI 3.1 document of the route table. Schemas come from the Go types that
@@ -100,7 +100,7 @@ type generator struct {
 	descriptions map[string]string // descriptions, keyed by TYPE, TYPE.Field or "code CODE"
 }
 
-// describe adds a description and an example to a schema. Any description that the schema already has comes last.
+// describe sets the example of a schema, and puts the sentences in said in front of the schema's description.
 func describe(schema object, example any, said ...string) object {
 	existing, _ := schema["description"].(string)
 	said = slices.DeleteFunc(append(said, existing), func(s string) bool { return s == "" })
@@ -155,7 +155,7 @@ func describePermissions(op *kms.Operation) string {
 	return said
 }
 
-// codes lists the error codes with their statuses.
+// codes returns a Markdown list of the error codes with their HTTP statuses.
 func (g *generator) codes() string {
 	var lines []string
 	for _, code := range kms.Codes() {

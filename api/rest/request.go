@@ -111,21 +111,23 @@ func (b *binding) fillPath(c *gate.Call) error {
 	}
 	v := reflect.ValueOf(c.Request).Elem()
 	for _, f := range b.path {
-		// checkPath has already verified that the whole path decodes to valid UTF-8.
+		// Package door has already verified that the whole path decodes to valid UTF-8.
 		s, err := url.PathUnescape(f.read(c.Auth.RawPath))
 		if err != nil {
 			return kms.Errorf(kms.CodeInvalidRequest, "The path is not percent-encoded correctly.")
 		}
 		v.Field(f.index).SetString(b.route.NamePrefix + s)
 		if b.route.NamePrefix != "" && strings.HasPrefix(s, b.route.NamePrefix) {
-			c.OrAlias = s // The path may hold the full alias name, as responses show it.
+			// The client may have included "alias/" in the path. Let the service also try the name without the prefix
+			// added above.
+			c.OrAlias = s
 		}
 	}
 	return nil
 }
 
-// lowerKeys converts key ids to lower case, the form used in responses. Some languages print UUIDs in upper case, which
-// AWS KMS refuses.
+// lowerKeys converts the key ids in request to lower case, the form used in responses. AWS KMS refuses upper case ids,
+// but this door accepts them, because some programming languages print UUIDs that way.
 func (b *binding) lowerKeys(request any) {
 	if len(b.keys) == 0 {
 		return

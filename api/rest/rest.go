@@ -39,8 +39,8 @@ type Door struct {
 	service      Service
 	door         *door.Door
 	maxPlaintext int // plaintext size limit in bytes; 0 means the service's default
-	// waiting limits requests with wait=all separately, to a quarter of the normal limit, because each may take as long
-	// as the longest lease.
+	// waiting limits the requests with wait=all to a quarter of the normal limit. They have their own limiter, because
+	// each may wait until a member's lease expires.
 	waiting *door.Limiter
 	openapi func() []byte // returns the OpenAPI document, which is built on first use
 }
@@ -53,7 +53,7 @@ func New(c Config) *Door {
 		waiting: door.NewLimiter(max(1, c.Door.Serving.Limit()/4))}
 }
 
-// Waiting returns the limiter for requests that wait for every member.
+// Waiting returns the limiter for requests with wait=all, which wait until every member has seen their change.
 func (d *Door) Waiting() *door.Limiter { return d.waiting }
 
 // Mount adds the operations' routes and the OpenAPI document to r, in the order of the route table.
@@ -119,7 +119,8 @@ func (d *Door) handler(rt wire.Route) http.HandlerFunc {
 	}
 }
 
-// refuse responds to a request that could not be decoded or admitted, after the service has audited the refusal.
+// refuse responds with err to a request that could not be decoded, or for which the node is too busy. It first passes
+// the refusal to the service, which writes the audit record.
 func (d *Door) refuse(w http.ResponseWriter, q *http.Request, b *binding, err error) {
 	c := b.newCall(d.door, w, q)
 	c.Refused = err

@@ -1,8 +1,7 @@
 package status
 
-// Advice maps the name of each check to the action that an operator should take. Some names equal a reason in a node's
-// health response, and cover problems that the node itself found. A test verifies that every command in the advice
-// exists.
+// Advice maps the name of each check to what an operator should do if the check finds a problem. The Reason in a node's
+// health response is also used as a check name. A test verifies that every command in the advice exists.
 var Advice = map[string]string{
 	"unreachable":      "look whether the node runs and what its log says; if its machine is gone for good: 'lockstep operator remove NAME'",
 	"sealed":           "give a threshold of the key shares: 'lockstep operator unseal --cluster'",

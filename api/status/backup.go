@@ -6,8 +6,8 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 )
 
-// judgeBackup records the newest backup that any node knows of, and warns if this node's backups are failing or
-// overdue.
+// judgeBackup warns if the backups of the node with health h are failing or overdue. It also keeps the newest backup of
+// all nodes so far in r.Backup.
 func (r *Report) judgeBackup(h *wire.HealthAnswer) {
 	b := h.Backup
 	if b == nil {
@@ -20,7 +20,9 @@ func (r *Report) judgeBackup(h *wire.HealthAnswer) {
 	switch {
 	case b.Failure != "":
 		r.Warn("backup", "%s: the last backup failed: %s", h.Name, b.Failure)
-	case late > time.Hour && !b.AwaitsRelease && b.Found == 0: // judgeBackups reports the cause in the excluded cases.
+	// A backup is also overdue after a restore, or on an uninitialized node that found backups. The method judgeBackups
+	// reports those two cases.
+	case late > time.Hour && !b.AwaitsRelease && b.Found == 0:
 		r.Warn("backup", "%s: a backup is overdue by %s", h.Name, late)
 	}
 	if b.VersionsUnseen {
@@ -40,8 +42,8 @@ func (r *Report) judgeBackups() {
 	if waits {
 		r.Warn("backup_held", "no backups are made until the %s is released", "restore")
 	}
-	// If the nodes have no keys but the store has backups, the nodes have most likely lost their disks. Advising init
-	// would hide that.
+	// If the cluster is not initialized but backups exist, the nodes have most likely lost their disks. Advise
+	// restoring a backup instead of initializing a new cluster.
 	for i, f := range r.Findings {
 		if found > 0 && f.Check == "not_initialized" {
 			r.Findings[i].Advice = Advice["not_restored"]

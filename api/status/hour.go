@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// keptMinutes is the length of the request history. The history is sampled from the metrics once a minute, so it adds
-// no cost to a request.
+// keptMinutes is the number of minutes for which request counts are kept. The counts are read from the metrics once a
+// minute, so keeping them adds no cost to a request.
 
 const keptMinutes = 60
 
@@ -49,8 +49,8 @@ func (w *Watch) Run(ctx context.Context) {
 	}
 }
 
-// read samples the metrics, and adds the requests since the previous sample to the minute that contains at. The caller
-// must hold mu.
+// read samples the metrics and returns the sample. It adds the requests since the previous sample to the counts for the
+// minute of the time at. The caller must hold mu.
 func (w *Watch) read(at time.Time) *Sample {
 	s := &Sample{At: at, families: map[string]*dto.MetricFamily{}}
 	for _, f := range w.gather() {

@@ -12,8 +12,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// Warn adds a finding for the operator. check names the check that found it and selects the text in Advice, where {} is
-// replaced by the first argument.
+// Warn adds a warning for the operator. check is the key of the warning's advice in Advice. Any {} in the advice is
+// replaced by args[0], so at least one argument is required.
 func (r *Report) Warn(check, format string, args ...any) {
 	f := kms.Finding{Check: check, Text: fmt.Sprintf(format, args...), Advice: strings.ReplaceAll(Advice[check], "{}", fmt.Sprint(args[0]))}
 	r.Warnings, r.Findings = append(r.Warnings, f.Text), append(r.Findings, f)
@@ -122,7 +122,7 @@ func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 		}
 	})
 	s.Each("lockstep_certificate_not_after_timestamp_seconds", func(m *dto.Metric) {
-		// Nodes of this release report an expiring certificate in their own warning.
+		// Skip a node that has a health warning, because an expiring certificate is normally reported there.
 		if left := time.Unix(int64(Number(m)), 0).Sub(now); left < 30*day && n.Health.Warning == "" {
 			r.Warn("certificate", "%s: the %s certificate ends in %.0f days", name, Label(m, "certificate"), left.Hours()/24)
 		}
@@ -153,7 +153,7 @@ func (r *Report) judgeMetrics(n *Reported, now time.Time) {
 
 const (
 	day       = 24 * time.Hour
-	farBehind = 1000 // in log entries; the same threshold as for promoting a node
+	farBehind = 1000 // lag in Raft log entries; the same threshold is used for promoting a node to voter
 )
 
 // JudgeMembers warns about members that should have a vote but do not, replicas that still vote, and a lack of fault
@@ -173,7 +173,7 @@ func (r *Report) JudgeMembers(members []kms.Member) *Tolerance {
 	b := FaultTolerance(members, "")
 	if b.MayFail <= 0 {
 		r.Warn("bearing", "%s", strings.TrimSuffix(b.String(), "."))
-		if b.MayFail < 0 { // Without a majority, no node can be added.
+		if b.MayFail < 0 { // The usual advice is to add nodes, which is impossible without a majority.
 			r.adviseAs("needed")
 		}
 	}

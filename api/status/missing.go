@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// adviseAs gives the last finding the advice of another check. The finding keeps its own check name, because scripts
-// select findings by that name.
+// adviseAs replaces the advice of the most recent finding with the advice for check. The finding keeps its own check
+// name, because scripts select findings by that name.
 func (r *Report) adviseAs(check string) { r.Findings[len(r.Findings)-1].Advice = Advice[check] }
 
 // hasLeader reports whether any node that responded knows of a leader.
@@ -20,8 +20,8 @@ func (r *Report) hasLeader() bool {
 	})
 }
 
-// mostlySilent reports whether most addresses do not respond. The majority may then be lost although a node still names
-// a leader, because a leader learns of the loss only after a while.
+// mostlySilent reports whether more than half of the addresses do not respond. The cluster may then have lost its
+// quorum even if a node still names a leader, because a leader notices the loss only after a while.
 func (r *Report) mostlySilent() bool {
 	silent := 0
 	for _, n := range r.Nodes {
@@ -32,8 +32,8 @@ func (r *Report) mostlySilent() bool {
 	return 2*silent > len(r.Nodes)
 }
 
-// judgeSilent warns about an address that does not respond. It advises removing the node only if there is a leader.
-// Without a leader, removal cannot work, and the node may hold the newest state.
+// judgeSilent warns about an address that does not respond. It advises removing the node only if there is a leader and
+// most addresses respond. Otherwise removal may be impossible, and the node may hold the newest state.
 func (r *Report) judgeSilent(n *Reported) {
 	r.Warn("unreachable", "%s does not answer: %s", n.Addr, n.Error)
 	switch {

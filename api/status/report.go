@@ -1,6 +1,6 @@
-// Package status assesses a cluster from its nodes' health responses and metrics. The command line collects this data
-// from outside, and a Watch collects it from inside for the GetClusterStatus operation. Both therefore give the same
-// warnings and the same advice.
+// Package status assesses a cluster from its nodes' health responses and metrics. The command line fetches this data
+// from each node's API. A Watch collects the same data inside the cluster, for the GetClusterStatus operation. Both use
+// this package's checks, so they give the same warnings and the same advice.
 //
 // The most important invariant is that a node that does not respond is always shown as not responding, never as
 // healthy.
@@ -25,18 +25,19 @@ type Report struct {
 	Nodes   []*Reported    `json:"nodes"`
 	Members int            `json:"members,omitempty"`       // number of members, from the metrics
 	Keys    map[string]int `json:"keys_by_state,omitempty"` // from the metrics of an unsealed node
-	// records that still have to be re-encrypted after a rekey
+	// OldKeys is the number of records that still have to be re-encrypted after a rekey.
 	OldKeys  int           `json:"old_key_records,omitempty"`
 	Warnings []string      `json:"warnings"`
 	Findings []kms.Finding `json:"-"` // the warnings together with their advice
 
-	// from the leader, or else from any node; nil if all nodes run release 1
+	// Level is the cluster's level as the leader reports it, or else as any other node does. It is nil if all nodes run
+	// release 1.
 	Level *kms.LevelAnswer `json:"level,omitempty"`
 
 	Backup *ceremony.BackupAnswer `json:"backup,omitempty"` // the newest scheduled backup; nil if no node makes any
 }
 
-// Node holds the status that a node's address reports without authentication.
+// Node holds the status that a node reports to unauthenticated callers.
 type Node struct {
 	Addr       string             `json:"addr"`
 	Error      string             `json:"error,omitempty"`
@@ -73,9 +74,9 @@ type MetricsSummary struct {
 	SinksWell    int     `json:"audit_sinks_healthy"`
 	Sinks        int     `json:"audit_sinks"`
 
-	// by directory; omits disks that are not filling
+	// DisksLeft maps each directory to the seconds until its disk is full. It omits disks that are not filling up.
 	DisksLeft       map[string]float64 `json:"disk_remaining_seconds,omitempty"`
-	hasDiskEstimate bool               // whether the node has an estimate for any disk
+	hasDiskEstimate bool               // whether the node has estimated how fast any of its disks fills
 }
 
 // Summarize extracts a MetricsSummary from a sample. It returns nil for a nil sample.

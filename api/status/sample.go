@@ -100,7 +100,7 @@ func Increase(before, now float64) float64 {
 }
 
 // BucketIncrease returns how much each bucket of a node's histogram has grown. If any bucket decreased, the node has
-// restarted and all buckets are treated as reset, even those that have already passed their earlier counts.
+// restarted. Every bucket is then counted from zero, even a bucket that is higher than before.
 func BucketIncrease(before, now map[float64]float64) map[float64]float64 {
 	counts := map[float64]float64{}
 	anew := false

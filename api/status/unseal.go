@@ -22,7 +22,8 @@ func (r *Report) judgeUnseal(h *wire.HealthAnswer) {
 	}
 }
 
-// JudgeUnsealKeys warns about auto-unseal keys left over from a removed node or from a switch to peer unseal.
+// JudgeUnsealKeys warns about auto-unseal keys that should be removed. These are the keys of nodes that have left the
+// cluster, and the TPM keys of nodes that have switched to being unsealed by their peers.
 func (r *Report) JudgeUnsealKeys(keys []ceremony.AutoUnsealKey, members []kms.Member) {
 	for _, k := range keys {
 		switch scheme, node, _ := strings.Cut(k.Name, ":"); {
@@ -35,7 +36,8 @@ func (r *Report) JudgeUnsealKeys(keys []ceremony.AutoUnsealKey, members []kms.Me
 	}
 }
 
-// Unsealing describes how many nodes would unseal automatically. It returns "" if no node has a provider.
+// Unsealing describes how many nodes would unseal themselves after a restart. It returns "" if no node has an
+// auto-unseal provider.
 func (r *Report) Unsealing() string {
 	have, ready, asked := 0, 0, 0
 	for _, n := range r.Nodes {

@@ -54,8 +54,8 @@ func (w *Watch) Report() ([]byte, error) {
 	return cbor.Marshal(ownReport{w.health(), text.Bytes(), w.minutes})
 }
 
-// Judge evaluates the status of the cluster from the members' reports. For a member without a readable report, it
-// relies on the leader's information in members.
+// Judge evaluates the status of the cluster from the members' encoded reports. For a member without a readable report,
+// it uses the entry in members, which holds what the leader knows about that member.
 func (w *Watch) Judge(members []kms.Member, reports [][]byte) *kms.ClusterStatusAnswer {
 	now, byName := w.now(), map[string]*ownReport{}
 	for _, raw := range reports {
@@ -72,7 +72,8 @@ func (w *Watch) Judge(members []kms.Member, reports [][]byte) *kms.ClusterStatus
 			n.Sample, _ = Parse(own.Metrics, now) // If the metrics do not parse, only the health is evaluated.
 			m.Sealed, m.AppliedIndex, m.Reason = own.Health.Sealed, own.Health.AppliedIndex, cmp.Or(own.Health.Reason, m.Reason)
 		case m.Healthy && (m.Sealed || m.Version != w.health().Version):
-			// A sealed member, or a member with another version, cannot read the query.
+			// A sealed member, or a member with another version, cannot read the request for its report. The missing
+			// report therefore does not mean that the member is down.
 			n.Health = &wire.HealthAnswer{Name: m.Name, Initialized: true, Sealed: m.Sealed, Leader: m.Leader, Version: m.Version, AppliedIndex: m.AppliedIndex}
 		default:
 			m.Healthy, n.Error = false, cmp.Or(m.Reason, "it gave no report in time")

@@ -1,7 +1,7 @@
 // Package sys is the only door that works while a node is sealed. It serves health, seal status, init, unseal, metrics
 // and, to a caller with an operator's client certificate, the list of members.
 //
-// None of its routes needs an unsealed catalog. The door makes no decisions: the node decides who may initialize the
+// None of its routes needs the decrypted records. The door makes no decisions: the node decides who may initialize the
 // cluster from where, and who may read the metrics. The most important invariant is that a key share, an init token or
 // a secret access key goes only from the request body to the Node, and never into a log line or an error.
 package sys
@@ -57,9 +57,9 @@ type Caller struct {
 // Node is the interface that the door needs from a node. Errors are *kms.Error. Methods are called concurrently.
 type Node interface {
 	Collector
-	// Health reports what the node can currently do. It returns at once, from memory.
+	// Health reports which requests the node can currently serve. It does not block.
 	Health() Health
-	// SealStatus reports the progress of unsealing. It returns at once, from memory.
+	// SealStatus reports the progress of unsealing. It does not block.
 	SealStatus() SealStatus
 	// Init creates the cluster's keys. A caller that is not on loopback must present the init token.
 	Init(ctx context.Context, who Caller, r *InitRequest) (*InitAnswer, error)
@@ -71,8 +71,8 @@ type Node interface {
 	// RootAccessKey creates a new access key for the operator account's root, if the caller presents a threshold of key
 	// shares.
 	RootAccessKey(ctx context.Context, who Caller, shares []kms.SensitiveString) (*RootAccessKeyAnswer, error)
-	// StageFirst and RestoreFirst restore a backup into a cluster that has no keys. A caller that is not on loopback
-	// must present the init token.
+	// StageFirst uploads one part of a backup to an uninitialized cluster, and RestoreFirst restores the uploaded
+	// backup. A caller that is not on loopback must present the init token.
 	StageFirst(ctx context.Context, who Caller, q *ceremony.StageSnapshotRequest) error
 	RestoreFirst(ctx context.Context, who Caller, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, error)
 	// Refuse records that a request to the named system route was malformed or rejected with err. It returns the error
@@ -160,8 +160,9 @@ func (d *Door) Mount(r *mux.Router) {
 	}
 }
 
-// servesMembers reports whether this door should serve a request for the list of members. It should if the node is
-// sealed, and so cannot verify access keys, and the caller presents a certificate instead.
+// servesMembers reports whether this door, rather than the REST door, serves a request for the list of members. A
+// sealed node cannot verify access keys, so this door serves the request if the node is sealed and the caller presents
+// only a client certificate.
 func (d *Door) servesMembers(q *http.Request, _ *mux.RouteMatch) bool {
 	return q.Method == http.MethodGet && certificates(q) != nil && q.Header["Authorization"] == nil && d.node.SealStatus().Sealed
 }
@@ -179,7 +180,7 @@ func (d *Door) respond(w http.ResponseWriter, q *http.Request, status int, v any
 	d.door.Answer(w, q, status, epoch, index, v)
 }
 
-// options serves the default health check of load balancers, which read only the status.
+// options serves OPTIONS /, which some load balancers send as their default health check. They read only the status.
 func (d *Door) options(w http.ResponseWriter, q *http.Request) {
 	w.Header().Set("Allow", "OPTIONS, POST")
 	d.health(w, q)
@@ -244,7 +245,8 @@ func (d *Door) init(w http.ResponseWriter, q *http.Request) {
 	})
 }
 
-// stage and restore serve these operations on an uninitialized cluster, which has no policies to authorize them.
+// stage uploads one part of a backup to an uninitialized cluster. This door serves the upload and the restore, because
+// such a cluster has no policies with which the gate could authorize them.
 func (d *Door) stage(w http.ResponseWriter, q *http.Request) {
 	var in ceremony.StageSnapshotRequest
 	d.withBody(w, q, wire.Init, &in, func() (any, error) {
@@ -261,7 +263,7 @@ func (d *Door) restore(w http.ResponseWriter, q *http.Request) {
 }
 
 // Caller describes the sender of a request. A request that a proxy forwarded or a web page triggered does not count as
-// local, because only its last hop is on loopback.
+// Loopback, even if its connection does, because the real sender may be on another machine.
 func (d *Door) Caller(w http.ResponseWriter, q *http.Request) Caller {
 	who := Caller{Addr: d.door.Source(q), RequestID: door.RequestID(w), UserAgent: q.UserAgent(), Host: q.Host, TLS: q.TLS}
 	ip, err := netip.ParseAddr(door.Host(q))
@@ -304,13 +306,15 @@ func (d *Door) cancel(w http.ResponseWriter, q *http.Request) {
 	d.respond(w, q, http.StatusOK, d.node.SealStatus())
 }
 
-// refuse responds to a request that could not be decoded or admitted, after the node has recorded the refusal.
+// refuse responds with err to a request that could not be decoded, or for which the node is too busy. It first has the
+// node record the refusal. name is the name of the route.
 func (d *Door) refuse(w http.ResponseWriter, q *http.Request, name string, err error) {
 	d.door.Refuse(w, q, "sys", d.node.Refuse(door.Context(w, q), d.Caller(w, q), name, err))
 }
 
-// withBody decodes the body of a request to the named route into in, and responds with the result of f. Only a few such
-// requests run at a time, because anyone may send them and they cost more than a health check.
+// withBody decodes the request's body into the struct that in points to, calls f, and responds with f's result. name is
+// the name of the route. Only a few such requests run at a time, because anyone may send them and they cost more than a
+// health check.
 func (d *Door) withBody(w http.ResponseWriter, q *http.Request, name string, in any, f func() (any, error)) {
 	body, err := d.door.ReadBody(w, q)
 	if err != nil {

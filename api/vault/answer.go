@@ -54,8 +54,8 @@ func (d *Door) send(w http.ResponseWriter, q *http.Request, status int, body obj
 	d.edge.Write(w, q, status, epoch, index, out)
 }
 
-// errAbsent produces Vault's response to reading or listing something that does not exist: status 404 with an empty
-// list of errors.
+// errAbsent makes fail send status 404 with an empty list of errors. That is Vault's response to reading or listing
+// something that does not exist.
 var errAbsent = errors.New("nothing is there")
 
 // fail sends an error response. The body always has an "errors" field, because some clients look for that field and
@@ -74,8 +74,8 @@ func (d *Door) fail(w http.ResponseWriter, q *http.Request, err error) {
 	d.send(w, q, status, object{"errors": []string{message}})
 }
 
-// renderError returns the HTTP status and message for an error. If clients match on Vault's wording, the message begins
-// with that wording.
+// renderError returns the HTTP status and message for an error. Clients recognize some errors by Vault's exact wording,
+// so the messages of those errors begin with that wording.
 func renderError(e *kms.Error) (status int, message string) {
 	message = strings.ToValidUTF8(e.Message, "?")
 	switch e.Code {
@@ -90,8 +90,8 @@ func renderError(e *kms.Error) (status int, message string) {
 	case kms.CodeConflict, kms.CodeIssuerUnreachable: // Nothing was changed, and a retry may succeed.
 		return http.StatusServiceUnavailable, message
 	case kms.CodeOutcomeUnknown:
-		// Vault's Go client retries a write after any 5xx status except 501. The retry is not marked as a repeat, so a
-		// key would be rotated twice.
+		// Use status 501, the only 5xx status after which Vault's Go client does not retry a write. A retry has no
+		// idempotency key, so it could apply the change twice, for example rotate a key twice.
 		return http.StatusNotImplemented, "the change may or may not have been made: read the current state before you send it again"
 	case kms.CodeAuditBlocked:
 		if errors.Is(e, gate.ErrApplied) {

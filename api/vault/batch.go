@@ -15,17 +15,17 @@ import (
 // maxBatch is the maximum number of items in batch_input.
 const maxBatch = 1000
 
-// maxSharedField is the size limit, in bytes, of a field that is sent alongside batch_input. It equals the limit of an
-// encryption context.
+// maxSharedField is the size limit, in bytes, of a field that is sent alongside batch_input and that all items inherit.
+// It equals the size limit of an encryption context.
 const maxSharedField = 8192
 
-// payloadFields lists the fields that a batch item never inherits from the enclosing request. The hvac client sends a
-// dummy value alongside batch_input.
+// payloadFields lists the fields that a batch item never inherits from the enclosing request. The Python client hvac
+// sends dummy values for such fields alongside batch_input.
 var payloadFields = []string{"plaintext", "ciphertext", "input", "signature", "hmac", "reference"}
 
-// batched returns the handler for a route that accepts either a single input or batch_input. Each item is a separate
-// call to the gate, with its own decision and audit record. failure is the HTTP status of a batch in which an item
-// failed.
+// batched returns the handler for a route that accepts either a single input or a list in batch_input. The function one
+// handles a single input. Each item is a separate call to the gate, and is authorized and audited separately. failure
+// is the default HTTP status of a batch in which an item failed.
 func batched(one func(*request) (object, error), failure int) handler {
 	return func(r *request) (*response, error) {
 		partial := r.number("partial_failure_response_code", failure)
@@ -53,7 +53,8 @@ func batched(one func(*request) (object, error), failure int) handler {
 			reference := item.text("reference")
 			data, err := one(r)
 			if err != nil {
-				// The error concerns the caller, the node or the key, so it fails the whole batch.
+				// Invalid input, or a key version that is too old, fails only this item. Any other error concerns the
+				// caller, the node or the key, and fails the whole batch.
 				if kms.CodeOf(err).Class() != kms.ClassInvalid && !errors.Is(err, crypto.ErrTooOld) {
 					return nil, keyError(err)
 				}

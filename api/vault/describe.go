@@ -38,9 +38,9 @@ var keyTypes = []keyType{
 	{name: "hmac", spec: kms.HMAC512, size: 64},
 }
 
-// typeOf returns the Vault type of a key. It derives a name for specs that Vault lacks, because other doors can create
-// such keys. A key migrated from Vault keeps its original type, because a program that manages the key would replace it
-// if the type changed.
+// typeOf returns the Vault type of a key. Other doors can create keys with specs that Vault lacks; their type name is
+// made from the spec. A key migrated from Vault keeps its original type, because a tool that manages the key would
+// replace the key if its type changed.
 func typeOf(k *keys.TransitKey) keyType {
 	spec := k.KeySpec
 	if spec == kms.SymmetricDefault && len(k.Materials) > 0 && k.Materials[0].Vault != nil {
@@ -57,8 +57,8 @@ func (r *request) key(options ...func(*gate.Call)) (*keys.TransitKey, error) {
 	return call[keys.TransitKey](r, kms.OpDescribeKey, &keys.TransitDescribeRequest{KeyID: r.alias()}, options...)
 }
 
-// readKey describes a key. It relies on the lease instead of confirming the view, because some clients read the key
-// before every use.
+// readKey describes a key. Some clients read the key before every use, so readKey uses the node's own state under its
+// lease, without asking the leader whether that state is current.
 func readKey(r *request) (*response, error) {
 	k, err := r.key(allowStale)
 	if kms.CodeOf(err) == kms.CodeNotFound {

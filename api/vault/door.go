@@ -70,7 +70,7 @@ const (
 	list   = "LIST"
 )
 
-// handler serves one verb at one path. A nil response means status 204.
+// handler serves one HTTP method of one path. A nil response means status 204.
 type handler func(*request) (*response, error)
 
 type verbs map[string]handler

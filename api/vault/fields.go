@@ -14,9 +14,9 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// fields holds the fields of a JSON object. Its getters are weakly typed, because Vault's command line sends every
-// value as a string. Null counts as absent. A getter returns the zero value for an absent or invalid field, and the
-// first error is kept in malformed.
+// fields holds the fields of a JSON object. Its getters also accept numbers and booleans written as strings, because
+// Vault's command line sends every value as a string. Null counts as absent. A getter returns the zero value for an
+// absent or invalid field, and the first error is kept in malformed.
 type fields struct {
 	values    map[string]jsontext.Value
 	parent    *fields  // for a batch item, the enclosing request, which supplies omitted parameters
@@ -91,7 +91,7 @@ func (f *fields) flag(name string) bool {
 	return b
 }
 
-// number returns a field as a non-negative integer, or otherwise if the field is absent.
+// number returns a field as a non-negative integer. If the field is absent, it returns the argument otherwise.
 func (f *fields) number(name string, otherwise int) int {
 	return f.parseNumber(name, f.text(name), otherwise)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-// newKey returns a request that creates a key and its alias in one change. A key has only one usage, so an RSA key
-// created through this door is a signing key.
+// newKey returns a request that creates a key and its alias in one change. A Vault RSA key can both sign and encrypt,
+// but a Lockstep key has only one usage, so newKey chooses signing wherever the spec allows it.
 func newKey(alias string, spec kms.KeySpec, derived bool) *kms.CreateKeyRequest {
 	q := &kms.CreateKeyRequest{AliasName: alias, KeySpec: spec, KeyUsage: kms.SignVerify}
 	if s, _ := spec.Spec(); !s.Serves(kms.SignVerify) {
@@ -59,12 +59,14 @@ func (f *fields) settings() (s settings) {
 // differs reports whether a setting was given and differs from its current value.
 func differs[T comparable](wanted *T, now T) bool { return wanted != nil && *wanted != now }
 
+// raises reports whether a setting was given and is higher than its current value.
 func raises(wanted *int, now int) bool { return wanted != nil && *wanted > now }
 
 const msgRotationUnsupported = "auto_rotate_period is supported only for keys of type " + kms.VaultAES256
 
-// apply makes one change for each setting that differs, so the caller needs permission only for those settings. done
-// describes the changes that the request has already made.
+// apply changes the settings of k to s. It calls one operation for each setting that differs, so the caller needs
+// permission only for those settings. done describes the changes that the request has already made, for use in an error
+// message.
 func (r *request) apply(k *keys.TransitKey, s settings, done ...string) (err error) {
 	alias := r.alias()
 	if differs(s.rotationDays, 0) && k.KeySpec != kms.SymmetricDefault {
@@ -192,8 +194,8 @@ func configureKey(r *request) (*response, error) {
 	return r.changedKeyResponse(), nil
 }
 
-// rotateKey rotates a key and waits for all members. A rewrap usually follows, and a lagging node would rewrap to the
-// old version.
+// rotateKey rotates a key and waits up to two seconds for all members to see the new version. Clients usually
+// re-encrypt (rewrap) their data next, and a lagging node would encrypt it with the old version.
 func rotateKey(r *request) (*response, error) {
 	everywhere := func(c *gate.Call) { c.Wait, c.Timeout = gate.WaitAll, 2*time.Second }
 	if _, err := call[kms.KeyAnswer](r, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: r.alias()}, everywhere); err != nil {

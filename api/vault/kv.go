@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// kvRoutes serves KV version 2. The entry PATH in a mount is stored as the secret MOUNT/PATH, so a mount has no state
-// and needs no setup.
+// kvRoutes holds the routes of Vault's KV secrets engine, version 2. The entry PATH in the mount MOUNT is stored as the
+// secret MOUNT/PATH. A mount is therefore only a prefix of names, and needs no setup.
 var kvRoutes = []route{
 	kvRoute("data/{path...}", verbs{read: readEntry, write: writeEntry, remove: deleteNewest}),
 	kvRoute("metadata/{path...}", verbs{read: readEntryMetadata, write: writeEntryMetadata, remove: destroyEntry, list: listEntries}),
@@ -55,7 +55,7 @@ func entryMetadata(v kms.SecretVersionEntry, custom map[string]string) object {
 	return m
 }
 
-// whenMissing returns instead if err says that a secret or version does not exist, and otherwise err.
+// whenMissing returns err, unless err says that a secret or version does not exist. It then returns the error instead.
 func whenMissing(err, instead error) error {
 	if kms.CodeOf(err) == kms.CodeNotFound {
 		return instead
@@ -80,9 +80,9 @@ func readEntry(r *request) (*response, error) {
 		nil
 }
 
-// fromMariaDB reports whether the request looks like one from MariaDB's plugin, which asks for entries by number and
-// sends no User-Agent. The plugin keeps using its cached keys if the connection fails, but treats a "try again later"
-// response as the loss of the key.
+// fromMariaDB reports whether the request appears to come from MariaDB's key management plugin, which uses numbers as
+// entry names and sends no User-Agent. The plugin must not get a "try again later" response, because it would treat the
+// key as lost. If the connection fails instead, it keeps using its cached keys.
 func fromMariaDB(r *request) bool {
 	_, err := strconv.ParseUint(r.vars["path"], 10, 32)
 	return err == nil && r.http.UserAgent() == ""
@@ -171,8 +171,9 @@ func writeEntryMetadata(r *request) (*response, error) {
 	return nil, err
 }
 
-// listEntries lists a whole folder, because Vault's listings have no pages. The read is confirmed: clients load their
-// keys from this list, and would treat a name that a lagging node lacks as a key that does not exist.
+// listEntries lists a whole folder, because Vault's listings have no pages. It does not allow a stale read. Clients
+// load their keys from this list, so a name that is missing on a lagging node would look like a key that does not
+// exist.
 func listEntries(r *request) (*response, error) {
 	q := kms.ListSecretsRequest{Prefix: strings.TrimSuffix(r.secretName(), "/") + "/", Delimiter: "/", Limit: 1000}
 	var keys []string
@@ -192,13 +193,14 @@ func listEntries(r *request) (*response, error) {
 	return &response{data: object{"keys": keys}}, nil
 }
 
-// readKVConfig responds to any authenticated caller, because Percona Server takes a refusal to mean KV version 1.
+// readKVConfig returns the fixed configuration of a KV mount. It needs no permission beyond authentication, because
+// Percona Server would take a refusal to mean that the mount is KV version 1.
 func readKVConfig(r *request) (*response, error) {
 	_, err := r.identify()
 	return &response{data: object{"max_versions": 0, "cas_required": false, "delete_version_after": "0s"}}, err
 }
 
-// writeKVConfig accepts only a configuration that changes nothing.
+// writeKVConfig accepts only the default configuration, because mounts have no settings.
 func writeKVConfig(r *request) (*response, error) {
 	r.forbid(msgNoExpiry, "delete_version_after")
 	r.forbid("a mount has no settings and keeps every version; set it on an entry, at MOUNT/metadata/PATH", "max_versions", "cas_required")

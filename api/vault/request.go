@@ -85,8 +85,8 @@ func call[A any](r *request, op *kms.Operation, message any, options ...func(*ga
 	return result.Answer.(*A), nil
 }
 
-// allowStale lets a read rely on the lease, as cryptographic operations do, so that the read also works during an
-// election.
+// allowStale lets a read use the node's own state under its lease, without asking the leader. Cryptographic operations
+// do the same. Such a read also works during a leader election.
 func allowStale(c *gate.Call) { c.Stale = true }
 
 // unsupported returns the handler for a Vault route that Lockstep cannot serve. The error message tells the caller what

@@ -47,8 +47,8 @@ func (r *request) signRequest() (*crypto.TransitSignRequest, *base64.Encoding) {
 	return q, base64.StdEncoding
 }
 
-// isAlternative parses a field that has two allowed values, and reports whether it is set to other rather than to the
-// default, usual.
+// isAlternative parses a field whose value must be either usual, which is the default, or other. It reports whether the
+// value is other.
 func (f *fields) isAlternative(name, usual, other string) bool {
 	s := cmp.Or(f.text(name), usual)
 	if s != usual && s != other {

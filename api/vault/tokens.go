@@ -16,14 +16,15 @@ var tokenRoutes = []route{
 	{"auth/token/lookup-self", verbs{read: lookupSelf, write: lookupSelf}},
 	{"auth/token/renew-self", verbs{write: renewSelf}},
 	{"auth/token/create", verbs{write: createToken}},
-	// Clients revoke their token when they stop. Deleting the access key would lock them out permanently, and
-	// responding 204 would falsely tell the owner of a leaked token that it no longer works.
+	// revoke-self is refused, because both alternatives do harm. Clients call it whenever they stop, so deleting the
+	// access key behind the token would lock them out permanently. Reporting success without deleting the key would
+	// tell the owner of a leaked token that the token is harmless.
 	{"auth/token/revoke-self", verbs{write: unsupported("the token was not revoked: it ends with its access key " +
 		"('lockstep access-key deactivate'), or with its role's sessions ('lockstep role revoke-sessions')")}},
 }
 
-// defaultLease is the Vault lease reported for a non-expiring token. The token outlives the lease, but clients would
-// log in again in a tight loop if the lease were 0.
+// defaultLease is the lease_duration reported for a token that never expires. The token keeps working after that time.
+// Reporting 0 would make clients log in again in a tight loop.
 const defaultLease = time.Hour
 
 // identify authenticates the request's token. It requires no permission.
@@ -31,8 +32,9 @@ func (r *request) identify() (*iam.Token, error) {
 	return call[iam.Token](r, kms.OpGetCallerIdentity, &iam.TokenRequest{}, allowStale)
 }
 
-// authResponse returns the response to a login or renewal. Sessions are reported as renewable too, because clients log
-// in again when a renewal is denied, but some never log in again if the token is not renewable.
+// authResponse returns the response to a login or renewal. It reports every token as renewable, even a session, which
+// cannot be renewed. Clients log in again when a renewal is denied. If the token were not renewable, some clients would
+// never log in again.
 func authResponse(token kms.SensitiveString, accessor string, lease time.Duration, metadata object) *response {
 	return &response{auth: object{
 		"client_token": token, "accessor": accessor, "policies": []string{}, "token_policies": []string{}, "metadata": metadata,
@@ -48,7 +50,8 @@ func metadataOf(t *iam.Token) object { return object{"role_name": t.Name, "arn":
 
 func loginAppRole(r *request) (*response, error) {
 	r.token = kms.SensitiveString(strings.TrimSpace(r.text("role_id")) + "." + strings.TrimSpace(r.text("secret_id")))
-	// The credentials are in the body, so a malformed body must be reported without authentication.
+	// Normally a malformed body is reported only after authentication. Here the credentials are in the body, so the
+	// error is reported at once.
 	r.refused = cmp.Or(r.refused, r.malformed)
 	t, err := r.identify()
 	if kms.CodeOf(err) == kms.CodeUnauthenticated {
@@ -118,6 +121,8 @@ func createToken(r *request) (*response, error) {
 		return nil, err
 	}
 	a := authResponse(s.SessionToken, s.AccessKeyID, time.Until(s.Expiration), nil)
-	a.auth["orphan"], a.auth["renewable"] = false, false // The client has no login to repeat.
+	// Unlike after a login, the client could not log in again when a renewal is denied, so the token is not reported as
+	// renewable.
+	a.auth["orphan"], a.auth["renewable"] = false, false
 	return a, nil
 }

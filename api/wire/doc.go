@@ -7,8 +7,8 @@ package wire
 
 // The HTTP headers of the REST door.
 const (
-	HeaderIndex    = "Lockstep-Index"     // response: EPOCH.INDEX of the state that served the request
-	HeaderMinIndex = "Lockstep-Min-Index" // request: minimum EPOCH.INDEX that the node must have reached
+	HeaderIndex    = "Lockstep-Index"     // response: version of the state that served the request, as EPOCH.INDEX
+	HeaderMinIndex = "Lockstep-Min-Index" // request: oldest version of the state that may serve the request
 	HeaderRegion   = "Lockstep-Region"    // request: the region; defaults to the first served region
 	// HeaderAccount is a request header that selects the account whose trust anchors verify the client certificate. The
 	// default is the operator account.

@@ -24,11 +24,11 @@ type Route struct {
 	Doc       string         // one sentence for the Go client's method; overrides Summary
 	Text      bool           // The response is text, not JSON.
 	Stream    bool           // The response is a byte stream, not JSON.
-	// Open is set if the route needs no authentication. A client sends no credentials with an open operation.
+	// Open is set if the route needs no authentication. The Go client sends no credentials if Operation is also set.
 	Open bool
 
-	// NamePrefix is the prefix that the request's name has in front of the path variable {name}. The URL path of an
-	// alias may omit "alias/", but the request always includes it.
+	// NamePrefix is prepended to the path variable {name} to form the name in the request struct. It is "alias/" for
+	// the routes of aliases, whose URL path may omit that prefix.
 	NamePrefix string
 }
 

@@ -2,7 +2,8 @@ package wire
 
 import "embed"
 
-// Sources are the files of this package that declare messages: see kms.Sources.
+// Sources holds the files of this package that declare messages. Their comments become the descriptions in the OpenAPI
+// document.
 //
 //go:embed system.go
 var Sources embed.FS

@@ -17,8 +17,8 @@ type HealthAnswer struct {
 	CanWrite       bool   `json:"can_write"`
 	Reason         string `json:"reason"`
 	AppliedIndex   uint64 `json:"applied_index"`
-	// LagSeconds is the age in seconds of the node's view of the cluster state, or -1 if the view has not been
-	// confirmed since the node started.
+	// LagSeconds is the number of seconds since the node last confirmed that its copy of the cluster's state was
+	// current. It is -1 if the node has not confirmed that since it started.
 	LagSeconds float64 `json:"lag_seconds"`
 	Version    string  `json:"version"`
 	Name       string  `json:"name"` // the name of this node
@@ -38,7 +38,7 @@ type HealthAnswer struct {
 	// provider.
 	AutoUnseal ceremony.AutoUnseal `json:"auto_unseal,omitempty"`
 
-	// The next field is a pointer so that responses stay comparable with ==.
+	// UnsealClusters is a pointer so that HealthAnswer values can be compared with ==.
 
 	// UnsealClusters lists the ids of the clusters that must be up for this node to unseal itself, starting with its
 	// own cluster. The list lets two clusters detect that they depend on each other.
@@ -68,7 +68,7 @@ type InitRequest struct {
 	// encrypted to its recipient.
 	Recipients []string            `json:"recipients,omitempty"`
 	InitToken  kms.SensitiveString `json:"init_token,omitempty"`
-	// Again repeats the initialization, to replace a response that was lost.
+	// Again repeats the initialization and creates new key shares, for when the first response was lost.
 	Again bool `json:"again,omitempty"`
 }
 

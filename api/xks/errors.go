@@ -16,7 +16,7 @@ type failure struct {
 	status int
 }
 
-// The failures, from the table "Error codes" of the specification.
+// These are the errors from the table "Error codes" of the XKS specification.
 var (
 	validation           = failure{"ValidationException", http.StatusBadRequest}
 	invalidState         = failure{"InvalidStateException", http.StatusBadRequest}
@@ -35,8 +35,8 @@ var (
 	methodNotAllowed = failure{"UnsupportedOperationException", http.StatusMethodNotAllowed}
 )
 
-// failureOf maps an error code to an XKS failure. It uses the direct equivalent if the specification has one, and
-// otherwise maps by the code's class.
+// failureOf maps an error code to an XKS failure. If the specification has no direct equivalent of the code, the result
+// depends on the code's class, such as kms.ClassInvalid.
 func failureOf(c kms.Code) failure {
 	switch c {
 	case kms.CodeInvalidCiphertext, kms.CodeIncorrectKey:

@@ -8,9 +8,9 @@ import (
 	"github.com/lockstep-kms/lockstep/service/crypto"
 )
 
-// The requests, as defined by the specification. AWS KMS may add fields, which are ignored.
+// These are the requests, as defined by the XKS specification. AWS KMS may add fields, which are ignored.
 type (
-	// requestMetadata is the request field of the same name. Its values are opaque.
+	// requestMetadata describes the AWS KMS call that caused a request. The door does not interpret its values.
 	requestMetadata struct {
 		AWSPrincipalARN string `json:"awsPrincipalArn"`
 		AWSSourceVPC    string `json:"awsSourceVpc"`
@@ -44,7 +44,7 @@ type (
 	}
 )
 
-// The responses.
+// These are the responses, as defined by the XKS specification.
 type (
 	healthAnswer struct {
 		FleetSize int          `json:"xksProxyFleetSize"`
@@ -79,7 +79,7 @@ type (
 	}
 )
 
-// requiredField records whether a request has a field that it must have.
+// requiredField names a mandatory field and says whether the request has it.
 type requiredField struct {
 	name  string
 	given bool
@@ -98,7 +98,8 @@ func decodeBody(body []byte, into any, must func() []requiredField) error {
 	return nil
 }
 
-// checkOnlyValue rejects any value other than known, the only value that version 1 of the specification defines.
+// checkOnlyValue checks a field for which version 1 of the XKS specification defines a single value. It returns an
+// error unless given equals that value, known.
 func checkOnlyValue(name, given, known string) error {
 	if given != known {
 		return kms.Errorf(kms.CodeValidation, "The only %s is %s.", name, known)
@@ -166,8 +167,9 @@ const maxMembers = 10
 
 const vendor = "Lockstep"
 
-// health lists the members as external key managers, because each member is both a proxy and a key manager. Any tenant
-// may call it, so it reveals the number and health of the members, but not their IDs or versions.
+// health builds the response to a health request. It lists each member as an external key manager (EKM), because each
+// member is both an XKS proxy and a key manager. Any account may send the request, so the response reveals the number
+// and health of the members, but not their IDs or versions.
 func (d *Door) health(answer any) any {
 	members := answer.(*crypto.XKSHealth).Members
 	a := healthAnswer{FleetSize: len(members), Vendor: vendor, Model: vendor + " " + d.version, EKMVendor: vendor,
@@ -182,8 +184,8 @@ func (d *Door) health(answer any) any {
 	return a
 }
 
-// metadata describes a symmetric key in PKCS #11 terms. Other keys are described in Lockstep's own terms, which AWS KMS
-// treats as an unusable key.
+// metadata builds the response to a metadata request. It describes a symmetric encryption key with the names that AWS
+// KMS expects, such as AES_256. Other keys keep Lockstep's own names, so that AWS KMS treats them as unusable.
 func (d *Door) metadata(answer any) any {
 	k := answer.(*kms.KeyAnswer).Key
 	a := metadataAnswer{KeySpec: string(k.KeySpec), KeyUsage: []string{string(k.KeyUsage)}, KeyStatus: "DISABLED"}

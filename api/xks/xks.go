@@ -32,8 +32,8 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-// responseTimeout limits how long a request may wait, other than for CPU time. It is the 250 ms that AWS KMS waits,
-// minus the maximum round trip of 35 ms that the specification recommends, minus a margin.
+// responseTimeout limits how long a request may wait for the cluster. It is the 250 ms that AWS KMS waits, minus the
+// maximum round trip of 35 ms that the specification recommends, minus a margin.
 const responseTimeout = 200 * time.Millisecond
 
 const prefix = "/xks/"
@@ -156,8 +156,9 @@ func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 
 const contentType = "application/json"
 
-// scopeOf returns the scopes that a request's signature may have. Any well-formed region is accepted, because it is the
-// region from which AWS KMS calls. AWS KMS signs only the host, the time and the body.
+// scopeOf returns the SigV4 scope that a request's signature may have. Any well-formed region is accepted, because AWS
+// KMS signs for the AWS region from which it calls, which need not be a region of this cluster. AWS KMS signs only the
+// host, the time and the body.
 func scopeOf(q *http.Request) *aws.Scope {
 	s := &aws.Scope{Name: "xks", Services: []string{"kms-xks-proxy"}, Regions: []string{}}
 	region := sigv4.Region(q.Header)

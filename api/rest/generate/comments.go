@@ -62,7 +62,8 @@ func (c *collector) code(n ast.Node) bool {
 
 // structure records the descriptions of a type and its fields.
 func (c *collector) structure(n ast.Node) bool {
-	if d, ok := n.(*ast.GenDecl); ok && !d.Lparen.IsValid() { // The comment belongs to the only type.
+	// For a type outside a "type (...)" group, the parser attaches the comment to the declaration, not to the TypeSpec.
+	if d, ok := n.(*ast.GenDecl); ok && !d.Lparen.IsValid() {
 		if t, ok := d.Specs[0].(*ast.TypeSpec); ok && t.Doc == nil {
 			t.Doc = d.Doc
 		}
@@ -104,7 +105,8 @@ func (c *collector) structure(n ast.Node) bool {
 
 func textOf(g *ast.CommentGroup) string { return strings.Join(strings.Fields(g.Text()), " ") }
 
-// note records a description, with a capital letter and a full stop.
+// note stores text as the description under the key of, after making it start with a capital letter and end with a full
+// stop.
 func (c *collector) note(of, text string) {
 	text = strings.TrimPrefix(strings.TrimPrefix(text, "is "), "are ")
 	if text == "" {
